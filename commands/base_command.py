@@ -28,8 +28,14 @@ def context_namespace(options: Mapping[str, Any]) -> str | None:
 
     Files and scenarios give the same result on every machine, so the kubeconfig does not apply to them.
     """
-    connects = any(options.get(name) for name in ("kubeconfig", "kube_context", "as_user", "as_groups"))
-    if "cluster" not in options or options.get("scenario") or (options["cluster"] and not connects):
+    has_connection_flags = any(
+        options.get(option_name) for option_name in ("kubeconfig", "kube_context", "as_user", "as_groups")
+    )
+    if (
+        "cluster" not in options
+        or options.get("scenario")
+        or (options["cluster"] and not has_connection_flags)
+    ):
         return None
     from kschedctl.live.kubeconfig import select_context
     from kschedctl.sources.namespacing import DefaultNamespace
@@ -67,12 +73,20 @@ class KubectlStyleCommand(TyperCommand):
 
     def help_sections(self, ctx: Context) -> dict[str, list[tuple[str, str]]]:
         """Return the help entries by heading, with common options first and advanced ones last."""
-        sections: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Common options": [], "Options": []}
+        records_by_heading: dict[str, list[tuple[str, str]]] = {
+            "Arguments": [],
+            "Common options": [],
+            "Options": [],
+        }
         for param in self.get_params(ctx):
-            if (record := param.get_help_record(ctx)) is not None:
-                sections.setdefault(_heading(param), []).append(record)
-        order = sorted(sections, key=lambda heading: heading in _LAST_HEADINGS)
-        return {heading: sections[heading] for heading in order if sections[heading]}
+            if (help_record := param.get_help_record(ctx)) is not None:
+                records_by_heading.setdefault(_help_heading(param), []).append(help_record)
+        ordered_headings = sorted(records_by_heading, key=lambda heading: heading in _LAST_HEADINGS)
+        return {
+            heading: records_by_heading[heading]
+            for heading in ordered_headings
+            if records_by_heading[heading]
+        }
 
     def format_help(self, ctx: Context, formatter: HelpFormatter) -> None:
         """Print usage, description, examples and options. Examples are not wrapped, so they can be pasted."""
@@ -83,15 +97,15 @@ class KubectlStyleCommand(TyperCommand):
             with formatter.section("Examples"):
                 for line in self.epilog.strip().splitlines():
                     formatter.write(f"  {line.strip().replace(PROGRAM, program, 1)}\n")
-        for heading, records in self.help_sections(ctx).items():
+        for heading, help_records in self.help_sections(ctx).items():
             with formatter.section(heading):
-                formatter.write_dl(records, col_max=26)
+                formatter.write_dl(help_records, col_max=26)
 
 
-def _heading(param: Parameter) -> str:
+def _help_heading(param: Parameter) -> str:
     if isinstance(param, TyperArgument):
         return "Arguments"
-    if any(name in _COMMON_FLAGS for name in param.opts):
+    if any(flag_name in _COMMON_FLAGS for flag_name in param.opts):
         return "Common options"
     return getattr(param, "rich_help_panel", None) or "Options"
 
@@ -114,27 +128,32 @@ class KubectlStyleGroup(TyperGroup):
 
     def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, Command | None, list[str]]:
         """Find a subcommand, suggesting similar names for an unknown one."""
-        name = args[0]
+        command_name = args[0]
         command_names = self.list_commands(ctx)
-        if name in command_names or name.startswith("-") or ctx.resilient_parsing:
+        if command_name in command_names or command_name.startswith("-") or ctx.resilient_parsing:
             return super().resolve_command(ctx, args)
-        raise UnknownCommand(name, command_names, ctx)
+        raise UnknownCommand(command_name, command_names, ctx)
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """List the subcommands without truncating their summaries."""
         with formatter.section("Commands"):
-            formatter.write_dl([(name, self.command_summary(ctx, name)) for name in self.list_commands(ctx)])
+            formatter.write_dl(
+                [
+                    (command_name, self.command_summary(ctx, command_name))
+                    for command_name in self.list_commands(ctx)
+                ]
+            )
 
-    def command_summary(self, ctx: Context, name: str) -> str:
+    def command_summary(self, ctx: Context, command_name: str) -> str:
         """Return the first paragraph of a subcommand's help."""
-        command = self.get_command(ctx, name)
+        command = self.get_command(ctx, command_name)
         return " ".join((command.help or "").split("\n\n")[0].split()) if command else ""
 
 
 class UnknownCommand(typer.TyperException):
     """An unknown subcommand. `possibilities` lists similar names."""
 
-    def __init__(self, name: str, command_names: Sequence[str], ctx: Any) -> None:
-        super().__init__(f"unknown command {name!r}")
-        self.possibilities = get_close_matches(name, command_names, cutoff=0.5)
+    def __init__(self, command_name: str, command_names: Sequence[str], ctx: Any) -> None:
+        super().__init__(f"unknown command {command_name!r}")
+        self.possibilities = get_close_matches(command_name, command_names, cutoff=0.5)
         self.ctx = ctx

@@ -76,12 +76,18 @@ class TargetOptions(Struct, frozen=True):
 
         shape_args = self.shape or ()
         changes = [
-            parsed
-            for text in shape_args
-            for parsed in parse_change("add-node", text, ChangeContext(), name="shape")
+            parsed_change
+            for argument_text in shape_args
+            for parsed_change in parse_change("add-node", argument_text, ChangeContext(), option_name="shape")
         ]
-        additions = [change for change in changes if isinstance(change, AddNode)]
-        return [(f"like {c.like or (c.template.name if c.template else '')}", c) for c in additions]
+        node_additions = [change for change in changes if isinstance(change, AddNode)]
+        return [
+            (
+                f"like {node_addition.like or (node_addition.template.name if node_addition.template else '')}",
+                node_addition,
+            )
+            for node_addition in node_additions
+        ]
 
 
 @app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
@@ -136,42 +142,44 @@ def capacity(
     from .progress import progress_observer
     from .timings import collect_timings
 
-    write = writer_for(WRITERS, report.output)
-    paths, references = split_arguments(pods or [])
-    paths = candidates.paths(paths)
+    write_report = writer_for(WRITERS, report.output)
+    manifest_paths, object_references = split_arguments(pods or [])
+    manifest_paths = candidates.paths(manifest_paths)
     change_args = changes.ordered_values(option_order(context))
     with collect_timings(timing) as timings, progress_observer(report) as observer:
-        loaded = load_cluster(
+        loaded_cluster = load_cluster(
             cluster,
             scheduler,
             observer,
-            other_paths=paths,
+            other_paths=manifest_paths,
             namespace=candidates.namespace,
             timings=timings,
             allowed=report.allowed,
         )
         request = CapacityQuestion(
-            **changes.change_set(change_args, paths, candidates.namespace),
+            **changes.change_set(change_args, manifest_paths, candidates.namespace),
             references=[
-                str(resolve_reference(loaded.objects, text, candidates.namespace)) for text in references
+                str(resolve_reference(loaded_cluster.objects, argument_text, candidates.namespace))
+                for argument_text in object_references
             ],
             proportions=[] if proportions == _REPLICAS else _parse_proportions(proportions),
             by_replicas=proportions == _REPLICAS,
             limit=limit,
             target=target_options.target,
             shapes=target_options.shapes(),
-            headroom=[parse_headroom(text) for text in headroom or []],
+            headroom=[parse_headroom(argument_text) for argument_text in headroom or []],
             place_pending=pending,
         )
-        result = run_request(loaded, request, stdin=sys.stdin.buffer, observer=observer)
-    emit_chunks(write([result], display_options(report)), report)
-    return exit_code(result, report)
+        capacity_report = run_request(loaded_cluster, request, stdin=sys.stdin.buffer, observer=observer)
+    emit_chunks(write_report([capacity_report], display_options(report)), report)
+    return exit_code(capacity_report, report)
 
 
-def _parse_proportions(text: str) -> list[int]:
-    numbers = text.split(":") if text else []
-    if not all(_PROPORTION_PATTERN.fullmatch(number) for number in numbers):
+def _parse_proportions(argument_text: str) -> list[int]:
+    ratio_terms = argument_text.split(":") if argument_text else []
+    if not all(_PROPORTION_PATTERN.fullmatch(ratio_term) for ratio_term in ratio_terms):
         raise UsageError(
-            f"invalid --proportions {text!r}", hint="Use a ratio such as 3:1, in pod order, or 'replicas'."
+            f"invalid --proportions {argument_text!r}",
+            hint="Use a ratio such as 3:1, in pod order, or 'replicas'.",
         )
-    return [int(number) for number in numbers]
+    return [int(ratio_term) for ratio_term in ratio_terms]

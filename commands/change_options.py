@@ -36,10 +36,12 @@ class SimulationFields(ChangeSetFields):
     rollout: RolloutMode
 
 
-def _change_option(kind: str, description: str) -> Any:
-    change_kind = CHANGE_SYNTAXES[kind]
-    text = f"{description} Example: {change_kind.quoted_example}"
-    return typer.Option(f"--{kind}", metavar=change_kind.metavar.strip("'"), help=text, show_default=False)
+def _change_option(change_type: str, description: str) -> Any:
+    change_kind = CHANGE_SYNTAXES[change_type]
+    help_text = f"{description} Example: {change_kind.quoted_example}"
+    return typer.Option(
+        f"--{change_type}", metavar=change_kind.metavar.strip("'"), help=help_text, show_default=False
+    )
 
 
 class ChangeOptions(Struct, frozen=True):
@@ -92,14 +94,14 @@ class ChangeOptions(Struct, frozen=True):
         ),
     ] = RolloutMode.ROLLING
 
-    def ordered_values(self, order: Sequence[str]) -> list[tuple[str, str]]:
+    def ordered_values(self, flag_order: Sequence[str]) -> list[tuple[str, str]]:
         """Return each change's kind and value in command-line order."""
-        lists = {
+        values_by_option = {
             name: getattr(self, name) or []
             for name in self.__struct_fields__
             if _change_kind(name) in CHANGE_SYNTAXES
         }
-        return [(_change_kind(name), text) for name, text in interleave_values(lists, order)]
+        return [(_change_kind(name), text) for name, text in interleave_values(values_by_option, flag_order)]
 
     def parse(self, change_args: Sequence[tuple[str, str]], namespace: str | None = None) -> list[Change]:
         """Parse the changes, using `namespace` for references that have none.
@@ -111,30 +113,35 @@ class ChangeOptions(Struct, frozen=True):
         from kschedctl.whatif.changes.change_text import parse_change
 
         context = self._context(namespace)
-        return [change for kind, text in change_args for change in parse_change(kind, text, context)]
+        return [
+            change for change_type, text in change_args for change in parse_change(change_type, text, context)
+        ]
 
     def change_texts(self, change_args: Sequence[tuple[str, str]]) -> list[str]:
         """Describe the changes for the report."""
         from kschedctl.whatif.changes.change_text import describe_change_argument
 
-        return [describe_change_argument(kind, text, self._context(None)) for kind, text in change_args]
+        return [
+            describe_change_argument(change_type, text, self._context(None))
+            for change_type, text in change_args
+        ]
 
     def change_set(
-        self, texts: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
+        self, change_args: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
     ) -> ChangeSetFields:
         """Return the request fields that every simulating command has. See `parse` for the errors."""
         return {
             "manifests": paths,
             "namespace": namespace,
-            "changes": self.parse(texts, namespace),
-            "change_texts": self.change_texts(texts),
+            "changes": self.parse(change_args, namespace),
+            "change_texts": self.change_texts(change_args),
         }
 
     def simulation(
-        self, texts: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
+        self, change_args: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
     ) -> SimulationFields:
         """Like `change_set`, for the commands whose request is a `SimulationOptions`."""
-        return {**self.change_set(texts, paths, namespace), "rollout": self.rollout}
+        return {**self.change_set(change_args, paths, namespace), "rollout": self.rollout}
 
     def _context(self, namespace: str | None) -> ChangeContext:
         from kschedctl.whatif.changes.change_context import ChangeContext
@@ -142,8 +149,8 @@ class ChangeOptions(Struct, frozen=True):
         return ChangeContext(fail_mode=self.fail_mode, rollout=self.rollout, namespace=namespace)
 
 
-def _change_kind(field: str) -> str:
-    return field.replace("_", "-")
+def _change_kind(field_name: str) -> str:
+    return field_name.replace("_", "-")
 
 
 class PreparedChanges(Struct, frozen=True):
@@ -153,9 +160,9 @@ class PreparedChanges(Struct, frozen=True):
     texts: Sequence[tuple[str, str]]
 
     @classmethod
-    def from_options(cls, options: ChangeOptions, order: Sequence[str]) -> PreparedChanges:
+    def from_options(cls, options: ChangeOptions, flag_order: Sequence[str]) -> PreparedChanges:
         """Collect the changes in command-line order."""
-        return cls(options, options.ordered_values(order))
+        return cls(options, options.ordered_values(flag_order))
 
     def apply_to(self, cluster: Cluster, namespace: str | None, *, has_manifests: bool = False) -> Cluster:
         """Return the cluster with the changes applied.

@@ -77,36 +77,36 @@ class SecondRunOptions(Struct, frozen=True):
         typer.Option("--to-feature-gates", metavar="A=true,B=false", help="Feature gates to compare with."),
     ] = ""
 
-    def cluster_options(self, first: ClusterOptions) -> ClusterOptions:
+    def cluster_options(self, first_run_options: ClusterOptions) -> ClusterOptions:
         """Return the cluster options of the second run."""
-        return replace(first, cluster=self.to_cluster) if self.to_cluster else first
+        return replace(first_run_options, cluster=self.to_cluster) if self.to_cluster else first_run_options
 
-    def scheduler_options(self, first: SchedulerOptions) -> SchedulerOptions:
+    def scheduler_options(self, first_run_options: SchedulerOptions) -> SchedulerOptions:
         """Return the scheduler options of the second run."""
         return replace(
-            first,
-            scheduler_config=self.to_config or first.scheduler_config,
-            kubernetes_version=self.to_version or first.kubernetes_version,
-            feature_gates=self.to_gates or first.feature_gates,
+            first_run_options,
+            scheduler_config=self.to_config or first_run_options.scheduler_config,
+            kubernetes_version=self.to_version or first_run_options.kubernetes_version,
+            feature_gates=self.to_gates or first_run_options.feature_gates,
         )
 
-    def label(self, *, changed: bool) -> str:
+    def label(self, *, has_changes: bool) -> str:
         """Return the second run's label for the report.
 
         Raises:
             UsageError: The two runs do not differ.
         """
-        parts = [path.name for path in self.to_cluster or ()]
-        parts += [self.to_config.name] if self.to_config else []
-        parts += [text for text in (self.to_version, self.to_gates) if text]
-        parts += ["changed"] if changed else []
-        if not parts:
+        label_parts = [path.name for path in self.to_cluster or ()]
+        label_parts += [self.to_config.name] if self.to_config else []
+        label_parts += [text for text in (self.to_version, self.to_gates) if text]
+        label_parts += ["changed"] if has_changes else []
+        if not label_parts:
             raise UsageError(
                 "nothing to compare with",
                 hint="Pass --to-version, --to-scheduler-config, --to-feature-gates, --to-cluster "
                 "or a change such as --drain.",
             )
-        return ", ".join(parts)
+        return ", ".join(label_parts)
 
 
 @app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
@@ -145,35 +145,41 @@ def compare(
     from .output import display_options, emit_chunks, exit_code, writer_for
     from .progress import progress_observer
 
-    write = writer_for(WRITERS, report.output)
+    write_report = writer_for(WRITERS, report.output)
     change_args = changes.ordered_values(option_order(context))
-    paths = candidates.paths(manifests)
-    labels = ("now", second_run.label(changed=bool(change_args)))
+    manifest_paths = candidates.paths(manifests)
+    run_labels = ("now", second_run.label(has_changes=bool(change_args)))
     with progress_observer(report) as observer:
-        first = load_cluster(
+        first_cluster = load_cluster(
             cluster,
             scheduler,
             observer,
-            other_paths=paths,
+            other_paths=manifest_paths,
             namespace=candidates.namespace,
             allowed=report.allowed,
         )
-        second = load_cluster(
+        second_cluster = load_cluster(
             second_run.cluster_options(cluster),
             second_run.scheduler_options(scheduler),
             observer,
-            other_paths=[*paths, *(second_run.to_cluster or ())],
+            other_paths=[*manifest_paths, *(second_run.to_cluster or ())],
             namespace=candidates.namespace,
             allowed=report.allowed,
         )
         request = ComparisonQuestion(
-            **changes.simulation(change_args, paths, candidates.namespace),
-            labels=labels,
+            **changes.simulation(change_args, manifest_paths, candidates.namespace),
+            labels=run_labels,
             anew=anew,
             preemption=preemption,
         )
-        stdin = sys.stdin.buffer.read() if "-" in paths else b""
-        result = run_request(first, second, request, stdin=stdin, observer=observer)
-    emit_chunks(write([result], display_options(report)), report)
-    code = exit_code(result, report)
-    return ExitCode.NO if code is ExitCode.YES and fail_on_change and not result.same else code
+        stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
+        comparison_report = run_request(
+            first_cluster, second_cluster, request, stdin=stdin_bytes, observer=observer
+        )
+    emit_chunks(write_report([comparison_report], display_options(report)), report)
+    verdict_exit_code = exit_code(comparison_report, report)
+    return (
+        ExitCode.NO
+        if verdict_exit_code is ExitCode.YES and fail_on_change and not comparison_report.same
+        else verdict_exit_code
+    )

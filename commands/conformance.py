@@ -91,8 +91,8 @@ def _measure_agreement(files: Sequence[GoldenFile]) -> Agreement:
 
     agreement = Agreement()
     for file in files:
-        for result in replay_cases(file, sys.stdin.buffer):
-            agreement.add(file.category, result)
+        for case_result in replay_cases(file, sys.stdin.buffer):
+            agreement.add(file.category, case_result)
     return agreement
 
 
@@ -102,7 +102,7 @@ def _emit_results(files: Sequence[GoldenFile]) -> None:
     from .output import emit as write
 
     for file in files:
-        for result in replay_cases(file, sys.stdin.buffer):
-            write(safe_json(json.dumps(result.output, ensure_ascii=False)))
-            if result.failure is not None:
-                print_stderr(f"{result.case.name}: {result.failure}: {result.reason}")
+        for case_result in replay_cases(file, sys.stdin.buffer):
+            write(safe_json(json.dumps(case_result.output, ensure_ascii=False)))
+            if case_result.failure is not None:
+                print_stderr(f"{case_result.case.name}: {case_result.failure}: {case_result.reason}")

@@ -137,18 +137,18 @@ def drain(
     from .progress import progress_observer
     from .timings import collect_timings
 
-    targets = [*(nodes or []), *(selector or [])]
-    if not targets:
+    node_targets = [*(nodes or []), *(selector or [])]
+    if not node_targets:
         raise UsageError("a node name or selector is required", hint="Use drain NODE or drain -l KEY=VALUE.")
     if not replace and (max_surge, max_unavailable) != (None, None):
         raise UsageError("--max-surge and --max-unavailable require --replace")
-    upgrade = UpgradeSettings(max_surge, max_unavailable) if replace else None
-    write = writer_for(WRITERS, report.output)
+    upgrade_settings = UpgradeSettings(max_surge, max_unavailable) if replace else None
+    write_report = writer_for(WRITERS, report.output)
     change_args = changes.ordered_values(option_order(context))
     with collect_timings(timing) as timings, progress_observer(report) as observer:
-        loaded = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed)
+        loaded_cluster = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed)
         request = DrainQuestion(
-            nodes=targets,
+            nodes=node_targets,
             **changes.simulation(change_args, (), namespace),
             force=force,
             preemption=preemption,
@@ -159,8 +159,8 @@ def drain(
             grace_period=grace_period,
             timeout=cluster.timeout if "timeout" in option_order(context) else None,
             skip_wait_for_delete_timeout=skip_wait,
-            upgrade=upgrade,
+            upgrade=upgrade_settings,
         )
-        result = run_request(loaded, request, observer=observer)
-    emit_chunks(write([result], display_options(report)), report)
-    return exit_code(result, report)
+        drain_report = run_request(loaded_cluster, request, observer=observer)
+    emit_chunks(write_report([drain_report], display_options(report)), report)
+    return exit_code(drain_report, report)

@@ -7,22 +7,22 @@ import math
 import typer
 
 
-def parse_seconds(text: str) -> float:
+def parse_seconds(duration_text: str) -> float:
     """Convert `90`, `90s` or `1m30s` to seconds."""
     try:
-        seconds = float(text)
+        seconds = float(duration_text)
     except ValueError:
         from kschedctl.scheduler.framework.configuration.duration import parse_duration
 
         try:
-            seconds = parse_duration(text) / 1e9
+            seconds = parse_duration(duration_text) / 1e9
         except ValueError:
             seconds = math.nan
     if math.isnan(seconds) or seconds < 0:
-        raise typer.BadParameter(f"expected a duration such as 30s, 5m or 1h30m, got {text!r}")
+        raise typer.BadParameter(f"expected a duration such as 30s, 5m or 1h30m, got {duration_text!r}")
     return seconds
 
 
-def parse_timeout(text: str) -> float:
+def parse_timeout(duration_text: str) -> float:
     """Convert a timeout to seconds. As in kubectl, 0 means no limit."""
-    return parse_seconds(text) or math.inf
+    return parse_seconds(duration_text) or math.inf

@@ -43,22 +43,22 @@ def run_guarded(command: Callable[[], Any], arguments: Sequence[str]) -> int:
     except KschedError as error:
         if isinstance(error, PluginError) and "--debug" in arguments:
             traceback.print_exc()
-        _report(error)
+        _print_error(error)
     except typer.Abort:
-        return _interrupted()
+        return _report_interrupt()
     except typer.TyperException as error:
         _report_usage(error)
     except KeyboardInterrupt:
-        return _interrupted()
+        return _report_interrupt()
     except ModuleNotFoundError as error:
-        if not _report_missing(error):
-            _report_internal(error, debug="--debug" in arguments)
+        if not _report_missing_library(error):
+            _report_internal_error(error, debug="--debug" in arguments)
     except Exception as error:
-        _report_internal(error, debug="--debug" in arguments)
+        _report_internal_error(error, debug="--debug" in arguments)
     return ExitCode.FAILED
 
 
-def _report(error: KschedError) -> None:
+def _print_error(error: KschedError) -> None:
     problems: Sequence[KschedError] = error.problems if isinstance(error, InputErrors) else (error,)
     for problem in problems[:_MAX_PROBLEMS]:
         print_stderr(str(problem), "error")
@@ -69,29 +69,30 @@ def _report(error: KschedError) -> None:
 
 
 def _report_usage(error: typer.TyperException) -> None:
-    similar = getattr(error, "possibilities", None)
-    text = error.message if similar else " ".join(error.format_message().split())
-    print_stderr(text[:1].lower() + text[1:].removesuffix("."), "error")
-    if similar:
-        print_stderr(f"did you mean {' or '.join(similar)}?", "hint")
+    suggested_names = getattr(error, "possibilities", None)
+    error_text = error.message if suggested_names else " ".join(error.format_message().split())
+    print_stderr(error_text[:1].lower() + error_text[1:].removesuffix("."), "error")
+    if suggested_names:
+        print_stderr(f"did you mean {' or '.join(suggested_names)}?", "hint")
     context = getattr(error, "ctx", None)
     if context is not None:
         print_stderr(f"see {context.command_path} --help", "hint")
 
 
-def _report_missing(error: ModuleNotFoundError) -> bool:
+def _report_missing_library(error: ModuleNotFoundError) -> bool:
     """Report a missing lazily imported library. Return False for any other module."""
-    library = (error.name or "").partition(".")[0]
-    if library not in _OPTIONAL_LIBRARIES:
+    library_name = (error.name or "").partition(".")[0]
+    if library_name not in _OPTIONAL_LIBRARIES:
         return False
     print_stderr(
-        f"{_OPTIONAL_LIBRARIES[library]} needs the library {library}, which is not installed", "error"
+        f"{_OPTIONAL_LIBRARIES[library_name]} needs the library {library_name}, which is not installed",
+        "error",
     )
-    print_stderr(f"pip install {library}", "hint")
+    print_stderr(f"pip install {library_name}", "hint")
     return True
 
 
-def _report_internal(error: Exception, *, debug: bool) -> None:
+def _report_internal_error(error: Exception, *, debug: bool) -> None:
     if debug:
         traceback.print_exc()
     print_stderr(f"internal error: {type(error).__name__}: {error}", "error")
@@ -99,6 +100,6 @@ def _report_internal(error: Exception, *, debug: bool) -> None:
     print_stderr(f"this is a bug in kschedctl, not in your input; {report_hint}", "hint")
 
 
-def _interrupted() -> int:
+def _report_interrupt() -> int:
     print_stderr("interrupted")
     return ExitCode.INTERRUPTED

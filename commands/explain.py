@@ -68,15 +68,15 @@ class NodeOptions(Struct, frozen=True):
         """Return the nodes to report in detail, or None if there are none."""
         from kschedctl.operations.node_details import NodeDetailSelection
 
-        patterns = self.node or ()
+        node_name_patterns = self.node or ()
         if not self.versus:
-            return NodeDetailSelection(patterns) if patterns else None
-        first, comma, second = self.versus.partition(",")
-        if not comma or not first or not second:
+            return NodeDetailSelection(node_name_patterns) if node_name_patterns else None
+        first_node_name, comma, second_node_name = self.versus.partition(",")
+        if not comma or not first_node_name or not second_node_name:
             raise UsageError(
                 f"--versus expects two node names, got {self.versus!r}", hint="Use --versus A,B."
             )
-        return NodeDetailSelection(patterns, (first.strip(), second.strip()))
+        return NodeDetailSelection(node_name_patterns, (first_node_name.strip(), second_node_name.strip()))
 
 
 class SuggestionOptions(Struct, frozen=True):
@@ -148,44 +148,60 @@ def explain(
     from .timings import collect_timings
 
     observer = observer_for(report)
-    prepared = PreparedChanges.from_options(changes, option_order(context))
+    prepared_changes = PreparedChanges.from_options(changes, option_order(context))
     if (versions := parse_version_pair(scheduler.kubernetes_version)) is not None:
         from .pod_selection import explain_with_versions
         from .versions import print_version_comparison
 
         version_results = explain_with_versions(
-            pods or [], candidates, cluster, scheduler, versions, observer, prepared, selector, report.allowed
+            pods or [],
+            candidates,
+            cluster,
+            scheduler,
+            versions,
+            observer,
+            prepared_changes,
+            selector,
+            report.allowed,
         )
         return print_version_comparison(version_results, report)
-    write = writer_for(WRITERS, report.output)
+    write_report = writer_for(WRITERS, report.output)
     costs, nodes = suggestions.fix_costs(), node_options.selected_nodes()
     with collect_timings(timing) as timings:
-        selection = select_pods(
+        selected_pods = select_pods(
             pods or [],
             candidates,
             cluster,
             scheduler,
             observer,
-            changes=prepared,
+            changes=prepared_changes,
             every_failure=True,
             selector=selector,
             timings=timings,
             with_not_started=True,
             allowed=report.allowed,
         )
-        node_count = selection.requests[0].cluster.session.cluster.nodes.count if selection.requests else 0
-        limits = (
-            FULL_LIMITS if suggestions.suggest else default_limits_for(len(selection.requests), node_count)
+        node_count = (
+            selected_pods.requests[0].cluster.session.cluster.nodes.count if selected_pods.requests else 0
         )
-        results = selection.evaluate(
+        search_limits = (
+            FULL_LIMITS
+            if suggestions.suggest
+            else default_limits_for(len(selected_pods.requests), node_count)
+        )
+        explanations = selected_pods.evaluate(
             partial(
                 explain_request,
-                search_limits=limits,
+                search_limits=search_limits,
                 fix_costs=costs,
                 detail_nodes=nodes,
-                with_node_capacities=report.includes_node_details and not selection.pending,
+                with_node_capacities=report.includes_node_details and not selected_pods.pending,
             )
         )
         return print_pod_results(
-            selection, chain(results, selection.not_started), write, explain_headline, report
+            selected_pods,
+            chain(explanations, selected_pods.not_started),
+            write_report,
+            explain_headline,
+            report,
         )

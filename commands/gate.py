@@ -90,8 +90,8 @@ def gate(
     from .output import display_options, emit_chunks, exit_code, writer_for
     from .progress import progress_observer
 
-    write = writer_for(WRITERS, report.output)
-    outputs = [
+    write_report = writer_for(WRITERS, report.output)
+    file_outputs = [
         (writer_for(WRITERS, output_format), path)
         for output_format, path in map(_parse_output_file, output_file or [])
     ]
@@ -103,7 +103,7 @@ def gate(
             cluster_options = ClusterOptions([Path(path) for path in paths]) if paths else cluster
             return load_cluster(cluster_options, scheduler, observer, allowed=report.allowed)
 
-        result = run_gate(
+        gate_report = run_gate(
             files,
             load,
             scheduling_options(scheduler),
@@ -113,29 +113,30 @@ def gate(
             observer=observer,
             workers=Workers(jobs, folder=os.environ.get(JOBLIB_FOLDER_VARIABLE, "")),
         )
-    for file_writer, path in outputs:
-        _write(
+    for file_writer, path in file_outputs:
+        _write_report_file(
             path,
             file_writer(
-                [result], DisplayOptions(width=120, allowed_caveats=display_options(report).allowed_caveats)
+                [gate_report],
+                DisplayOptions(width=120, allowed_caveats=display_options(report).allowed_caveats),
             ),
         )
-    emit_chunks(write([result], display_options(report)), report)
-    return exit_code(result, report)
+    emit_chunks(write_report([gate_report], display_options(report)), report)
+    return exit_code(gate_report, report)
 
 
-def _parse_output_file(text: str) -> tuple[Format, Path]:
-    name, equals, path = text.partition("=")
-    if not equals or not path or name not in list(Format):
+def _parse_output_file(output_file_argument: str) -> tuple[Format, Path]:
+    format_name, equals_sign, path = output_file_argument.partition("=")
+    if not equals_sign or not path or format_name not in list(Format):
         raise UsageError(
-            f"--output-file expects FORMAT=PATH, got {text!r}",
+            f"--output-file expects FORMAT=PATH, got {output_file_argument!r}",
             hint="Use any -o format, such as junit=report.xml.",
         )
-    return Format(name), Path(path)
+    return Format(format_name), Path(path)
 
 
-def _write(path: Path, pieces: Iterable[str]) -> None:
+def _write_report_file(path: Path, report_chunks: Iterable[str]) -> None:
     from kschedctl.sources.atomic_write import open_atomic
 
     with open_atomic(str(path)) as file:
-        file.write("".join(pieces).encode())
+        file.write("".join(report_chunks).encode())

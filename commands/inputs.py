@@ -99,23 +99,25 @@ def load_clusters(
     """Read the cluster once and return it with each scheduler version (see `load_cluster`)."""
     check_stdin(cluster, scheduler, other_paths)
     base_config = read_scheduler_config(scheduler)
-    configs = [replace(base_config, version=version) for version in versions]
-    for item in configs:
+    config_per_version = [replace(base_config, version=version) for version in versions]
+    for item in config_per_version:
         item.check()  # reject a bad configuration before the slow cluster read
     options = replace(scheduling_options(scheduler, every_failure=every_failure), timings=timings)
     with_autoscaling = _autoscaling_setup(scheduler)
-    loaded, source = _load_objects(cluster, namespace, observer, base_config)
+    loaded_objects, cluster_sources = _load_objects(cluster, namespace, observer, base_config)
     clusters = [
-        with_autoscaling(Cluster.of(loaded, source, item, options)).with_allowed_caveats(*allowed)
-        for item in configs
+        with_autoscaling(Cluster.of(loaded_objects, cluster_sources, item, options)).with_allowed_caveats(
+            *allowed
+        )
+        for item in config_per_version
     ]
-    if len(source) > len(cluster.cluster or ()) and (origin := loaded.snapshots[-1].origin):
+    if len(cluster_sources) > len(cluster.cluster or ()) and (origin := loaded_objects.snapshots[-1].origin):
         clusters = [replace(item, live_context=origin.context or "") for item in clusters]
     if cluster.pod_templates is not None:
         from kschedctl.sources.custom_workloads import load_pod_templates
 
-        templates = load_pod_templates(str(cluster.pod_templates))
-        clusters = [replace(item, pod_templates=templates) for item in clusters]
+        template_rules = load_pod_templates(str(cluster.pod_templates))
+        clusters = [replace(item, pod_templates=template_rules) for item in clusters]
     return [replace(item, transport=extender_transport(scheduler, item.scheduler)) for item in clusters]
 
 
@@ -125,7 +127,7 @@ def cluster_loader(
     """Return a caching cluster loader for sweeps. Given no paths, it loads the cluster in the options."""
     options, with_autoscaling = scheduling_options(scheduler), _autoscaling_setup(scheduler)
     loaded_by_paths: dict[tuple[str, ...], tuple[LoadedObjects, Sequence[str]]] = {}
-    transports: dict[bool, Transport | None] = {False: None}
+    transport_cache: dict[bool, Transport | None] = {False: None}
 
     def load_for_paths(paths: tuple[str, ...], scheduler_config: WrittenScheduler) -> Cluster:
         scheduler_config.check()
@@ -136,9 +138,9 @@ def cluster_loader(
             Cluster.of(*loaded_by_paths[paths], scheduler_config, options)
         ).with_allowed_caveats(*allowed)
         has_extenders = bool(loaded_cluster.scheduler.extenders)
-        if has_extenders not in transports:
-            transports[has_extenders] = extender_transport(scheduler, loaded_cluster.scheduler)
-        return replace(loaded_cluster, transport=transports[has_extenders])
+        if has_extenders not in transport_cache:
+            transport_cache[has_extenders] = extender_transport(scheduler, loaded_cluster.scheduler)
+        return replace(loaded_cluster, transport=transport_cache[has_extenders])
 
     return load_for_paths
 
@@ -238,25 +240,25 @@ def extender_transport(options: SchedulerOptions, configuration: SchedulerConfig
         UsageError: The recording does not exist.
         InputError: The recording is invalid.
     """
-    recording = options.extender_recording
-    if not options.allow_extenders and recording is None:
+    recording_path = options.extender_recording
+    if not options.allow_extenders and recording_path is None:
         return None
     from kschedctl.scheduler.extenders.recording import RecordingTransport, ReplayTransport
 
     if not options.allow_extenders:
-        assert recording is not None
-        if not os.path.exists(recording):
+        assert recording_path is not None
+        if not os.path.exists(recording_path):
             hint = "Add --allow-extenders to call the extenders and record their responses."
-            raise UsageError(f"extender recording {recording} not found", hint=hint)
-        return ReplayTransport(recording)
+            raise UsageError(f"extender recording {recording_path} not found", hint=hint)
+        return ReplayTransport(recording_path)
     from kschedctl.scheduler.extenders.http import HttpTransport, extender_hosts
 
     if configuration.extenders:
-        addresses = ", ".join(extender_hosts(configuration.extenders))
-        print_stderr(f"sending pods and nodes to extenders at {addresses}")
-    http = HttpTransport()
-    atexit.register(http.close)
-    return http if recording is None else RecordingTransport(http, recording)
+        extender_addresses = ", ".join(extender_hosts(configuration.extenders))
+        print_stderr(f"sending pods and nodes to extenders at {extender_addresses}")
+    http_transport = HttpTransport()
+    atexit.register(http_transport.close)
+    return http_transport if recording_path is None else RecordingTransport(http_transport, recording_path)
 
 
 def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
@@ -266,14 +268,14 @@ def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
     """
     names_only = not any(map(os.path.isfile, arguments))
     if len(arguments) > 1 and names_only and find_kind(arguments[0]) and not os.path.exists(arguments[0]):
-        kind, *names = arguments
-        parts = (name.rpartition("/") for name in names)
-        return [], [f"{namespace}{slash}{kind}/{name}" for namespace, slash, name in parts]
-    references = [argument for argument in arguments if _is_reference(argument)]
-    return [argument for argument in arguments if argument not in references], references
+        kind, *object_names = arguments
+        split_names = (name.rpartition("/") for name in object_names)
+        return [], [f"{namespace}{slash}{kind}/{name}" for namespace, slash, name in split_names]
+    object_references = [argument for argument in arguments if _is_object_reference(argument)]
+    return [argument for argument in arguments if argument not in object_references], object_references
 
 
-def _is_reference(argument: str) -> bool:
+def _is_object_reference(argument: str) -> bool:
     # A mistyped file name must be reported as a missing file, not as a missing pod.
     if os.path.exists(argument) or (argument.endswith(_FILE_SUFFIXES) and not argument.startswith("pod/")):
         return False

@@ -51,36 +51,39 @@ def normalize_kubectl_options(arguments: Sequence[str], options: Sequence[TyperO
     Raises:
         UsageError: A boolean flag has an invalid value.
     """
-    by_name = {name: option for option in options for name in (*option.opts, *option.secondary_opts)}
-    end = list(arguments).index("--") if "--" in arguments else len(arguments)
-    normalized: list[str] = []
-    for argument in arguments[:end]:
-        name, equals, value = argument.partition("=")
-        option = by_name.get(name) if equals else None
+    option_by_flag = {
+        flag_name: option for option in options for flag_name in (*option.opts, *option.secondary_opts)
+    }
+    end_of_options = list(arguments).index("--") if "--" in arguments else len(arguments)
+    normalized_arguments: list[str] = []
+    for argument in arguments[:end_of_options]:
+        flag_name, equals_sign, flag_value = argument.partition("=")
+        option = option_by_flag.get(flag_name) if equals_sign else None
         if option is None:
-            normalized.append(argument)
+            normalized_arguments.append(argument)
         elif not option.is_flag:
-            normalized += [name, value] if not name.startswith("--") else [argument]
+            normalized_arguments += [flag_name, flag_value] if not flag_name.startswith("--") else [argument]
         else:
-            normalized += _normalize_flag(name, value, option)
-    return [*normalized, *arguments[end:]]
+            normalized_arguments += _normalize_flag(flag_name, flag_value, option)
+    return [*normalized_arguments, *arguments[end_of_options:]]
 
 
-def _normalize_flag(name: str, value: str, option: TyperOption) -> list[str]:
+def _normalize_flag(flag_name: str, flag_value: str, option: TyperOption) -> list[str]:
     """Rewrite `--flag=VALUE` as the flag, its negation, or nothing."""
-    if name == _DRY_RUN and value in _DRY_RUN_MODES:
-        return [name]
-    if name == _DRY_RUN and value in ("none", "false"):
+    if flag_name == _DRY_RUN and flag_value in _DRY_RUN_MODES:
+        return [flag_name]
+    if flag_name == _DRY_RUN and flag_value in ("none", "false"):
         raise UsageError(
-            f"--dry-run={value} is not supported: kschedctl never modifies a cluster",
+            f"--dry-run={flag_value} is not supported: kschedctl never modifies a cluster",
             hint="Omit the flag; every run is a dry run.",
         )
-    if value not in _BOOLEANS:
-        accepted = ", ".join((*_DRY_RUN_MODES, "true") if name == _DRY_RUN else _BOOLEANS)
+    if flag_value not in _BOOLEANS:
+        accepted_values = ", ".join((*_DRY_RUN_MODES, "true") if flag_name == _DRY_RUN else _BOOLEANS)
         raise UsageError(
-            f"{name}={value}: {name} accepts only {accepted}", hint=f"Use {name} without a value."
+            f"{flag_name}={flag_value}: {flag_name} accepts only {accepted_values}",
+            hint=f"Use {flag_name} without a value.",
         )
-    if _BOOLEANS[value]:
-        return [name]
-    opposite = option.secondary_opts if name in option.opts else option.opts
-    return opposite[:1]
+    if _BOOLEANS[flag_value]:
+        return [flag_name]
+    opposite_flags = option.secondary_opts if flag_name in option.opts else option.opts
+    return opposite_flags[:1]

@@ -26,36 +26,36 @@ def render(directory: str) -> RenderedManifests:
         raise UsageError(
             f"-k {directory!r}: not a directory", hint="Pass the directory that contains kustomization.yaml."
         )
-    name, program = _find_renderer()
-    command = f"{name} {_RENDERERS[name]} {directory}"
+    renderer_name, renderer_path = _find_renderer()
+    command_text = f"{renderer_name} {_RENDERERS[renderer_name]} {directory}"
     try:
         # An absolute path cannot be mistaken for an option or a Git URL.
-        result = subprocess.run(
-            [program, _RENDERERS[name], os.path.abspath(directory)],
+        completed_process = subprocess.run(
+            [renderer_path, _RENDERERS[renderer_name], os.path.abspath(directory)],
             stdin=subprocess.DEVNULL,
             capture_output=True,
             check=False,
         )
     except OSError as error:
-        raise InputError(f"cannot run {program}: {error.strerror}") from None
-    messages = result.stderr.decode(errors="replace").strip().splitlines()
-    if result.returncode:
-        reason = " ".join(messages) or f"exit code {result.returncode}"
+        raise InputError(f"cannot run {renderer_path}: {error.strerror}") from None
+    stderr_lines = completed_process.stderr.decode(errors="replace").strip().splitlines()
+    if completed_process.returncode:
+        reason = " ".join(stderr_lines) or f"exit code {completed_process.returncode}"
         raise InputError(
-            f"`{command}` failed: {reason}",
+            f"`{command_text}` failed: {reason}",
             hint="If the build needs flags such as --enable-helm, run it yourself and pipe it to -f -.",
         )
-    for message in messages:
-        print_stderr(message, name)
+    for stderr_line in stderr_lines:
+        print_stderr(stderr_line, renderer_name)
     manifests = RenderedManifests(KUSTOMIZE_PREFIX + directory)
-    manifests.content = result.stdout
+    manifests.content = completed_process.stdout
     return manifests
 
 
 def _find_renderer() -> tuple[str, str]:
-    for name in _RENDERERS:
-        if program := shutil.which(name):
-            return name, program
+    for renderer_name in _RENDERERS:
+        if renderer_path := shutil.which(renderer_name):
+            return renderer_name, renderer_path
     raise UsageError(
         "-k requires kustomize or kubectl on PATH", hint="Install either, or pass rendered manifests with -f."
     )

@@ -17,64 +17,74 @@ from msgspec import NODEFAULT, Struct
 
 def expand_option_groups(command: Callable[..., int]) -> Callable[..., int]:
     """Expand each struct parameter of a command into one option per field."""
-    hints = get_type_hints(command, include_extras=True)
-    groups: dict[str, Any] = {
-        name: _unannotated(hint) for name, hint in hints.items() if _is_group(_unannotated(hint))
+    type_hints = get_type_hints(command, include_extras=True)
+    group_type_by_name: dict[str, Any] = {
+        name: _unannotated(type_hint)
+        for name, type_hint in type_hints.items()
+        if _is_option_group(_unannotated(type_hint))
     }
     parameters = []
     for name, parameter in inspect.signature(command).parameters.items():
-        if name in groups:
-            parameters += _group_parameters(groups[name], hints[name])
+        if name in group_type_by_name:
+            parameters += _group_parameters(group_type_by_name[name], type_hints[name])
         else:
             keyword_only = inspect.Parameter.KEYWORD_ONLY
-            parameters.append(parameter.replace(annotation=hints[name], kind=keyword_only))
+            parameters.append(parameter.replace(annotation=type_hints[name], kind=keyword_only))
 
     @functools.wraps(command)
-    def call(**values: Any) -> int:
-        for name, group in groups.items():
-            values[name] = group(**{field: values.pop(field) for field in group.__struct_fields__})
-        return command(**values)
+    def call_with_groups(**option_values: Any) -> int:
+        for name, option_group in group_type_by_name.items():
+            option_values[name] = option_group(
+                **{field: option_values.pop(field) for field in option_group.__struct_fields__}
+            )
+        return command(**option_values)
 
-    call.__signature__ = inspect.Signature(parameters, return_annotation=int)  # type: ignore[attr-defined]
-    del call.__wrapped__
-    call.__annotations__ = {p.name: p.annotation for p in parameters}
-    return call
-
-
-def _is_group(kind: Any) -> bool:
-    return isinstance(kind, type) and issubclass(kind, Struct)
-
-
-def _unannotated(hint: Any) -> Any:
-    return get_args(hint)[0] if get_origin(hint) is Annotated else hint
+    call_with_groups.__signature__ = inspect.Signature(parameters, return_annotation=int)  # type: ignore[attr-defined]
+    del call_with_groups.__wrapped__
+    call_with_groups.__annotations__ = {
+        signature_parameter.name: signature_parameter.annotation for signature_parameter in parameters
+    }
+    return call_with_groups
 
 
-def _group_parameters(group: Any, hint: Any) -> list[inspect.Parameter]:
-    hints = get_type_hints(group, include_extras=True)
-    for overrides in get_args(hint)[1:]:
+def _is_option_group(annotated_type: Any) -> bool:
+    return isinstance(annotated_type, type) and issubclass(annotated_type, Struct)
+
+
+def _unannotated(type_hint: Any) -> Any:
+    return get_args(type_hint)[0] if get_origin(type_hint) is Annotated else type_hint
+
+
+def _group_parameters(option_group: Any, type_hint: Any) -> list[inspect.Parameter]:
+    type_hints = get_type_hints(option_group, include_extras=True)
+    for overrides in get_args(type_hint)[1:]:
         assert isinstance(overrides, Mapping), "group annotations must map field names to options"
-        hints |= overrides
-    heading = (inspect.getdoc(group) or "Options").splitlines()[0].rstrip(".")
+        type_hints |= overrides
+    heading = (inspect.getdoc(option_group) or "Options").splitlines()[0].rstrip(".")
     # `structs.fields` would evaluate all annotations again.
-    defaults = dict(zip(reversed(group.__struct_fields__), reversed(group.__struct_defaults__), strict=False))
+    default_by_field = dict(
+        zip(
+            reversed(option_group.__struct_fields__), reversed(option_group.__struct_defaults__), strict=False
+        )
+    )
     return [
         inspect.Parameter(
             name,
             inspect.Parameter.KEYWORD_ONLY,
-            default=_default(defaults.get(name, NODEFAULT)),
-            annotation=_with_heading(heading, hints[name]),
+            default=_parameter_default(default_by_field.get(name, NODEFAULT)),
+            annotation=_with_heading(heading, type_hints[name]),
         )
-        for name in group.__struct_fields__
+        for name in option_group.__struct_fields__
     ]
 
 
-def _with_heading(heading: str, hint: Any) -> Any:
+def _with_heading(heading: str, type_hint: Any) -> Any:
     """Return a copy of a field's option that is listed under `heading`, unless it has its own."""
-    kind, option, *rest = get_args(hint)
+    annotated_type, option, *extra_metadata = get_args(type_hint)
     option = copy(option)
     option.rich_help_panel = option.rich_help_panel or heading
-    return Annotated[kind, option, *rest]
+    return Annotated[annotated_type, option, *extra_metadata]
 
 
-def _default(value: Any) -> Any:
+def _parameter_default(value: Any) -> Any:
     return inspect.Parameter.empty if value is NODEFAULT else value

@@ -24,8 +24,8 @@ class OrderedCommand(KubectlStyleCommand):
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
         """Record the option order, then parse."""
         args = self.normalize_args(args)
-        _, _, order = self.make_parser(ctx).parse_args(args=list(args))
-        ctx.meta[_ORDER_KEY] = [parameter.name for parameter in order]
+        _, _, flag_order = self.make_parser(ctx).parse_args(args=list(args))
+        ctx.meta[_ORDER_KEY] = [parameter.name for parameter in flag_order]
         return super().parse_args(ctx, args)
 
 
@@ -34,12 +34,18 @@ def option_order(context: typer.Context) -> list[str]:
     return list(context.meta.get(_ORDER_KEY, []))
 
 
-def interleave_values(values: Mapping[str, Sequence[V]], order: Sequence[str]) -> list[tuple[str, V]]:
+def interleave_values(
+    values_by_option: Mapping[str, Sequence[V]], flag_order: Sequence[str]
+) -> list[tuple[str, V]]:
     """Interleave the values of repeatable options in the order returned by `option_order`."""
-    used: Counter[str] = Counter()
-    ordered: list[tuple[str, V]] = []
-    for name in order:
-        if name in values and used[name] < len(values[name]):
-            ordered.append((name, values[name][used[name]]))
-            used[name] += 1
-    return ordered
+    used_count_by_option: Counter[str] = Counter()
+    ordered_values: list[tuple[str, V]] = []
+    for option_name in flag_order:
+        if option_name in values_by_option and used_count_by_option[option_name] < len(
+            values_by_option[option_name]
+        ):
+            ordered_values.append(
+                (option_name, values_by_option[option_name][used_count_by_option[option_name]])
+            )
+            used_count_by_option[option_name] += 1
+    return ordered_values

@@ -179,11 +179,11 @@ class ClusterOptions(Struct, frozen=True):
     ] = None
 
 
-def parse_namespace(text: str) -> str | None:
+def parse_namespace(argument_text: str) -> str | None:
     """Validate a namespace name. As in kubectl, an empty value means that none is set."""
-    if text and not _NAMESPACE.fullmatch(text):
-        raise typer.BadParameter(f"{text!r} is not a valid namespace name")
-    return text or None
+    if argument_text and not _NAMESPACE.fullmatch(argument_text):
+        raise typer.BadParameter(f"{argument_text!r} is not a valid namespace name")
+    return argument_text or None
 
 
 Namespace = Annotated[
@@ -203,7 +203,10 @@ def mark_recursive(paths: Iterable[Path | str], *, recursive: bool) -> list[str]
     from kschedctl.sources.content import RECURSIVE_SUFFIX
 
     path_texts = [str(path) for path in paths]
-    return [t.rstrip("/") + RECURSIVE_SUFFIX if recursive and os.path.isdir(t) else t for t in path_texts]
+    return [
+        path_text.rstrip("/") + RECURSIVE_SUFFIX if recursive and os.path.isdir(path_text) else path_text
+        for path_text in path_texts
+    ]
 
 
 class ManifestOptions(Struct, frozen=True):
@@ -322,31 +325,31 @@ class SchedulerOptions(Struct, frozen=True):
     ] = None
 
 
-def output_option(supported: Iterable[Format]) -> Any:
+def output_option(supported_formats: Iterable[Format]) -> Any:
     """Build an `--output` option that accepts, lists and completes only these formats."""
-    names = [str(output_format) for output_format in supported]
+    format_names = [str(output_format) for output_format in supported_formats]
 
-    def parse(text: str) -> Format:
-        if text not in names:
-            raise typer.BadParameter(f"{text!r} is not one of {', '.join(names)}")
-        return Format(text)
+    def parse_format(argument_text: str) -> Format:
+        if argument_text not in format_names:
+            raise typer.BadParameter(f"{argument_text!r} is not one of {', '.join(format_names)}")
+        return Format(argument_text)
 
-    def complete(incomplete: str) -> list[str]:
-        return [name for name in names if name.startswith(incomplete)]
+    def complete_format(incomplete: str) -> list[str]:
+        return [name for name in format_names if name.startswith(incomplete)]
 
     return typer.Option(
         "--output",
         "-o",
         metavar="FORMAT",
-        parser=parse,
-        autocompletion=complete,
-        help=f"Output format. One of {', '.join(names)}.",
+        parser=parse_format,
+        autocompletion=complete_format,
+        help=f"Output format. One of {', '.join(format_names)}.",
     )
 
 
-def output_formats(supported: Iterable[Format]) -> Mapping[str, Any]:
+def output_formats(supported_formats: Iterable[Format]) -> Mapping[str, Any]:
     """Return the annotation that sets a command's output formats (see `option_groups`)."""
-    return {"output": Annotated[Format, output_option(supported)]}
+    return {"output": Annotated[Format, output_option(supported_formats)]}
 
 
 class OutputOptions(Struct, frozen=True):
@@ -374,8 +377,8 @@ class HtmlOutputOptions(OutputOptions, frozen=True):
         """Make `--open` imply HTML, and reject any other explicit format."""
         if not self.open_it:
             return
-        default = next(field.default for field in fields(self) if field.name == "output")
-        if self.output not in (default, Format.HTML):
+        default_format = next(field.default for field in fields(self) if field.name == "output")
+        if self.output not in (default_format, Format.HTML):
             raise UsageError("--open requires -o html")
         force_setattr(self, "output", Format.HTML)
 

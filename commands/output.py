@@ -42,28 +42,28 @@ def emit(text: str) -> None:
     sys.stdout.flush()
 
 
-def emit_chunks(pieces: Iterable[str], options: OutputOptions) -> None:
+def emit_chunks(output_chunks: Iterable[str], options: OutputOptions) -> None:
     """Stream a report to stdout, or open it in a browser. Each piece consists of whole lines."""
     if isinstance(options, HtmlOutputOptions) and options.open_it:
         from .browser import open_page
 
-        open_page(pieces)
+        open_page(output_chunks)
         return
     if options.output not in _TERMINAL_FORMATS:
         use_utf8()
-    for piece in pieces:
-        sys.stdout.write(piece)
+    for output_chunk in output_chunks:
+        sys.stdout.write(output_chunk)
         sys.stdout.flush()
 
 
 def display_options(options: OutputOptions) -> DisplayOptions:
     """Choose the width, color and character set for stdout."""
-    terminal = sys.stdout.isatty()
-    color = terminal and not options.no_color and not os.environ.get("NO_COLOR")
+    is_terminal = sys.stdout.isatty()
+    use_color = is_terminal and not options.no_color and not os.environ.get("NO_COLOR")
     width = min(max(60, shutil.get_terminal_size((80, 24)).columns), _MAX_WIDTH)
     return DisplayOptions(
         width=_QUIET_WIDTH if options.quiet else width,
-        color=color and os.environ.get("TERM") != "dumb",
+        color=use_color and os.environ.get("TERM") != "dumb",
         unicode=options.output not in _TERMINAL_FORMATS
         or (sys.stdout.encoding or "").lower().startswith("utf"),
         quiet=options.quiet,
@@ -106,21 +106,25 @@ class ReportedAnswers:
 
         Pods that could not be evaluated and version mismatches go to stderr, so that `-q` cannot hide them.
         """
-        answer, is_blocked = worst_answer(self._answers), any(caveat.blocks for caveat in self._caveats)
-        code = ExitCode.NO if is_blocked and answer != "error" else _EXIT_CODES[answer]
-        unevaluated = dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == "not-judged")
-        for text in unevaluated:
-            print_stderr(text, "error" if code is ExitCode.FAILED else "warning")
-        if unevaluated:
+        result, is_blocked = worst_answer(self._answers), any(caveat.blocks for caveat in self._caveats)
+        verdict_exit_code = ExitCode.NO if is_blocked and result != "error" else _EXIT_CODES[result]
+        unevaluated_messages = dict.fromkeys(
+            caveat.message for caveat in self._caveats if caveat.code == "not-judged"
+        )
+        for text in unevaluated_messages:
+            print_stderr(text, "error" if verdict_exit_code is ExitCode.FAILED else "warning")
+        if unevaluated_messages:
             print_stderr("`kschedctl snapshot rbac` prints the required permissions", "hint")
         for text in dict.fromkeys(
-            c.message for c in self._caveats if options.quiet and c.code == "other-version"
+            reported_caveat.message
+            for reported_caveat in self._caveats
+            if options.quiet and reported_caveat.code == "other-version"
         ):
             print_stderr(text, "warning")
-        unknowns = [caveat for caveat in self._caveats if caveat.is_open]
-        if not options.strict_caveats or not unknowns or is_blocked:
-            return code
-        for text in dict.fromkeys(map(_strict_error, unknowns)):
+        open_caveats = [caveat for caveat in self._caveats if caveat.is_open]
+        if not options.strict_caveats or not open_caveats or is_blocked:
+            return verdict_exit_code
+        for text in dict.fromkeys(map(_strict_error, open_caveats)):
             print_stderr(text, "error")
         return ExitCode.FAILED
 
@@ -145,19 +149,19 @@ class _StderrObserver:
     """An observer that prints to stderr."""
 
     def __init__(self, *, notes: bool) -> None:
-        self._notes = notes
-        self._warnings: set[str] = set()
+        self._prints_notes = notes
+        self._printed_warnings: set[str] = set()
 
     def progress(self, what: str, done: int, total: int | None) -> None:
         """Ignore progress."""
 
     def warning(self, text: str) -> None:
         """Print a warning once, even if its file is read repeatedly."""
-        if text not in self._warnings:
-            self._warnings.add(text)
+        if text not in self._printed_warnings:
+            self._printed_warnings.add(text)
             print_stderr(text, "warning")
 
     def note(self, text: str) -> None:
         """Print a note if notes are enabled."""
-        if self._notes:
+        if self._prints_notes:
             print_stderr(text, "note")

@@ -99,13 +99,13 @@ class SpareCapacityOptions(Struct, frozen=True):
 
     def failures_to_survive(self, kind: str) -> int:
         """Return the `--survive` count for `nodes` or `zones`, or 0 if it is not set."""
-        count = 0
-        for text in self.survive or ():
-            parts = _SURVIVE_PATTERN.fullmatch(text)
-            if parts is None:
-                raise UsageError(f"--survive expects nodes=N or zones=N, got {text!r}")
-            count = int(parts["count"]) if parts["kind"] == kind else count
-        return count
+        failure_count = 0
+        for argument_text in self.survive or ():
+            survive_match = _SURVIVE_PATTERN.fullmatch(argument_text)
+            if survive_match is None:
+                raise UsageError(f"--survive expects nodes=N or zones=N, got {argument_text!r}")
+            failure_count = int(survive_match["count"]) if survive_match["kind"] == kind else failure_count
+        return failure_count
 
 
 class ShrinkOptions(Struct, frozen=True):
@@ -160,15 +160,15 @@ def plan(
     from .progress import progress_observer
 
     _check_options(prices, shrink_options, scheduler)
-    write = writer_for(
+    write_report = writer_for(
         REPORT_KINDS["Consolidation" if shrink_options.shrink else "NodePlan"].writers, report.output
     )
     change_args = changes.ordered_values(option_order(context))
-    paths = candidates.paths(manifests)
+    manifest_paths = candidates.paths(manifests)
     failure_counts = {kind: spare.failures_to_survive(kind) for kind in ("nodes", "zones")}
-    other_paths = [*filter(None, [prices.catalogue]), *paths]
+    other_paths = [*filter(None, [prices.catalogue]), *manifest_paths]
     with progress_observer(report) as observer:
-        loaded = load_cluster(
+        loaded_cluster = load_cluster(
             cluster,
             scheduler,
             observer,
@@ -177,17 +177,17 @@ def plan(
             allowed=report.allowed,
         )
         shared_args: _SharedRequestArgs = {
-            **changes.simulation(change_args, paths, candidates.namespace),
-            "headroom": [parse_headroom(text) for text in spare.headroom or []],
+            **changes.simulation(change_args, manifest_paths, candidates.namespace),
+            "headroom": [parse_headroom(argument_text) for argument_text in spare.headroom or []],
             "survive_nodes": failure_counts["nodes"],
             "survive_zones": failure_counts["zones"],
             "fail_mode": changes.fail_mode,
         }
-        result = _run_plan(
-            loaded, shared_args, prices, shrink_options, observer, ignore_pending=ignore_pending
+        plan_report = _run_plan(
+            loaded_cluster, shared_args, prices, shrink_options, observer, ignore_pending=ignore_pending
         )
-    emit_chunks(write([result], display_options(report)), report)
-    return exit_code(result, report)
+    emit_chunks(write_report([plan_report], display_options(report)), report)
+    return exit_code(plan_report, report)
 
 
 class _SharedRequestArgs(SimulationFields):
@@ -214,19 +214,19 @@ def _run_plan(
     from kschedctl.operations.plan import plan as plan_nodes
     from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS
 
-    catalogue, trials, stdin = prices.catalogue, prices.trials, sys.stdin.buffer
+    catalogue, max_trials, stdin = prices.catalogue, prices.trials, sys.stdin.buffer
     if shrink_options.shrink:
         shrink_request = ConsolidationQuestion(
             catalogue=catalogue,
             keep=shrink_options.keep or [],
-            most_walks=trials or DEFAULT_MAX_REMOVAL_ORDERS,
+            most_walks=max_trials or DEFAULT_MAX_REMOVAL_ORDERS,
             **shared_args,
         )
         return consolidate(cluster, shrink_request, stdin=stdin, observer=observer)
     plan_request = PlanQuestion(
         catalogue=catalogue or "",
         max_cost=prices.max_cost,
-        most_trials=trials or _MAX_MIXES,
+        most_trials=max_trials or _MAX_MIXES,
         ignore_pending=ignore_pending,
         **shared_args,
     )

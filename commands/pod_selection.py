@@ -86,14 +86,14 @@ class _OutcomeRecorder(Struct, Generic[A], frozen=True):
     verdicts: ReportedAnswers
 
     def __iter__(self) -> Iterator[A]:
-        for result in self.results:
-            self.verdicts.add(result)
-            yield result
+        for pod_report in self.results:
+            self.verdicts.add(pod_report)
+            yield pod_report
 
 
 def select_pods(
     arguments: Sequence[str],
-    candidates: ManifestOptions,
+    manifest_options: ManifestOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
     observer: Observer,
@@ -111,38 +111,46 @@ def select_pods(
     Raises:
         KschedError: An input is invalid, or the selection matches no pod.
     """
-    paths, references = _split_pod_arguments(arguments, candidates, selector)
-    loaded = load_cluster(
+    manifest_paths, object_references = _split_pod_arguments(arguments, manifest_options, selector)
+    loaded_cluster = load_cluster(
         cluster,
         scheduler,
         observer,
-        other_paths=paths,
+        other_paths=manifest_paths,
         every_failure=every_failure,
-        namespace=_fallback_namespace(candidates),
+        namespace=_fallback_namespace(manifest_options),
         timings=timings,
         allowed=allowed,
     )
-    loaded = changes.apply_to(loaded, candidates.namespace, has_manifests=bool(paths))
-    namespace = None if candidates.all_namespaces else candidates.namespace
+    loaded_cluster = changes.apply_to(
+        loaded_cluster, manifest_options.namespace, has_manifests=bool(manifest_paths)
+    )
+    namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     if selector:
-        return _selection_for_pods(loaded, _select_by_label(loaded, selector, candidates))
-    if not paths and not references:
+        return _selection_for_pods(
+            loaded_cluster, _select_by_label(loaded_cluster, selector, manifest_options)
+        )
+    if not manifest_paths and not object_references:
         namespace = explicit_namespace(namespace)
-        pending = requests_for_pending_pods(loaded, namespace)
-        not_started = explain_not_started(loaded, namespace) if with_not_started else []
-        resizes = requests_for_resizes(loaded, namespace) if with_resizes else []
+        pending_requests = requests_for_pending_pods(loaded_cluster, namespace)
+        not_started = explain_not_started(loaded_cluster, namespace) if with_not_started else []
+        resize_requests = requests_for_resizes(loaded_cluster, namespace) if with_resizes else []
         if (
-            not (pending or not_started or resizes)
-            and (namespace_error := _wrong_namespace_error(loaded, namespace)) is not None
+            not (pending_requests or not_started or resize_requests)
+            and (namespace_error := _wrong_namespace_error(loaded_cluster, namespace)) is not None
         ):
             raise namespace_error
-        return SelectedPods(pending, pending=True, not_started=not_started, resizes=resizes)
-    return SelectedPods(_pod_requests(loaded, paths, references, namespace, sys.stdin.buffer, observer))
+        return SelectedPods(pending_requests, pending=True, not_started=not_started, resizes=resize_requests)
+    return SelectedPods(
+        _pod_requests(
+            loaded_cluster, manifest_paths, object_references, namespace, sys.stdin.buffer, observer
+        )
+    )
 
 
 def explain_with_versions(
     arguments: Sequence[str],
-    candidates: ManifestOptions,
+    manifest_options: ManifestOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
     versions: tuple[str, str],
@@ -158,85 +166,123 @@ def explain_with_versions(
         pending_requests_by_version,
     )
 
-    paths, references = _split_pod_arguments(arguments, candidates, selector)
-    before, after = load_clusters(
+    manifest_paths, object_references = _split_pod_arguments(arguments, manifest_options, selector)
+    first_version_cluster, second_version_cluster = load_clusters(
         cluster,
         scheduler,
         observer,
         versions,
-        other_paths=paths,
+        other_paths=manifest_paths,
         every_failure=True,
-        namespace=_fallback_namespace(candidates),
+        namespace=_fallback_namespace(manifest_options),
         allowed=allowed,
     )
-    before, after = (
-        changes.apply_to(version_cluster, candidates.namespace, has_manifests=bool(paths))
-        for version_cluster in (before, after)
+    first_version_cluster, second_version_cluster = (
+        changes.apply_to(version_cluster, manifest_options.namespace, has_manifests=bool(manifest_paths))
+        for version_cluster in (first_version_cluster, second_version_cluster)
     )
-    namespace = None if candidates.all_namespaces else candidates.namespace
+    namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     if selector:
-        references = [
-            f"{pod.namespace}/pod/{pod.name}" for pod in _select_by_label(before, selector, candidates)
+        object_references = [
+            f"{pod.namespace}/pod/{pod.name}"
+            for pod in _select_by_label(first_version_cluster, selector, manifest_options)
         ]
-    if not paths and not references:
+    if not manifest_paths and not object_references:
         namespace = explicit_namespace(namespace)
-        pending = pending_requests_by_version((before, after), namespace)
-        if not pending[0] and (namespace_error := _wrong_namespace_error(before, namespace)) is not None:
+        pending_requests = pending_requests_by_version(
+            (first_version_cluster, second_version_cluster), namespace
+        )
+        if (
+            not pending_requests[0]
+            and (namespace_error := _wrong_namespace_error(first_version_cluster, namespace)) is not None
+        ):
             raise namespace_error
-        return explain_in_versions(pending)
-    stdin = sys.stdin.buffer.read() if "-" in paths else b""
+        return explain_in_versions(pending_requests)
+    stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
     requests = [
-        _pod_requests(version_cluster, paths, references, namespace, BytesIO(stdin), version_observer)
-        for version_cluster, version_observer in ((before, observer), (after, SILENT))
+        _pod_requests(
+            version_cluster,
+            manifest_paths,
+            object_references,
+            namespace,
+            BytesIO(stdin_bytes),
+            version_observer,
+        )
+        for version_cluster, version_observer in (
+            (first_version_cluster, observer),
+            (second_version_cluster, SILENT),
+        )
     ]
-    api_changes = manifest_api_changes((before, after), paths, namespace, stdin) if paths else []
+    api_changes = (
+        manifest_api_changes(
+            (first_version_cluster, second_version_cluster), manifest_paths, namespace, stdin_bytes
+        )
+        if manifest_paths
+        else []
+    )
     return explain_in_versions((requests[0], requests[1]), api_changes)
 
 
-def _fallback_namespace(candidates: ManifestOptions) -> str:
+def _fallback_namespace(manifest_options: ManifestOptions) -> str:
     """Return the namespace to read if cluster-wide listing is forbidden.
 
     For single pods, the context's namespace counts as explicit. Other commands read a partial cluster only with `-n`.
     """
-    return str(candidates.namespace or "")
+    return str(manifest_options.namespace or "")
 
 
 def _pod_requests(
-    loaded: Cluster,
-    paths: Sequence[str],
-    references: Sequence[str],
+    loaded_cluster: Cluster,
+    manifest_paths: Sequence[str],
+    object_references: Sequence[str],
     namespace: str | None,
     stdin: BinaryIO,
     observer: Observer,
 ) -> list[PodEvaluationRequest]:
-    requests = requests_from_manifests(loaded, paths, namespace=namespace, stdin=stdin, observer=observer)
-    resolved = [resolve_reference(loaded.objects, text, namespace) for text in references]
-    return requests + [request_for_existing(loaded, ref.name, ref.namespace, ref.kind) for ref in resolved]
+    requests = requests_from_manifests(
+        loaded_cluster, manifest_paths, namespace=namespace, stdin=stdin, observer=observer
+    )
+    resolved_references = [
+        resolve_reference(loaded_cluster.objects, argument_text, namespace)
+        for argument_text in object_references
+    ]
+    return requests + [
+        request_for_existing(
+            loaded_cluster, resolved_reference.name, resolved_reference.namespace, resolved_reference.kind
+        )
+        for resolved_reference in resolved_references
+    ]
 
 
 def _split_pod_arguments(
-    arguments: Sequence[str], candidates: ManifestOptions, selector: str | None
+    arguments: Sequence[str], manifest_options: ManifestOptions, selector: str | None
 ) -> tuple[list[str], list[str]]:
     """Return the manifest paths and the object references. As in kubectl, `pods` may precede `-l`."""
-    paths, references = split_arguments(arguments)
-    if references in (["po"], ["pod"], ["pods"]) and selector:
-        references = []
-    paths = candidates.paths(paths)
-    if selector and (paths or references):
+    manifest_paths, object_references = split_arguments(arguments)
+    if object_references in (["po"], ["pod"], ["pods"]) and selector:
+        object_references = []
+    manifest_paths = manifest_options.paths(manifest_paths)
+    if selector and (manifest_paths or object_references):
         raise UsageError("-l selects pods in the cluster and cannot be combined with files or names")
-    return paths, references
+    return manifest_paths, object_references
 
 
-def _select_by_label(cluster: Cluster, selector: str, candidates: ManifestOptions) -> list[PodRecord]:
+def _select_by_label(cluster: Cluster, selector: str, manifest_options: ManifestOptions) -> list[PodRecord]:
     """Return the pending pods that match the selector, or the running ones if none is pending."""
     from kschedctl.whatif.changes.targets import parse_selector
 
-    namespace = None if candidates.all_namespaces else candidates.namespace
-    labels = Selector(parse_selector(selector))
+    namespace = None if manifest_options.all_namespaces else manifest_options.namespace
+    label_selector = Selector(parse_selector(selector))
     session = cluster.session
-    not_started = [record for record in session.cluster.pods.records if is_not_started(record.pod)]
-    for records in (session.pending(), not_started, session.cluster.pods.records):
-        if pods := [r for r in records if namespace in (None, r.namespace) and labels.matches(r.pod.labels)]:
+    not_started = [
+        pod_record for pod_record in session.cluster.pods.records if is_not_started(pod_record.pod)
+    ]
+    for pod_records in (session.pending(), not_started, session.cluster.pods.records):
+        if pods := [
+            pod_record
+            for pod_record in pod_records
+            if namespace in (None, pod_record.namespace) and label_selector.matches(pod_record.pod.labels)
+        ]:
             return pods
     if namespace is None:
         raise UsageError(f"no pods match {selector!r}")
@@ -247,13 +293,15 @@ def _select_by_label(cluster: Cluster, selector: str, candidates: ManifestOption
 
 def _selection_for_pods(cluster: Cluster, pods: Sequence[PodRecord]) -> SelectedPods:
     """Explain equivalent pending pods once, and running pods one by one."""
-    pending = not pods[0].pod.node_name
-    groups = group_equivalent_pods(cluster.session, pods) if pending else [[pod] for pod in pods]
+    is_pending = not pods[0].pod.node_name
+    equivalent_pod_groups = (
+        group_equivalent_pods(cluster.session, pods) if is_pending else [[pod] for pod in pods]
+    )
     requests = [
-        PodEvaluationRequest(cluster, first, cluster.place, equivalent_pods=others)
-        for first, *others in groups
+        PodEvaluationRequest(cluster, first_pod, cluster.place, equivalent_pods=equivalent_pods)
+        for first_pod, *equivalent_pods in equivalent_pod_groups
     ]
-    return SelectedPods(requests, pending=pending)
+    return SelectedPods(requests, pending=is_pending)
 
 
 def _wrong_namespace_error(cluster: Cluster, namespace: str | None) -> UsageError | None:
@@ -269,8 +317,8 @@ def _wrong_namespace_error(cluster: Cluster, namespace: str | None) -> UsageErro
 
 def print_pod_results(
     selection: SelectedPods,
-    results: Iterable[A],
-    write: Writer[A],
+    pod_reports: Iterable[A],
+    write_report: Writer[A],
     headline: HeadlineBuilder,
     report: ReportOptions,
 ) -> ExitCode:
@@ -278,17 +326,20 @@ def print_pod_results(
 
     A list of several pending pods starts with an overview.
     """
-    above: list[ReportDocument] = []
+    leading_documents: list[ReportDocument] = []
     if selection.pending and not (selection.requests or selection.not_started or selection.resizes):
-        above = [ReportDocument(Headline(Tone.YES, "No pending pods in the cluster"))]
+        leading_documents = [ReportDocument(Headline(Tone.YES, "No pending pods in the cluster"))]
     if selection.pending and selection.requests[1:]:
         # Building the overview raises any error before output starts.
         overview = overview_of(selection.requests)
-        first, text = selection.requests[0], headline(overview)
-        summary = first.cluster_summary
-        if first.cluster.autoscales and (scale_up := first.simulate_scale_up()):
-            summary, text = scale_up.summarize(summary), f"{text} (with autoscaling)"
-        above = [overview_document(overview, text, summary)]
-    recorded = _OutcomeRecorder(results, ReportedAnswers())
-    emit_chunks(write(recorded, display_options(report), above), report)
-    return recorded.verdicts.exit_code(report)
+        first_request, overview_headline = selection.requests[0], headline(overview)
+        summary = first_request.cluster_summary
+        if first_request.cluster.autoscales and (scale_up := first_request.simulate_scale_up()):
+            summary, overview_headline = (
+                scale_up.summarize(summary),
+                f"{overview_headline} (with autoscaling)",
+            )
+        leading_documents = [overview_document(overview, overview_headline, summary)]
+    outcome_recorder = _OutcomeRecorder(pod_reports, ReportedAnswers())
+    emit_chunks(write_report(outcome_recorder, display_options(report), leading_documents), report)
+    return outcome_recorder.verdicts.exit_code(report)

@@ -74,9 +74,9 @@ def preempt(
     from .pod_selection import print_pod_results, select_pods
     from .timings import collect_timings
 
-    write = writer_for(WRITERS, report.output)
+    write_report = writer_for(WRITERS, report.output)
     with collect_timings(timing) as timings:
-        selection = select_pods(
+        selected_pods = select_pods(
             pods or [],
             candidates,
             cluster,
@@ -88,11 +88,15 @@ def preempt(
             with_resizes=True,
             allowed=report.allowed,
         )
-        with_free_capacity = (report.includes_node_details or not report.quiet) and not selection.pending
-        results = selection.evaluate(partial(evaluate_preemption, rooms=with_free_capacity))
+        with_free_capacity = (report.includes_node_details or not report.quiet) and not selected_pods.pending
+        preemption_reports = selected_pods.evaluate(partial(evaluate_preemption, rooms=with_free_capacity))
         if graph is None:
-            return print_pod_results(selection, results, write, preempt_headline, report)
+            return print_pod_results(
+                selected_pods, preemption_reports, write_report, preempt_headline, report
+            )
         from kschedctl.reports.preempt.graph import record_preemption_graph
 
         with record_preemption_graph(graph) as record_in_graph:
-            return print_pod_results(selection, record_in_graph(results), write, preempt_headline, report)
+            return print_pod_results(
+                selected_pods, record_in_graph(preemption_reports), write_report, preempt_headline, report
+            )

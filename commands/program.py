@@ -42,8 +42,8 @@ COMMAND_SUMMARIES: Final = {
 """Command summaries for `--help`. Each command is the `app` in the module of the same name."""
 
 
-def _print_version(requested: bool) -> None:
-    if requested:
+def _print_version(is_version_requested: bool) -> None:
+    if is_version_requested:
         typer.echo(f"kschedctl {__version__}")
         raise typer.Exit
 
@@ -71,10 +71,10 @@ def root_command() -> LazyGroup:
         context_settings=HELP_SETTINGS,
     )
     app.callback(cls=LazyGroup)(_main)
-    group = typer.main.get_group(app)
-    assert isinstance(group, LazyGroup)
-    group.summaries = COMMAND_SUMMARIES
-    return group
+    root_group = typer.main.get_group(app)
+    assert isinstance(root_group, LazyGroup)
+    root_group.summaries = COMMAND_SUMMARIES
+    return root_group
 
 
 def run(arguments: Sequence[str] | None = None) -> None:
@@ -92,11 +92,11 @@ def run(arguments: Sequence[str] | None = None) -> None:
     name = program_name(sys.argv[0])
 
     def command() -> int | None:
-        code: int | None = root_command().main(argv, prog_name=name, standalone_mode=False)
-        if code == ExitCode.INTERRUPTED:  # typer has caught it
+        exit_status: int | None = root_command().main(argv, prog_name=name, standalone_mode=False)
+        if exit_status == ExitCode.INTERRUPTED:  # typer has caught it
             raise KeyboardInterrupt
         sys.stdout.flush()
-        return code
+        return exit_status
 
     with warnings.catch_warnings():
         warnings.showwarning = lambda message, *_, **__: print_stderr(str(message), "warning")
@@ -120,10 +120,12 @@ def _skip_freeing_memory() -> None:
     A frozen reference cycle keeps the modules' contents alive. Other modules, such as plugins with open files,
     are finalized as usual.
     """
-    packages = ("kschedctl.", "msgspec.", "numpy.", "rich.", "typer.", "yaml.")
-    modules = [module for name, module in list(sys.modules.items()) if name.startswith(packages) and module]
-    kept: list[object] = [vars(module).copy() for module in modules]
-    kept.append(kept)
+    package_prefixes = ("kschedctl.", "msgspec.", "numpy.", "rich.", "typer.", "yaml.")
+    modules = [
+        module for name, module in list(sys.modules.items()) if name.startswith(package_prefixes) and module
+    ]
+    retained_objects: list[object] = [vars(module).copy() for module in modules]
+    retained_objects.append(retained_objects)
     gc.freeze()
 
 

@@ -19,37 +19,42 @@ if TYPE_CHECKING:
 @contextmanager
 def progress_observer(options: ReportOptions) -> Iterator[Observer]:
     """Yield an observer that shows progress bars if stderr is a terminal."""
-    messages = observer_for(options)
+    message_observer = observer_for(options)
     if options.quiet or not sys.stderr.isatty():
-        yield messages
+        yield message_observer
         return
     from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-    columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
-    with Progress(*columns, console=Console(stderr=True), transient=True) as bars:
-        yield _ProgressBars(bars, messages)
+    progress_columns = (
+        TextColumn("{task.description}"),
+        BarColumn(),
+        MofNCompleteColumn(),
+        TimeElapsedColumn(),
+    )
+    with Progress(*progress_columns, console=Console(stderr=True), transient=True) as progress_bars:
+        yield _ProgressBars(progress_bars, message_observer)
 
 
 class _ProgressBars:
     """An observer with one progress bar per task."""
 
-    def __init__(self, bars: Progress, messages: Observer) -> None:
-        self._bars = bars
-        self._messages = messages
-        self._tasks: dict[str, TaskID] = {}
+    def __init__(self, progress_bars: Progress, message_observer: Observer) -> None:
+        self._progress_bars = progress_bars
+        self._message_observer = message_observer
+        self._task_id_by_label: dict[str, TaskID] = {}
 
     def progress(self, what: str, done: int, total: int | None) -> None:
         """Update the task's bar."""
-        task = self._tasks.get(what)
-        if task is None:
-            task = self._tasks[what] = self._bars.add_task(what, total=total)
-        self._bars.update(task, completed=done, total=total)
+        task_id = self._task_id_by_label.get(what)
+        if task_id is None:
+            task_id = self._task_id_by_label[what] = self._progress_bars.add_task(what, total=total)
+        self._progress_bars.update(task_id, completed=done, total=total)
 
     def warning(self, text: str) -> None:
         """Pass the warning on."""
-        self._messages.warning(text)
+        self._message_observer.warning(text)
 
     def note(self, text: str) -> None:
         """Pass the note on."""
-        self._messages.note(text)
+        self._message_observer.note(text)

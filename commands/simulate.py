@@ -148,9 +148,9 @@ def simulate(
     from .timings import collect_timings
     from .versions import print_version_comparison
 
-    write = writer_for(WRITERS, report.output)
+    write_report = writer_for(WRITERS, report.output)
     change_args = changes.ordered_values(option_order(context))
-    paths = candidates.paths(manifests)
+    manifest_paths = candidates.paths(manifests)
     loaded_scenario = _load_scenario(scenario)
     if loaded_scenario is not None:
         from kschedctl.operations.gate import allowed_by
@@ -158,40 +158,44 @@ def simulate(
         report = replace(report, allow_caveat=[*(report.allow_caveat or ()), *allowed_by(loaded_scenario)])
     versions = parse_version_pair(scheduler.kubernetes_version)
     with collect_timings(timing) as timings, progress_observer(report) as observer:
-        loaded = load_clusters(
+        loaded_clusters = load_clusters(
             _cluster_options(cluster, loaded_scenario),
             scheduler,
             observer,
             versions or [scheduler.kubernetes_version],
-            other_paths=[scenario, replay.arrivals, *paths],
+            other_paths=[scenario, replay.arrivals, *manifest_paths],
             namespace=candidates.namespace,
             timings=timings,
             allowed=report.allowed,
         )
         request = _build_request(
-            paths, candidates.namespace, changes, change_args, simulation_options, replay
+            manifest_paths, candidates.namespace, changes, change_args, simulation_options, replay
         )
         if loaded_scenario is not None:
             from kschedctl.operations.gate import question_of
 
             request = request.over(question_of(loaded_scenario))
         if versions is not None:
-            stdin = sys.stdin.buffer.read() if "-" in (*paths, replay.arrivals) else b""
-            version_results = simulate_in_versions((loaded[0], loaded[1]), request, stdin, observer)
+            stdin = sys.stdin.buffer.read() if "-" in (*manifest_paths, replay.arrivals) else b""
+            version_results = simulate_in_versions(
+                (loaded_clusters[0], loaded_clusters[1]), request, stdin, observer
+            )
             return print_version_comparison([version_results], report)
-        result = run_request(loaded[0], request, stdin=sys.stdin.buffer, observer=observer)
+        simulation_report = run_request(
+            loaded_clusters[0], request, stdin=sys.stdin.buffer, observer=observer
+        )
         if timings is not None:
-            timings.pending = pending_by_queue(result)
-    emit_chunks(write([result], display_options(report)), report)
-    return exit_code(result, report)
+            timings.pending = pending_by_queue(simulation_report)
+    emit_chunks(write_report([simulation_report], display_options(report)), report)
+    return exit_code(simulation_report, report)
 
 
-def pending_by_queue(result: Simulation) -> dict[str, int]:
+def pending_by_queue(simulation_report: Simulation) -> dict[str, int]:
     """Count the pods left in each scheduling queue."""
-    counts = dict.fromkeys(("active", "backoff", "gated", "unschedulable"), 0)
-    for group in result.pending:
-        counts[_QUEUE_BY_OUTCOME.get(group.outcome, "unschedulable")] += group.count
-    return counts
+    count_by_queue = dict.fromkeys(("active", "backoff", "gated", "unschedulable"), 0)
+    for pending_group in simulation_report.pending:
+        count_by_queue[_QUEUE_BY_OUTCOME.get(pending_group.outcome, "unschedulable")] += pending_group.count
+    return count_by_queue
 
 
 def _load_scenario(path: str | None) -> Scenario | None:
@@ -210,7 +214,7 @@ def _load_scenario(path: str | None) -> Scenario | None:
 
 
 def _build_request(
-    paths: list[str],
+    manifest_paths: list[str],
     namespace: str | None,
     changes: ChangeOptions,
     change_args: list[tuple[str, str]],
@@ -221,7 +225,7 @@ def _build_request(
     from kschedctl.operations.simulate import SimulationQuestion
 
     return SimulationQuestion(
-        **changes.simulation(change_args, paths, namespace),
+        **changes.simulation(change_args, manifest_paths, namespace),
         single_pass=simulation_options.single_pass,
         effects=simulation_options.effects,
         timeline=simulation_options.timeline,

@@ -175,23 +175,23 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
     from .output import display_options, emit_chunks, writer_for
 
     write_report = writer_for(INFO_WRITERS, report.output)
-    loaded = load_paths(inputs)
-    found = snapshot_info(loaded, inputs)
+    loaded_objects = load_paths(inputs)
+    found = snapshot_info(loaded_objects, inputs)
     if found.pods.pending:
         from kschedctl.advice.pending_events import simulated_messages
         from kschedctl.operations.cluster import Cluster
         from kschedctl.reports.snapshot.self_check import recorded_messages, self_check
 
-        recorded = recorded_messages(loaded)
+        recorded = recorded_messages(loaded_objects)
         simulated = simulated_messages(
-            recorded, lambda options: Cluster.of(loaded, inputs, options=options).session
+            recorded, lambda options: Cluster.of(loaded_objects, inputs, options=options).session
         )
         if simulated is not None:
             found = replace(found, self_check=self_check(recorded, simulated))
     if report.includes_node_details:
         from kschedctl.operations.node_capacity import loaded_node_capacities
 
-        found = replace(found, rooms=loaded_node_capacities(loaded, inputs))
+        found = replace(found, rooms=loaded_node_capacities(loaded_objects, inputs))
     emit_chunks(write_report([found], display_options(report)), report)
     return ExitCode.YES
 
@@ -239,14 +239,14 @@ def convert(
     from kschedctl.sources.snapshot_conversion import to_snapshot
 
     check_redaction(redaction, output, keep_annotations or ())
-    loaded = load_paths(inputs)
+    loaded_objects = load_paths(inputs)
     if to is None:
         to = (
             ConversionTarget.LIST
-            if loaded.snapshots and redaction.redact is None
+            if loaded_objects.snapshots and redaction.redact is None
             else ConversionTarget.SNAPSHOT
         )
-    snapshot = apply_redaction(to_snapshot(loaded, inputs, keep_annotations or ()), redaction)
+    snapshot = apply_redaction(to_snapshot(loaded_objects, inputs, keep_annotations or ()), redaction)
     write_output(snapshot, to, output)
     for note in snapshot.header.notes:
         print_stderr(f"note: {note.text}")
@@ -262,8 +262,12 @@ def rbac(output_options: ViewOutputOptions) -> int:
 
     from .output import emit
 
-    as_text = {Format.YAML: role.role_yaml, Format.JSON: role.role_json, Format.TABLE: role.role_table}
-    emit(as_text[output_options.output](cluster_role()))
+    renderer_by_format = {
+        Format.YAML: role.role_yaml,
+        Format.JSON: role.role_json,
+        Format.TABLE: role.role_table,
+    }
+    emit(renderer_by_format[output_options.output](cluster_role()))
     return ExitCode.YES
 
 
@@ -301,10 +305,10 @@ def apply_redaction(snapshot: Snapshot, options: RedactOptions) -> Snapshot:
     from kschedctl.sources.redaction import redact_names
     from kschedctl.sources.snapshot_conversion import save_name_map
 
-    result = redact_names(snapshot)
+    redaction_result = redact_names(snapshot)
     if options.names_to is not None:
-        save_name_map(result.originals, str(options.names_to))
-    return result.snapshot
+        save_name_map(redaction_result.originals, str(options.names_to))
+    return redaction_result.snapshot
 
 
 def write_output(snapshot: Snapshot, target: ConversionTarget, output: str) -> None:
@@ -339,12 +343,18 @@ def summary_lines(snapshot: Snapshot, output: str) -> list[str]:
     from kschedctl.objects.node import Node
     from kschedctl.objects.pod import Pod
 
-    counts = Counter(map(type, snapshot.objects))
-    others = sum(counts.values()) - counts[Node] - counts[Pod]
-    lines = [f"{counts[Node]} nodes, {counts[Pod]} pods and {others} other objects written to {output}"]
+    count_by_type = Counter(map(type, snapshot.objects))
+    other_object_count = sum(count_by_type.values()) - count_by_type[Node] - count_by_type[Pod]
+    lines = [
+        f"{count_by_type[Node]} nodes, {count_by_type[Pod]} pods and "
+        f"{other_object_count} other objects written to {output}"
+    ]
     lines += (f"note: {note.text}" for note in snapshot.header.notes)
-    missing_kinds = [entry for entry in snapshot.header.missing if entry.weakens]
-    lines += (f"missing: {entry.resource} ({entry.reason}): {entry.weakens}" for entry in missing_kinds)
-    if any(entry.rule for entry in missing_kinds):
+    missing_kinds = [missing_kind for missing_kind in snapshot.header.missing if missing_kind.weakens]
+    lines += (
+        f"missing: {missing_kind.resource} ({missing_kind.reason}): {missing_kind.weakens}"
+        for missing_kind in missing_kinds
+    )
+    if any(missing_kind.rule for missing_kind in missing_kinds):
         lines.append("hint: `kschedctl snapshot rbac` prints the required permissions")
     return lines

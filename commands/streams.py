@@ -74,13 +74,13 @@ def _wrap_stream(stream: TextIO | None, stream_type: type[_FailSafeStream], desc
             io.BufferedWriter(stream_type(descriptor, "w", closefd=False)), encoding="utf-8"
         )
     buffer = getattr(stream, "buffer", None)
-    raw = getattr(buffer, "raw", buffer)
-    if type(raw) is not io.FileIO:
+    raw_stream = getattr(buffer, "raw", buffer)
+    if type(raw_stream) is not io.FileIO:
         return stream
     stream.flush()
     return io.TextIOWrapper(
-        io.BufferedWriter(stream_type(raw.fileno(), "w", closefd=False)),
+        io.BufferedWriter(stream_type(raw_stream.fileno(), "w", closefd=False)),
         encoding=_encoding(stream),
         errors="backslashreplace",  # names need not be ASCII, terminals may be
-        line_buffering=descriptor == 2 or raw.isatty(),
+        line_buffering=descriptor == 2 or raw_stream.isatty(),
     )

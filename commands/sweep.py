@@ -65,8 +65,8 @@ class ProcessOptions(Struct, frozen=True):
     @property
     def workers(self) -> Workers:
         """The worker settings, from the options and the environment."""
-        address = os.environ.get(_ADDRESS_VARIABLES.get(self.backend, ""), "")
-        return Workers(self.jobs, self.backend, address, os.environ.get(JOBLIB_FOLDER_VARIABLE, ""))
+        backend_address = os.environ.get(_ADDRESS_VARIABLES.get(self.backend, ""), "")
+        return Workers(self.jobs, self.backend, backend_address, os.environ.get(JOBLIB_FOLDER_VARIABLE, ""))
 
 
 class HeatMapOptions(Struct, frozen=True):
@@ -128,7 +128,7 @@ def sweep(
     from .output import display_options, emit_chunks, exit_code, writer_for
     from .progress import progress_observer
 
-    write = writer_for(WRITERS, report.output)
+    write_report = writer_for(WRITERS, report.output)
     check_stdin(cluster, scheduler, [file])
     if resume and results is None:
         raise UsageError("--resume requires --results FILE")
@@ -144,7 +144,7 @@ def sweep(
         shown=SweepMap(rows=heat_map.rows, columns=heat_map.columns, measure=heat_map.show),
     )
     with progress_observer(report) as observer:
-        result = run_request(
+        sweep_report = run_request(
             file,
             cluster_loader(cluster, scheduler, observer, report.allowed),
             request,
@@ -152,5 +152,5 @@ def sweep(
             stdin=sys.stdin.buffer,
             observer=observer,
         )
-    emit_chunks(write([result], display_options(report)), report)
-    return exit_code(result, report)
+    emit_chunks(write_report([sweep_report], display_options(report)), report)
+    return exit_code(sweep_report, report)

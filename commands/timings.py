@@ -33,5 +33,5 @@ def collect_timings(options: TimingOptions) -> Iterator[Timings | None]:
         for line in timings_lines(timings):
             print_stderr(line)
     if options.metrics_file is not None:
-        with open_atomic(str(options.metrics_file)) as sink:
-            sink.write(metrics_text(timings).encode())
+        with open_atomic(str(options.metrics_file)) as metrics_stream:
+            metrics_stream.write(metrics_text(timings).encode())

@@ -15,9 +15,9 @@ WRITERS = REPORT_KINDS["ExplanationVersions"].writers
 
 
 def print_version_comparison(
-    results: Sequence[ExplanationVersions | SimulationVersions], report: ReportOptions
+    version_reports: Sequence[ExplanationVersions | SimulationVersions], report: ReportOptions
 ) -> ExitCode:
     """Print the comparison and return the worse exit code of the two versions."""
-    write = writer_for(WRITERS, report.output)
-    emit_chunks(write(results, display_options(report)), report)
-    return ReportedAnswers(results).exit_code(report)
+    write_report = writer_for(WRITERS, report.output)
+    emit_chunks(write_report(version_reports, display_options(report)), report)
+    return ReportedAnswers(version_reports).exit_code(report)

@@ -48,9 +48,9 @@ def view(
 
     from .output import display_options, emit_chunks, writer_for
 
-    saved = read_saved_reports(file, sys.stdin.buffer)
-    pieces = saved.render_all(
-        writer_for(saved.kind.writers, report.output)(saved.reports, display_options(report))
+    saved_reports = read_saved_reports(file, sys.stdin.buffer)
+    output_chunks = saved_reports.render_all(
+        writer_for(saved_reports.kind.writers, report.output)(saved_reports.reports, display_options(report))
     )
-    emit_chunks(pieces, report)
+    emit_chunks(output_chunks, report)
     return ExitCode.YES

@@ -46,7 +46,7 @@ def recreate(
     new = replacement_pod(pod, name, replacement_pods.template_node_name(pod, self.find))
     if (existing := self.find(Pod, new.name, new.namespace)) is not None:
         self.delete_pod(existing)
-    self.create_pod(new, origin, admitted=True).running_on = pod.spec.node_name
+    self.create_pod(new, origin, is_admitted=True).running_on = pod.spec.node_name
 
 
 def is_replaced_once_gone(self: ApiState, pod: Pod) -> bool:

@@ -67,7 +67,7 @@ def _markdown(blocks: Iterable[Block]) -> list[str]:
     return [
         text
         for block in blocks_for_medium(list(blocks), OutputMedium.MARKDOWN)
-        for text in markdown._block(block)
+        for text in markdown._render_block(block)
     ]
 
 

@@ -66,7 +66,7 @@ class Runner:
         for task in tasks:
             task.key, world.tracked_pods[task] = pod_key(task.pod), None
             if task.record is not None:
-                world._write(Pod, task.key, task.pod)
+                world._write_journaled(Pod, task.key, task.pod)
                 world.tracked_by_key[task.key] = task
                 world.watch.created.append(task)
                 if task.record.id >= len(self.session.loaded_pods):
@@ -175,7 +175,7 @@ class InFlight(Runner):
                 super().__init__(
                     informer, reporting, None if began is None else datetime.fromtimestamp(int(began), UTC)
                 )
-                self._until = until
+                self._end_seconds = until
 
             def _on_rest(self) -> None:
                 if rested is not None:

@@ -45,8 +45,8 @@ class Roll:
 
     def _create(self, pods: Iterable[Pod]) -> None:
         for pod in pods:
-            self._rollout._created[self._tasks[pod.name]] = None
-            self._world._request_pod(self._tasks[pod.name], pod, admitted=False)
+            self._rollout._created_pods[self._tasks[pod.name]] = None
+            self._world._request_pod(self._tasks[pod.name], pod, is_admitted=False)
 
     def _delete(self, pods: Iterable[Pod]) -> None:
         for pod in pods:
@@ -82,7 +82,7 @@ class Waves:
         drainer = NodeDrainer(self._world, (), DrainOptions(), before)
         for drained in (drained for drained in pods if drained.is_evictable):
             drained.pod = self._world.find(Pod, drained.pod.name, drained.pod.namespace) or drained.pod
-            drainer._remaining.append(drained)
+            drainer._pods_left_to_evict.append(drained)
         while drainer.on_idle(self._world):
             self._runner.settle()
         return drainer.waves

@@ -79,16 +79,18 @@ class AdmittedPod(Struct, frozen=True, eq=False):
         """Whether the pod is bound and its in-place resize is deferred until the node has capacity."""
         if not self.node_name:
             return False
-        pending = next((c for c in self.status.conditions if c.type == RESIZE_PENDING), None)
-        return pending is not None and pending.reason == "Deferred"
+        pending_condition = next(
+            (condition for condition in self.status.conditions if condition.type == RESIZE_PENDING), None
+        )
+        return pending_condition is not None and pending_condition.reason == "Deferred"
 
     @property
     def awaits_resize_evaluation(self) -> bool:
         """Whether its resize is deferred and the scheduler has not yet found that this generation fits."""
         return self.is_resize_deferred and not any(
-            (c.type, c.status, c.reason, c.observed_generation)
+            (condition.type, condition.status, condition.reason, condition.observed_generation)
             == (RESIZE_EVALUATED, "True", RESIZE_EVALUATED_REASON, self.metadata.generation)
-            for c in self.status.conditions
+            for condition in self.status.conditions
         )
 
     @property

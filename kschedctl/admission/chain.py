@@ -72,7 +72,7 @@ class AdmissionChain:
         self._last_admitted: tuple[PodSpec, PodSpec] | None = None
         self._candidate_specs: dict[bytes, PodSpec | tuple[FieldProblem, ...]] = {}
         self._metadata_cache: dict[tuple[bytes, str], tuple[FieldProblem, ...]] = {}
-        self._interned: dict[bytes, PodSpec] = {}
+        self._interned_specs: dict[bytes, PodSpec] = {}
 
     def admit_existing(self, pod: Pod) -> AdmittedPod:
         """Apply the defaults that an existing pod would already have. See the module docstring."""
@@ -80,33 +80,37 @@ class AdmissionChain:
         # Replicas follow each other and share their parts, so comparing is cheaper than encoding.
         if self._last_admitted is not None and self._last_admitted[0] == spec:
             return AdmittedPod(pod.metadata, self._last_admitted[1], pod.status, pod.spec.node_name, pod)
-        admitted = self._existing_specs.get(_encode(spec))  # the whole key, unless the spec uses label keys
-        if admitted is not None:
-            self._last_admitted = spec, admitted
+        admitted_spec = self._existing_specs.get(
+            _encode(spec)
+        )  # the whole key, unless the spec uses label keys
+        if admitted_spec is not None:
+            self._last_admitted = spec, admitted_spec
         else:
-            key = _spec_cache_key(spec, pod)
-            admitted = self._existing_specs.get(key)
-            if admitted is None:
-                admitted = self._existing_specs[key] = self._intern(self._admit_existing_spec(spec, pod))
-        return AdmittedPod(pod.metadata, admitted, pod.status, pod.spec.node_name, pod)
+            cache_key = _spec_cache_key(spec, pod)
+            admitted_spec = self._existing_specs.get(cache_key)
+            if admitted_spec is None:
+                admitted_spec = self._existing_specs[cache_key] = self._intern_spec(
+                    self._admit_existing_spec(spec, pod)
+                )
+        return AdmittedPod(pod.metadata, admitted_spec, pod.status, pod.spec.node_name, pod)
 
     def admit_update(self, pod: Pod) -> AdmittedPod:
         """Admit an update to an existing pod, which gets only the API defaults."""
         spec = self._with_defaults(_without_per_replica_fields(pod.spec))
-        return AdmittedPod(pod.metadata, self._intern(spec), pod.status, pod.spec.node_name, pod)
+        return AdmittedPod(pod.metadata, self._intern_spec(spec), pod.status, pod.spec.node_name, pod)
 
     def admit_candidate(self, pod: Pod) -> AdmittedPod | AdmissionRejection:
         """Admit a new pod, or return every reason why the API server would reject it."""
-        key = self._candidate_key(pod)
-        admitted = self._candidate_specs.get(key)
-        if admitted is None:
-            admitted = self._candidate_specs[key] = self._admit_candidate_spec(pod)
+        cache_key = self._candidate_key(pod)
+        admitted_spec = self._candidate_specs.get(cache_key)
+        if admitted_spec is None:
+            admitted_spec = self._candidate_specs[cache_key] = self._admit_candidate_spec(pod)
         problems = self._metadata_problems(pod)
-        if isinstance(admitted, tuple):
-            return AdmissionRejection((*problems, *admitted))
+        if isinstance(admitted_spec, tuple):
+            return AdmissionRejection((*problems, *admitted_spec))
         if problems:
             return AdmissionRejection(problems)
-        return AdmittedPod(pod.metadata, admitted, pod.status, pod.spec.node_name, pod)
+        return AdmittedPod(pod.metadata, admitted_spec, pod.status, pod.spec.node_name, pod)
 
     def _metadata_problems(self, pod: Pod) -> tuple[FieldProblem, ...]:
         """Validate a pod's metadata. Everything but the name is cached across equivalent pods."""
@@ -114,14 +118,14 @@ class AdmissionChain:
         name_problems = () if is_valid_name else tuple(validate_object_name(name_document(pod.metadata)))
         shared_metadata = replace(pod.metadata, name="", generate_name="", uid="", creation_timestamp=None)
         manifest_fields = manifest_metadata(pod.spec)
-        key = (_encode(shared_metadata), _document_key(manifest_fields) if manifest_fields else "")
-        shared_problems = self._metadata_cache.get(key)
+        cache_key = (_encode(shared_metadata), _document_key(manifest_fields) if manifest_fields else "")
+        shared_problems = self._metadata_cache.get(cache_key)
         if shared_problems is None:
             if len(self._metadata_cache) >= _MAX_METADATA_CACHE_SIZE:
                 self._metadata_cache.clear()
-            field = metadata_document(pod.metadata, pod.spec)
-            shared_problems = self._metadata_cache[key] = tuple(
-                validate_shared_metadata(field, self.context.gates)
+            metadata_field = metadata_document(pod.metadata, pod.spec)
+            shared_problems = self._metadata_cache[cache_key] = tuple(
+                validate_shared_metadata(metadata_field, self.context.gates)
             )
         return name_problems + shared_problems
 
@@ -165,7 +169,7 @@ class AdmissionChain:
             problems += limit_range_problems(spec, limit_ranges)
         if problems:
             return tuple(problems)
-        return self._intern(_without_per_replica_fields(without_manifest(spec)))
+        return self._intern_spec(_without_per_replica_fields(without_manifest(spec)))
 
     def _with_defaults(self, spec: PodSpec) -> PodSpec:
         gates = self.context.gates
@@ -174,11 +178,13 @@ class AdmissionChain:
         )
 
     def _with_merged_label_keys(self, spec: PodSpec, pod: Pod, *, skip_merged: bool) -> PodSpec:
-        spread = self.context.gates.merge_spread_selectors
-        return merge_label_keys(spec, pod.metadata.labels, skip_merged=skip_merged, spread=spread)
+        merges_spread = self.context.gates.merge_spread_selectors
+        return merge_label_keys(
+            spec, pod.metadata.labels, skip_merged=skip_merged, merges_spread=merges_spread
+        )
 
-    def _intern(self, spec: PodSpec) -> PodSpec:
-        return self._interned.setdefault(_encode(spec), spec)
+    def _intern_spec(self, spec: PodSpec) -> PodSpec:
+        return self._interned_specs.setdefault(_encode(spec), spec)
 
     def _candidate_key(self, pod: Pod) -> bytes:
         """Return the cache key for admitting a new pod's spec."""
@@ -186,42 +192,48 @@ class AdmissionChain:
         has_ephemeral_volume = any(volume.ephemeral is not None for volume in spec.volumes)
         pod_name_key = pod.metadata.name if has_ephemeral_volume else ""
         annotations = sorted(spec_relevant_annotations(pod.metadata.annotations).items())
-        document = ""
+        document_key = ""
         if isinstance(spec, ManifestPodSpec):
-            document = _document_key(spec.written.get("spec"))
+            document_key = _document_key(spec.written.get("spec"))
         return _encode(
-            (_spec_cache_key(without_manifest(spec), pod), pod.namespace, pod_name_key, annotations, document)
+            (
+                _spec_cache_key(without_manifest(spec), pod),
+                pod.namespace,
+                pod_name_key,
+                annotations,
+                document_key,
+            )
         )
 
 
-def _document_key(data: object) -> str:
+def _document_key(raw_document: object) -> str:
     """Serialize a document for use as a cache key."""
     try:
-        return _encode_json(data).decode()
+        return _encode_json(raw_document).decode()
     except (
         TypeError,
         ValueError,
         OverflowError,
     ):  # the standard library accepts numbers that are too large for msgspec
-        return json.dumps(data, default=str)
+        return json.dumps(raw_document, default=str)
 
 
 def _spec_cache_key(spec: PodSpec, pod: Pod) -> bytes:
     """Return a cache key made of the spec and, if it uses label keys, the pod's labels."""
-    key = _encode(spec)
+    cache_key = _encode(spec)
     if has_label_keys(spec):
-        return _encode((key, sorted(pod.metadata.labels.items())))
-    return key
+        return _encode((cache_key, sorted(pod.metadata.labels.items())))
+    return cache_key
 
 
 def _without_mounts(spec: PodSpec) -> PodSpec:
     """Drop the volume mounts, of which only `bindMountOptions` is ever read."""
-    if not any(c.volume_mounts for c in (*spec.containers, *spec.init_containers)):
+    if not any(container.volume_mounts for container in (*spec.containers, *spec.init_containers)):
         return spec
     return replace(
         spec,
-        containers=tuple(replace(c, volume_mounts=()) for c in spec.containers),
-        init_containers=tuple(replace(c, volume_mounts=()) for c in spec.init_containers),
+        containers=tuple(replace(container, volume_mounts=()) for container in spec.containers),
+        init_containers=tuple(replace(container, volume_mounts=()) for container in spec.init_containers),
     )
 
 

@@ -52,16 +52,16 @@ class AdmissionContext(Struct, frozen=True):
         If several PriorityClasses set `globalDefault`, the lowest value wins. The API server's choice among
         equal values, and among LimitRanges, is arbitrary; here the first by name wins.
         """
-        classes = sorted((*SYSTEM_PRIORITY_CLASSES, *priority_classes), key=lambda c: c.name)
-        defaults = [c for c in classes if c.global_default]
+        sorted_classes = sorted((*SYSTEM_PRIORITY_CLASSES, *priority_classes), key=lambda c: c.name)
+        default_classes = [c for c in sorted_classes if c.global_default]
         ranges_by_namespace: dict[str, tuple[LimitRange, ...]] = {}
         for limit_range in sorted(limit_ranges, key=lambda r: r.name):
             namespace = limit_range.namespace
             ranges_by_namespace[namespace] = (*ranges_by_namespace.get(namespace, ()), limit_range)
         return cls(
             gates,
-            priority_classes={c.name: c for c in classes},
-            default_priority_class=min(defaults, key=lambda c: c.value, default=None),
+            priority_classes={c.name: c for c in sorted_classes},
+            default_priority_class=min(default_classes, key=lambda c: c.value, default=None),
             runtime_classes={c.name: c for c in runtime_classes},
             limit_ranges=ranges_by_namespace,
             missing_classes_refuse=missing_classes_refuse,

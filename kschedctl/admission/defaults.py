@@ -40,8 +40,10 @@ def default_pod_spec(
         pod_level_resources: The PodLevelResources feature gate. If off, `spec.resources` is dropped.
         pod_level_limits: The PodLevelResourcesFixDefaulting feature gate.
     """
-    containers = tuple(_default_container(c, spec.host_network) for c in spec.containers)
-    init_containers = tuple(_default_container(c, spec.host_network) for c in spec.init_containers)
+    containers = tuple(_default_container(container, spec.host_network) for container in spec.containers)
+    init_containers = tuple(
+        _default_container(container, spec.host_network) for container in spec.init_containers
+    )
     spec = replace(
         spec,
         scheduler_name=spec.scheduler_name or DEFAULT_SCHEDULER,
@@ -73,9 +75,12 @@ def default_namespace(namespace: Namespace) -> Namespace:
     return replace(namespace, metadata=metadata)
 
 
-def with_defaults(entries: Mapping[str, T], defaults: Mapping[str, T]) -> dict[str, T]:
+def with_defaults(explicit_values: Mapping[str, T], defaults: Mapping[str, T]) -> dict[str, T]:
     """Return the entries, and the defaults for the keys that are missing."""
-    return {**entries, **{key: value for key, value in defaults.items() if key not in entries}}
+    return {
+        **explicit_values,
+        **{key: value for key, value in defaults.items() if key not in explicit_values},
+    }
 
 
 def _default_container(container: Container, host_network: bool) -> Container:
@@ -100,17 +105,23 @@ def _default_pod_resources(
     """Default pod-level requests and limits from the containers' values."""
     requests, limits = pod_resources.requests, pod_resources.limits
     if requests or limits:
-        totals = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
-        hugepages = {
+        container_sums = container_totals(
+            spec, lambda container: parse_quantities(container.resources.limits)
+        )
+        hugepage_limits = {
             name: str(quantity)
-            for name, quantity in totals.items()
+            for name, quantity in container_sums.items()
             if name.startswith(HUGEPAGES_PREFIX) and name not in requests
         }
-        limits = with_defaults(limits, hugepages)
+        limits = with_defaults(limits, hugepage_limits)
     if limits or (with_limits and requests):
         requests = with_defaults(requests, _aggregated_requests(spec))
-        supported: ResourceList = {k: v for k, v in limits.items() if is_pod_level_resource(k)}
-        requests = with_defaults(requests, supported)
+        pod_level_limits: ResourceList = {
+            resource_name: limit_amount
+            for resource_name, limit_amount in limits.items()
+            if is_pod_level_resource(resource_name)
+        }
+        requests = with_defaults(requests, pod_level_limits)
     if with_limits:
         limits = with_defaults(limits, _aggregated_limits(spec, requests))
     return replace(pod_resources, requests=requests, limits=limits)
@@ -119,18 +130,18 @@ def _default_pod_resources(
 def _aggregated_limits(spec: PodSpec, requests: ResourceList) -> dict[str, RawQuantity]:
     """Return pod-level limits for requested resources that every container limits, never below the request."""
     containers = (*spec.containers, *spec.init_containers)
-    totals = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
-    requested = parse_quantities(requests)
+    container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
+    parsed_requests = parse_quantities(requests)
     return {
-        name: str(max(requested[name], totals[name]))
+        name: str(max(parsed_requests[name], container_sums[name]))
         for name in requests
-        if name in totals
+        if name in container_sums
         and is_pod_level_resource(name)
-        and all(name in c.resources.limits for c in containers)
+        and all(name in container.resources.limits for container in containers)
     }
 
 
 def _aggregated_requests(spec: PodSpec) -> dict[str, RawQuantity]:
     """Return the containers' total cpu and memory requests."""
-    totals = container_totals(spec, lambda container: parse_quantities(container.resources.requests))
-    return {name: str(totals[name]) for name in (CPU, MEMORY) if name in totals}
+    container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.requests))
+    return {name: str(container_sums[name]) for name in (CPU, MEMORY) if name in container_sums}

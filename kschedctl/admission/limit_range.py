@@ -20,9 +20,14 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 
 def apply_limit_ranges(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> PodSpec:
     """Fill in missing container requests and limits. The first LimitRange to set a resource wins."""
-    items = [item for r in limit_ranges for item in r.spec.limits if item.type == "Container"]
-    for item in items:
-        limits, requests = _item_defaults(item)
+    container_limit_items = [
+        limit_item
+        for limit_range in limit_ranges
+        for limit_item in limit_range.spec.limits
+        if limit_item.type == "Container"
+    ]
+    for limit_item in container_limit_items:
+        limits, requests = _item_defaults(limit_item)
         spec = replace(
             spec,
             containers=tuple(_with_default_resources(c, limits, requests) for c in spec.containers),
@@ -31,19 +36,19 @@ def apply_limit_ranges(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> Pod
     return spec
 
 
-def _item_defaults(item: LimitRangeItem) -> tuple[ResourceList, ResourceList]:
+def _item_defaults(limit_item: LimitRangeItem) -> tuple[ResourceList, ResourceList]:
     """Return an item's default limits and requests, falling back on its `max` and `min`."""
-    limits = with_defaults(item.default, item.max)
-    requests = with_defaults(with_defaults(item.default_request, limits), item.min)
+    limits = with_defaults(limit_item.default, limit_item.max)
+    requests = with_defaults(with_defaults(limit_item.default_request, limits), limit_item.min)
     return limits, requests
 
 
 def _with_default_resources(container: Container, limits: ResourceList, requests: ResourceList) -> Container:
-    current = container.resources
+    current_resources = container.resources
     resources = replace(
-        current,
-        limits=with_defaults(current.limits, limits),
-        requests=with_defaults(current.requests, requests),
+        current_resources,
+        limits=with_defaults(current_resources.limits, limits),
+        requests=with_defaults(current_resources.requests, requests),
     )
     return replace(container, resources=resources)
 
@@ -51,14 +56,14 @@ def _with_default_resources(container: Container, limits: ResourceList, requests
 def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> list[FieldProblem]:
     """Check a defaulted pod against LimitRange minimums and maximums, with the API server's messages."""
     violations: list[str] = []
-    for item in (item for r in limit_ranges for item in r.spec.limits):
-        if item.type == "Container":
+    for limit_item in (limit_item for limit_range in limit_ranges for limit_item in limit_range.spec.limits):
+        if limit_item.type == "Container":
             for container in (*spec.containers, *spec.init_containers):
                 resources = container.resources
                 violations += _violations(
-                    item, parse_quantities(resources.requests), parse_quantities(resources.limits)
+                    limit_item, parse_quantities(resources.requests), parse_quantities(resources.limits)
                 )
-        elif item.type == "Pod":
+        elif limit_item.type == "Pod":
             requests, limits = (
                 container_totals(spec, _container_requests),
                 container_totals(spec, _container_limits),
@@ -66,48 +71,67 @@ def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> l
             if spec.resources is not None:
                 requests |= parse_quantities(spec.resources.requests)
                 limits |= parse_quantities(spec.resources.limits)
-            violations += _violations(item, requests, limits)
-    return [FieldProblem("", f"forbidden: {text}") for text in dict.fromkeys(violations)]
+            violations += _violations(limit_item, requests, limits)
+    return [FieldProblem("", f"forbidden: {violation_text}") for violation_text in dict.fromkeys(violations)]
 
 
 def pvc_limit_range_problem(claim: PersistentVolumeClaim, limit_ranges: Sequence[LimitRange]) -> str:
     """Return the API server's message if a new PVC is too small or too large, and otherwise ""."""
-    for item in (
-        item for r in limit_ranges for item in r.spec.limits if item.type == "PersistentVolumeClaim"
+    for limit_item in (
+        limit_item
+        for limit_range in limit_ranges
+        for limit_item in limit_range.spec.limits
+        if limit_item.type == "PersistentVolumeClaim"
     ):
-        for name, size in parse_quantities(claim.spec.resources.requests).items():
-            if name in item.min and size < parse_quantity(item.min[name]):
-                return f"minimum {name} usage per {item.type} is {item.min[name]}, but request is {size}"
-            if name in item.max and size > parse_quantity(item.max[name]):
-                return f"maximum {name} usage per {item.type} is {item.max[name]}, but request is {size}"
+        for resource_name, requested_size in parse_quantities(claim.spec.resources.requests).items():
+            if resource_name in limit_item.min and requested_size < parse_quantity(
+                limit_item.min[resource_name]
+            ):
+                return (
+                    f"minimum {resource_name} usage per {limit_item.type} is "
+                    f"{limit_item.min[resource_name]}, but request is {requested_size}"
+                )
+            if resource_name in limit_item.max and requested_size > parse_quantity(
+                limit_item.max[resource_name]
+            ):
+                return (
+                    f"maximum {resource_name} usage per {limit_item.type} is "
+                    f"{limit_item.max[resource_name]}, but request is {requested_size}"
+                )
     return ""
 
 
-def _violations(item: LimitRangeItem, requests: Resources, limits: Resources) -> Iterator[str]:
-    for name, raw in item.min.items():
-        text, minimum = f"minimum {name} usage per {item.type} is {raw}", parse_quantity(raw)
-        if name not in requests:
-            yield f"{text}.  No request is specified"
-        elif requests[name] < minimum:
-            yield f"{text}, but request is {requests[name]}"
-        elif name in limits and limits[name] < minimum:
-            yield f"{text}, but limit is {limits[name]}"
-    for name, raw in item.max.items():
-        text, maximum = f"maximum {name} usage per {item.type} is {raw}", parse_quantity(raw)
-        if name not in limits:
-            yield f"{text}.  No limit is specified"
-        elif limits[name] > maximum:
-            yield f"{text}, but limit is {limits[name]}"
-        elif name in requests and requests[name] > maximum:
-            yield f"{text}, but request is {requests[name]}"
-    for name, raw in item.max_limit_request_ratio.items():
-        text = f"{name} max limit to request ratio per {item.type} is {raw}"
-        request, limit = requests.get(name, ZERO).nano, limits.get(name, ZERO).nano
+def _violations(limit_item: LimitRangeItem, requests: Resources, limits: Resources) -> Iterator[str]:
+    for resource_name, raw_bound in limit_item.min.items():
+        violation_text, minimum = (
+            f"minimum {resource_name} usage per {limit_item.type} is {raw_bound}",
+            parse_quantity(raw_bound),
+        )
+        if resource_name not in requests:
+            yield f"{violation_text}.  No request is specified"
+        elif requests[resource_name] < minimum:
+            yield f"{violation_text}, but request is {requests[resource_name]}"
+        elif resource_name in limits and limits[resource_name] < minimum:
+            yield f"{violation_text}, but limit is {limits[resource_name]}"
+    for resource_name, raw_bound in limit_item.max.items():
+        violation_text, maximum = (
+            f"maximum {resource_name} usage per {limit_item.type} is {raw_bound}",
+            parse_quantity(raw_bound),
+        )
+        if resource_name not in limits:
+            yield f"{violation_text}.  No limit is specified"
+        elif limits[resource_name] > maximum:
+            yield f"{violation_text}, but limit is {limits[resource_name]}"
+        elif resource_name in requests and requests[resource_name] > maximum:
+            yield f"{violation_text}, but request is {requests[resource_name]}"
+    for resource_name, raw_bound in limit_item.max_limit_request_ratio.items():
+        violation_text = f"{resource_name} max limit to request ratio per {limit_item.type} is {raw_bound}"
+        request, limit = requests.get(resource_name, ZERO).nano, limits.get(resource_name, ZERO).nano
         if not request or not limit:
-            missing = "limit" if request else "request"
-            yield f"{text}, but no {missing} is specified or {missing} is 0"
-        elif limit * 10**9 > request * parse_quantity(raw).nano:
-            yield f"{text}, but provided ratio is {Decimal(limit) / request:.6f}"
+            missing_field = "limit" if request else "request"
+            yield f"{violation_text}, but no {missing_field} is specified or {missing_field} is 0"
+        elif limit * 10**9 > request * parse_quantity(raw_bound).nano:
+            yield f"{violation_text}, but provided ratio is {Decimal(limit) / request:.6f}"
 
 
 def _container_requests(container: Container) -> Resources:

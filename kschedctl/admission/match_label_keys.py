@@ -22,12 +22,15 @@ def has_label_keys(spec: PodSpec) -> bool:
         term.match_label_keys or term.mismatch_label_keys
         for affinity in affinities
         if affinity is not None
-        for term in (*affinity.required, *(weighted.pod_affinity_term for weighted in affinity.preferred))
+        for term in (
+            *affinity.required,
+            *(weighted_term.pod_affinity_term for weighted_term in affinity.preferred),
+        )
     )
 
 
 def merge_label_keys(
-    spec: PodSpec, labels: Mapping[str, str], *, skip_merged: bool, spread: bool = True
+    spec: PodSpec, labels: Mapping[str, str], *, skip_merged: bool, merges_spread: bool = True
 ) -> PodSpec:
     """Add a selector requirement for each listed key that the pod has as a label.
 
@@ -35,12 +38,12 @@ def merge_label_keys(
         spec: The pod's spec.
         labels: The pod's labels.
         skip_merged: Skip keys that were merged at creation, even if the pod's labels have since changed.
-        spread: Merge the keys of topology spread constraints as well as those of affinity terms.
+        merges_spread: Merge the keys of topology spread constraints as well as those of affinity terms.
     """
     if not has_label_keys(spec):
         return spec
     constraints = spec.topology_spread_constraints
-    if spread:
+    if merges_spread:
         constraints = tuple(_merge_constraint(c, labels, skip_merged) for c in constraints)
     affinity = spec.affinity and _merge_affinity(spec.affinity, labels, skip_merged)
     return replace(spec, topology_spread_constraints=constraints, affinity=affinity)
@@ -52,8 +55,10 @@ def _merge_constraint(
     selector = constraint.label_selector
     if selector is None:
         return constraint
-    added = _label_requirements("In", constraint.match_label_keys, labels, selector if skip_merged else None)
-    return replace(constraint, label_selector=_with_requirements(selector, added))
+    added_requirements = _label_requirements(
+        "In", constraint.match_label_keys, labels, selector if skip_merged else None
+    )
+    return replace(constraint, label_selector=_with_requirements(selector, added_requirements))
 
 
 def _merge_affinity(affinity: Affinity, labels: Mapping[str, str], skip_merged: bool) -> Affinity:
@@ -69,14 +74,16 @@ def _merge_affinity(affinity: Affinity, labels: Mapping[str, str], skip_merged: 
 def _merge_pod_affinity(
     pod_affinity: PodAffinity, labels: Mapping[str, str], skip_merged: bool
 ) -> PodAffinity:
-    required = tuple(_merge_term(term, labels, skip_merged) for term in pod_affinity.required)
-    preferred = tuple(
-        replace(weighted, pod_affinity_term=_merge_term(weighted.pod_affinity_term, labels, skip_merged))
-        for weighted in pod_affinity.preferred
+    required_terms = tuple(_merge_term(term, labels, skip_merged) for term in pod_affinity.required)
+    preferred_terms = tuple(
+        replace(
+            weighted_term, pod_affinity_term=_merge_term(weighted_term.pod_affinity_term, labels, skip_merged)
+        )
+        for weighted_term in pod_affinity.preferred
     )
     return PodAffinity(
-        required_during_scheduling_ignored_during_execution=required,
-        preferred_during_scheduling_ignored_during_execution=preferred,
+        required_during_scheduling_ignored_during_execution=required_terms,
+        preferred_during_scheduling_ignored_during_execution=preferred_terms,
     )
 
 
@@ -84,27 +91,33 @@ def _merge_term(term: PodAffinityTerm, labels: Mapping[str, str], skip_merged: b
     selector = term.label_selector
     if selector is None:
         return term
-    merged = selector if skip_merged else None
-    added = _label_requirements("In", term.match_label_keys, labels, merged)
-    added += _label_requirements("NotIn", term.mismatch_label_keys, labels, merged)
-    return replace(term, label_selector=_with_requirements(selector, added))
+    merged_selector = selector if skip_merged else None
+    added_requirements = _label_requirements("In", term.match_label_keys, labels, merged_selector)
+    added_requirements += _label_requirements("NotIn", term.mismatch_label_keys, labels, merged_selector)
+    return replace(term, label_selector=_with_requirements(selector, added_requirements))
 
 
 def _label_requirements(
-    operator: str, keys: Sequence[str], labels: Mapping[str, str], merged: LabelSelector | None
+    operator: str, label_keys: Sequence[str], labels: Mapping[str, str], merged_selector: LabelSelector | None
 ) -> list[LabelSelectorRequirement]:
-    """Build a requirement from the pod's value for each key, skipping keys already in `merged`."""
+    """Build a requirement from the pod's value for each key, skipping keys already in `merged_selector`."""
     merged_keys = set[str]()
-    if merged is not None:
-        merged_keys = {e.key for e in merged.match_expressions if e.operator == operator}
+    if merged_selector is not None:
+        merged_keys = {
+            expression.key
+            for expression in merged_selector.match_expressions
+            if expression.operator == operator
+        }
     return [
         LabelSelectorRequirement(key=key, operator=operator, values=(labels[key],))
-        for key in keys
+        for key in label_keys
         if key in labels and key not in merged_keys
     ]
 
 
-def _with_requirements(selector: LabelSelector, added: Sequence[LabelSelectorRequirement]) -> LabelSelector:
-    if not added:
+def _with_requirements(
+    selector: LabelSelector, added_requirements: Sequence[LabelSelectorRequirement]
+) -> LabelSelector:
+    if not added_requirements:
         return selector
-    return replace(selector, match_expressions=(*selector.match_expressions, *added))
+    return replace(selector, match_expressions=(*selector.match_expressions, *added_requirements))

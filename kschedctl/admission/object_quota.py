@@ -20,15 +20,15 @@ class ObjectUsage:
     """The objects of one namespace, and the quota that they use.
 
     Args:
-        loaded: The objects that the quotas' `status.used` refers to.
+        loaded_objects: The objects that the quotas' `status.used` refers to.
     """
 
-    def __init__(self, loaded: Iterable[TopLevel]) -> None:
+    def __init__(self, loaded_objects: Iterable[TopLevel]) -> None:
         self._objects: dict[tuple[type[TopLevel], str], TopLevel | None] = {}
-        self._used: dict[str, Quantity] = {}
-        for obj in loaded:
+        self._current_usage: dict[str, Quantity] = {}
+        for obj in loaded_objects:
             self.put(type(obj), obj.name, obj)
-        self._initial_usage = dict(self._used)
+        self._initial_usage = dict(self._current_usage)
 
     def get(self, kind: type[TopLevel], name: str) -> TopLevel | None:
         """Return a counted object, or None."""
@@ -36,28 +36,31 @@ class ObjectUsage:
 
     def put(self, kind: type[TopLevel], name: str, obj: TopLevel | None) -> None:
         """Count a new or updated object, or with None stop counting a deleted one."""
-        _add_usage_delta(self._used, obj, self.get(kind, name))
+        _add_usage_delta(self._current_usage, obj, self.get(kind, name))
         self._objects[kind, name] = obj
 
     def exceeded_quota_message(self, quotas: Iterable[ResourceQuota], objects: Sequence[TopLevel]) -> str:
         """Describe the quota that creating or updating the objects would exceed. Return "" if there is none."""
-        added: dict[str, Quantity] = {}
+        added_usage: dict[str, Quantity] = {}
         for obj in objects:
-            _add_usage_delta(added, obj, self.get(type(obj), obj.name))
+            _add_usage_delta(added_usage, obj, self.get(type(obj), obj.name))
         for quota in quotas:
             if quota.spec.scopes or quota.spec.scope_selector:
                 continue
-            used = {
-                name: self._used.get(name, ZERO) + self._usage_outside_input(quota, name)
+            used_amounts = {
+                name: self._current_usage.get(name, ZERO) + self._usage_outside_input(quota, name)
                 for name in quota.spec.hard
             }
-            if exceeded := first_exceeded_entry(
-                quota, used, {name: max(added.get(name, ZERO), ZERO) for name in used}
+            if exceeded_entry := first_exceeded_entry(
+                quota, used_amounts, {name: max(added_usage.get(name, ZERO), ZERO) for name in used_amounts}
             ):
-                amounts = f"{exceeded.used} of {exceeded.hard} used, {exceeded.requested} requested"
-                if not self._usage_outside_input(quota, exceeded.name).is_zero:
-                    amounts += "; its status counts objects that are not in the input"
-                return f"ResourceQuota {quota.full_name} ({exceeded.name}: {amounts})"
+                amounts_text = (
+                    f"{exceeded_entry.used} of {exceeded_entry.hard} used, "
+                    f"{exceeded_entry.requested} requested"
+                )
+                if not self._usage_outside_input(quota, exceeded_entry.name).is_zero:
+                    amounts_text += "; its status counts objects that are not in the input"
+                return f"ResourceQuota {quota.full_name} ({exceeded_entry.name}: {amounts_text})"
         return ""
 
     def _usage_outside_input(self, quota: ResourceQuota, name: str) -> Quantity:
@@ -66,11 +69,13 @@ class ObjectUsage:
         )
 
 
-def _add_usage_delta(total: dict[str, Quantity], new: TopLevel | None, old: TopLevel | None) -> None:
-    for name, amount in _object_usage(new).items():
-        total[name] = total.get(name, ZERO) + amount
-    for name, amount in _object_usage(old).items():
-        total[name] = total.get(name, ZERO) - amount
+def _add_usage_delta(
+    usage_totals: dict[str, Quantity], new_object: TopLevel | None, old_object: TopLevel | None
+) -> None:
+    for name, amount in _object_usage(new_object).items():
+        usage_totals[name] = usage_totals.get(name, ZERO) + amount
+    for name, amount in _object_usage(old_object).items():
+        usage_totals[name] = usage_totals.get(name, ZERO) - amount
 
 
 def _object_usage(obj: TopLevel | None) -> dict[str, Quantity]:
@@ -82,6 +87,9 @@ def _object_usage(obj: TopLevel | None) -> dict[str, Quantity]:
     usage = {kind.plural: _SINGLE_OBJECT}
     if isinstance(obj, PersistentVolumeClaim):
         usage["requests.storage"] = parse_quantity(obj.spec.resources.requests.get("storage", "0"))
-        if name := obj.metadata.annotations.get(_CLASS_ANNOTATION, obj.spec.storage_class_name):
-            usage |= {f"{name}.storageclass.storage.k8s.io/{entry}": used for entry, used in usage.items()}
+        if storage_class_name := obj.metadata.annotations.get(_CLASS_ANNOTATION, obj.spec.storage_class_name):
+            usage |= {
+                f"{storage_class_name}.storageclass.storage.k8s.io/{quota_entry_name}": used_amount
+                for quota_entry_name, used_amount in usage.items()
+            }
     return usage | {f"count/{kind.plural}": _SINGLE_OBJECT}

@@ -52,15 +52,16 @@ def _priority_problem(
     if priority_class is None and spec.priority_class_name:
         if not context.missing_classes_refuse:
             return None
-        name = spec.priority_class_name
-        hint = missing_object_hint("PriorityClass", name)
-        return FieldProblem("", f"no PriorityClass with name {name} was found", hint)
-    computed = 0 if priority_class is None else priority_class.value
-    if spec.priority is None or spec.priority == computed:
+        class_name = spec.priority_class_name
+        hint = missing_object_hint("PriorityClass", class_name)
+        return FieldProblem("", f"no PriorityClass with name {class_name} was found", hint)
+    computed_priority = 0 if priority_class is None else priority_class.value
+    if spec.priority is None or spec.priority == computed_priority:
         return None
     return FieldProblem(
         "",
-        f"priority set in the {kind} ({spec.priority}) must match the priority computed ({computed}) based on the "
+        f"priority set in the {kind} ({spec.priority}) must match the priority "
+        f"computed ({computed_priority}) based on the "
         "priority class set in the spec",
     )
 
@@ -92,12 +93,12 @@ def _with_resolved_priority(spec: Spec, context: AdmissionContext) -> Spec:
     priority = spec.priority
     if priority is None:
         priority = 0 if priority_class is None else priority_class.value
-    policy = None
+    resolved_policy = None
     if context.gates.groups.preemption_policy:
         class_policy = None if priority_class is None else priority_class.preemption_policy
-        policy = spec.preemption_policy or class_policy or DEFAULT_PREEMPTION_POLICY
-    name = spec.priority_class_name if priority_class is None else priority_class.name
-    return replace(spec, priority_class_name=name, priority=priority, preemption_policy=policy)
+        resolved_policy = spec.preemption_policy or class_policy or DEFAULT_PREEMPTION_POLICY
+    class_name = spec.priority_class_name if priority_class is None else priority_class.name
+    return replace(spec, priority_class_name=class_name, priority=priority, preemption_policy=resolved_policy)
 
 
 def _priority_class(spec: GroupSpec, context: AdmissionContext) -> PriorityClass | None:

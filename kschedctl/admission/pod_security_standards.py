@@ -21,14 +21,14 @@ _RESTRICTED_VOLUME_FIELDS: Final = frozenset({
 })  # fmt: skip
 
 
-def security_violations(pod: Mapping[str, Any], level: str) -> list[str]:
+def security_violations(pod: Mapping[str, Any], security_level: str) -> list[str]:
     """Return what a level requires that the manifest of a pod or pod template does not meet."""
-    if level not in ("baseline", "restricted"):
+    if security_level not in ("baseline", "restricted"):
         return []
     spec = Field("spec", pod.get("spec"))
     containers = [*spec["initContainers"].items, *spec["containers"].items]
     violations = list(_baseline_violations(spec, containers))
-    if level == "restricted":
+    if security_level == "restricted":
         violations += _restricted_violations(spec, containers)
     return list(dict.fromkeys(violations))
 
@@ -39,26 +39,28 @@ def _baseline_violations(spec: Field, containers: Sequence[Field]) -> Iterator[s
         yield "no hostPath volume"
     if any(port["hostPort"].number for container in containers for port in container["ports"].items):
         yield "no hostPort"
-    for context in (owner["securityContext"] for owner in (spec, *containers)):
-        if context["privileged"].value:
+    for security_context in (owner["securityContext"] for owner in (spec, *containers)):
+        if security_context["privileged"].value:
             yield "privileged=false"
-        added = context["capabilities"]["add"].strings
-        yield from (f"no capability {name}" for name in added if name not in _BASELINE_CAPABILITIES)
-        for profile in ("seccompProfile", "appArmorProfile"):
-            if context[profile]["type"].text == "Unconfined":
-                yield f"no Unconfined {profile}"
+        added_capabilities = security_context["capabilities"]["add"].strings
+        yield from (
+            f"no capability {name}" for name in added_capabilities if name not in _BASELINE_CAPABILITIES
+        )
+        for profile_field in ("seccompProfile", "appArmorProfile"):
+            if security_context[profile_field]["type"].text == "Unconfined":
+                yield f"no Unconfined {profile_field}"
 
 
 def _restricted_violations(spec: Field, containers: Sequence[Field]) -> Iterator[str]:
     for volume in spec["volumes"].items:
-        for name, source in volume.entries.items():
-            if source.is_set and name not in _RESTRICTED_VOLUME_FIELDS:
+        for name, volume_source in volume.entries.items():
+            if volume_source.is_set and name not in _RESTRICTED_VOLUME_FIELDS:
                 yield f"no {name} volume"
     pod_context = spec["securityContext"]
     for container_context in (container["securityContext"] for container in containers):
         if not spec["hostUsers"].is_false:  # newer versions allow root inside a user namespace
-            non_root = pod_context["runAsNonRoot"].value, container_context["runAsNonRoot"].value
-            if False in non_root or True not in non_root:
+            non_root_settings = pod_context["runAsNonRoot"].value, container_context["runAsNonRoot"].value
+            if False in non_root_settings or True not in non_root_settings:
                 yield "runAsNonRoot=true"
             if 0 in (pod_context["runAsUser"].value, container_context["runAsUser"].value):
                 yield "a runAsUser other than 0"
@@ -70,5 +72,5 @@ def _restricted_violations(spec: Field, containers: Sequence[Field]) -> Iterator
             yield "a seccompProfile"
         if "ALL" not in container_context["capabilities"]["drop"].strings:
             yield "capabilities.drop=[ALL]"
-        added = container_context["capabilities"]["add"].strings
-        yield from (f"no capability {name}" for name in added if name != "NET_BIND_SERVICE")
+        added_capabilities = container_context["capabilities"]["add"].strings
+        yield from (f"no capability {name}" for name in added_capabilities if name != "NET_BIND_SERVICE")

@@ -38,39 +38,45 @@ def resolve_priority(spec: PodSpec, context: AdmissionContext) -> PodSpec:
 
 def priority_problems(spec: PodSpec, context: AdmissionContext) -> list[FieldProblem]:
     """Return errors if a new pod's PriorityClass is missing or conflicts with values in its spec."""
-    name = spec.priority_class_name
-    if not name:
+    class_name = spec.priority_class_name
+    if not class_name:
         return []
-    priority_class = context.priority_classes.get(name)
+    priority_class = context.priority_classes.get(class_name)
     if priority_class is None and not context.missing_classes_refuse:
         return []
     if priority_class is None:
-        text = f"no PriorityClass with name {name} was found"
-        return [FieldProblem("spec.priorityClassName", text, missing_object_hint("PriorityClass", name))]
+        problem_text = f"no PriorityClass with name {class_name} was found"
+        return [
+            FieldProblem(
+                "spec.priorityClassName", problem_text, missing_object_hint("PriorityClass", class_name)
+            )
+        ]
     problems = []
     if spec.priority is not None and spec.priority != priority_class.value:
-        text = _conflict_message(
+        problem_text = _conflict_message(
             f"the integer value of priority ({spec.priority})", str(priority_class.value)
         )
-        problems.append(FieldProblem("spec.priority", text))
-    policy = _class_preemption_policy(priority_class)
-    if spec.preemption_policy is not None and spec.preemption_policy != policy:
-        text = _conflict_message(f"the string value of PreemptionPolicy ({spec.preemption_policy})", policy)
-        problems.append(FieldProblem("spec.preemptionPolicy", text))
+        problems.append(FieldProblem("spec.priority", problem_text))
+    class_policy = _class_preemption_policy(priority_class)
+    if spec.preemption_policy is not None and spec.preemption_policy != class_policy:
+        problem_text = _conflict_message(
+            f"the string value of PreemptionPolicy ({spec.preemption_policy})", class_policy
+        )
+        problems.append(FieldProblem("spec.preemptionPolicy", problem_text))
     return problems
 
 
-def _policy_or_default(spec: PodSpec, default: str) -> str:
+def _policy_or_default(spec: PodSpec, default_policy: str) -> str:
     """Return the spec's policy or the default. An empty string is kept so that validation rejects it."""
-    return default if spec.preemption_policy is None else spec.preemption_policy
+    return default_policy if spec.preemption_policy is None else spec.preemption_policy
 
 
 def _class_preemption_policy(priority_class: PriorityClass) -> str:
     return priority_class.preemption_policy or DEFAULT_PREEMPTION_POLICY
 
 
-def _conflict_message(stated: str, computed: str) -> str:
+def _conflict_message(stated_value: str, computed_value: str) -> str:
     return (
-        f"{stated} must not be provided in pod spec; priority admission controller computed {computed} "
+        f"{stated_value} must not be provided in pod spec; priority admission controller computed {computed_value} "
         "from the given PriorityClass name"
     )

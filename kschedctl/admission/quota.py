@@ -47,17 +47,17 @@ class QuotaShortage(Struct, frozen=True):
 
     @property
     def formatted_amounts(self) -> tuple[str, str, str]:
-        """`hard`, `used` and `requested`, formatted for display."""
+        """`hard_limit`, `used_amount` and `requested_amount`, formatted for display."""
         resource = (
             self.name.partition(".")[2]
             if self.name.startswith((_LIMITS_PREFIX, _REQUESTS_PREFIX))
             else self.name
         )
-        hard, used, requested = (
+        hard_limit, used_amount, requested_amount = (
             format_resource_amount(resource, to_resource_units(resource, amount))
             for amount in (self.hard, self.used, self.requested)
         )
-        return hard, used, requested
+        return hard_limit, used_amount, requested_amount
 
 
 def matches_scopes(quota: ResourceQuota, pod: AdmittedPod) -> bool:
@@ -66,7 +66,12 @@ def matches_scopes(quota: ResourceQuota, pod: AdmittedPod) -> bool:
     scope_requirements = [(scope, "Exists", ()) for scope in spec.scopes]
     expressions: Any = spec.scope_selector.get("matchExpressions") or ()
     scope_requirements += [
-        (e.get("scopeName", ""), e.get("operator", ""), tuple(e.get("values") or ())) for e in expressions
+        (
+            expression.get("scopeName", ""),
+            expression.get("operator", ""),
+            tuple(expression.get("values") or ()),
+        )
+        for expression in expressions
     ]
     return all(
         _pod_matches_scope(pod.spec, scope, operator, values)
@@ -86,18 +91,22 @@ def _pod_matches_scope(spec: PodSpec, scope: str, operator: str, values: tuple[s
                 return not name
             case _:
                 return bool(name)
-    predicate = _SCOPE_PREDICATES.get(scope)
-    return predicate is not None and predicate(spec)
+    scope_predicate = _SCOPE_PREDICATES.get(scope)
+    return scope_predicate is not None and scope_predicate(spec)
 
 
 def _is_best_effort(spec: PodSpec) -> bool:
-    parts = [c.resources for c in (*spec.init_containers, *spec.containers)]
-    parts += [spec.resources] if spec.resources is not None else []
-    lists = (entries for part in parts for entries in (part.requests, part.limits))
+    resource_requirements = [c.resources for c in (*spec.init_containers, *spec.containers)]
+    resource_requirements += [spec.resources] if spec.resources is not None else []
+    resource_lists = (
+        resource_list
+        for requirements in resource_requirements
+        for resource_list in (requirements.requests, requirements.limits)
+    )
     return not any(
-        parse_quantity(raw) != ZERO
-        for entries in lists
-        for name, raw in entries.items()
+        parse_quantity(raw_quantity) != ZERO
+        for resource_list in resource_lists
+        for name, raw_quantity in resource_list.items()
         if name in _COMPUTE_RESOURCES
     )
 
@@ -112,12 +121,17 @@ def _uses_cross_namespace_pod_affinity(spec: PodSpec) -> bool:
     """Return whether any pod affinity term sets `namespaces` or `namespaceSelector`."""
     affinity = spec.affinity
     affinities = [] if affinity is None else [affinity.pod_affinity, affinity.pod_anti_affinity]
-    terms = [t for pod_affinity in affinities if pod_affinity is not None for t in pod_affinity.required]
-    terms += [
-        w.pod_affinity_term
+    terms = [
+        required_term
         for pod_affinity in affinities
         if pod_affinity is not None
-        for w in pod_affinity.preferred
+        for required_term in pod_affinity.required
+    ]
+    terms += [
+        weighted_term.pod_affinity_term
+        for pod_affinity in affinities
+        if pod_affinity is not None
+        for weighted_term in pod_affinity.preferred
     ]
     return any(term.namespaces or term.namespace_selector is not None for term in terms)
 
@@ -136,71 +150,78 @@ _SCOPE_PREDICATES: Final[Mapping[str, Callable[[PodSpec], bool]]] = MappingProxy
 def missing_required_resources(quota: ResourceQuota, spec: PodSpec) -> Iterator[tuple[str, str]]:
     """Yield `(quota entry, container)` for each request or limit that the quota requires but is missing."""
     pod_resources = spec.resources
-    for name in quota.spec.hard:
-        resource = name.removeprefix(_LIMITS_PREFIX).removeprefix(_REQUESTS_PREFIX)
+    for entry_name in quota.spec.hard:
+        resource = entry_name.removeprefix(_LIMITS_PREFIX).removeprefix(_REQUESTS_PREFIX)
         if resource not in _COMPUTE_RESOURCES or (
-            name != resource and not name.startswith((_LIMITS_PREFIX, _REQUESTS_PREFIX))
+            entry_name != resource and not entry_name.startswith((_LIMITS_PREFIX, _REQUESTS_PREFIX))
         ):
             continue
-        is_limit = name.startswith(_LIMITS_PREFIX)
+        is_limit = entry_name.startswith(_LIMITS_PREFIX)
         if pod_resources is not None and resource in (
             pod_resources.limits if is_limit else pod_resources.requests
         ):
             continue
         for container in (*spec.init_containers, *spec.containers):
-            declared = container.resources.limits if is_limit else container.resources.requests
-            if resource not in declared:
-                yield name, container.name
+            declared_resources = container.resources.limits if is_limit else container.resources.requests
+            if resource not in declared_resources:
+                yield entry_name, container.name
                 break
 
 
-def pod_usage(name: str, spec: PodSpec) -> Quantity:
+def pod_usage(entry_name: str, spec: PodSpec) -> Quantity:
     """Return a pod's usage of one quota entry, or zero if the entry is about other objects."""
-    if name in _POD_COUNT_ENTRIES:
+    if entry_name in _POD_COUNT_ENTRIES:
         return parse_quantity("1")
-    if name.startswith(_LIMITS_PREFIX):
+    if entry_name.startswith(_LIMITS_PREFIX):
         limits = container_totals(spec, _container_limits)
         if spec.resources is not None:
             limits.update(parse_quantities(spec.resources.limits))
-        limit = limits.get(resource := name.removeprefix(_LIMITS_PREFIX), ZERO)
+        limit = limits.get(resource := entry_name.removeprefix(_LIMITS_PREFIX), ZERO)
         return (
             limit + parse_quantity(spec.overhead.get(resource, "0"))
             if spec.overhead and limit != ZERO
             else limit
         )
-    if name.startswith(_REQUESTS_PREFIX):
-        return pod_requests(spec).get(name.removeprefix(_REQUESTS_PREFIX), ZERO)
+    if entry_name.startswith(_REQUESTS_PREFIX):
+        return pod_requests(spec).get(entry_name.removeprefix(_REQUESTS_PREFIX), ZERO)
     return (
-        pod_requests(spec).get(name, ZERO)
-        if name in _UNPREFIXED_ENTRIES or name.startswith(HUGEPAGES_PREFIX)
+        pod_requests(spec).get(entry_name, ZERO)
+        if entry_name in _UNPREFIXED_ENTRIES or entry_name.startswith(HUGEPAGES_PREFIX)
         else ZERO
     )
 
 
 def total_usage(quota: ResourceQuota, pods: Iterable[AdmittedPod]) -> dict[str, Quantity]:
     """Return the pods' total usage of each quota entry. They must be in the quota's namespace."""
-    total = dict.fromkeys(quota.spec.hard, ZERO)
+    usage_by_entry = dict.fromkeys(quota.spec.hard, ZERO)
     for pod in pods:
         if matches_scopes(quota, pod):
-            for name in total:
-                total[name] += pod_usage(name, pod.spec)
-    return total
+            for name in usage_by_entry:
+                usage_by_entry[name] += pod_usage(name, pod.spec)
+    return usage_by_entry
 
 
 def usage_outside_input(quota: ResourceQuota, pods: Iterable[AdmittedPod]) -> dict[str, Quantity]:
     """Return the part of `status.used` that belongs to pods missing from the input."""
-    counted = total_usage(quota, pods)
-    status_used = {name: parse_quantity(quota.status.used.get(name, "0")) for name in counted}
-    return {name: max(status_used[name] - counted[name], ZERO) for name in counted}
+    counted_usage = total_usage(quota, pods)
+    status_used = {name: parse_quantity(quota.status.used.get(name, "0")) for name in counted_usage}
+    return {name: max(status_used[name] - counted_usage[name], ZERO) for name in counted_usage}
 
 
 def first_exceeded_entry(
-    quota: ResourceQuota, used: Mapping[str, Quantity], requested: Mapping[str, Quantity]
+    quota: ResourceQuota, used_by_entry: Mapping[str, Quantity], requested_by_entry: Mapping[str, Quantity]
 ) -> QuotaShortage | None:
-    """Return the first quota entry that `requested` would exceed, if any."""
-    for name, raw in quota.spec.hard.items():
-        if requested[name] != ZERO and used[name] + requested[name] > parse_quantity(raw):
-            return QuotaShortage(name, parse_quantity(raw), used[name], requested[name])
+    """Return the first quota entry that `requested_by_entry` would exceed, if any."""
+    for entry_name, raw_quantity in quota.spec.hard.items():
+        if requested_by_entry[entry_name] != ZERO and used_by_entry[entry_name] + requested_by_entry[
+            entry_name
+        ] > parse_quantity(raw_quantity):
+            return QuotaShortage(
+                entry_name,
+                parse_quantity(raw_quantity),
+                used_by_entry[entry_name],
+                requested_by_entry[entry_name],
+            )
     return None
 
 

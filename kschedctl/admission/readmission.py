@@ -27,11 +27,13 @@ def readmit(pod: Pod, template: PodSpec | None, context: AdmissionContext) -> Po
         name = "" if template is not None and not template.priority_class_name else spec.priority_class_name
         spec = replace(spec, priority_class_name=name, priority=None, preemption_policy=None)
         problems += priority_problems(spec, context)
-    if ranges := context.limit_ranges.get(pod.namespace):
+    if limit_ranges := context.limit_ranges.get(pod.namespace):
         # A value above today's default may come from a webhook, so it is lowered only if it would be rejected.
         for allow_lowering in (False, True):
-            spec = _with_current_defaults(spec, template, ranges, allow_lowering=allow_lowering)
-            if not (violations := list(_requests_above_limits(spec)) or limit_range_problems(spec, ranges)):
+            spec = _with_current_defaults(spec, template, limit_ranges, allow_lowering=allow_lowering)
+            if not (
+                violations := list(_requests_above_limits(spec)) or limit_range_problems(spec, limit_ranges)
+            ):
                 break
         problems += violations
     if problems:
@@ -45,47 +47,54 @@ def _lists_all_priority_classes(context: AdmissionContext) -> bool:
 
 
 def _with_current_defaults(
-    spec: PodSpec, template: PodSpec | None, ranges: Sequence[LimitRange], *, allow_lowering: bool
+    spec: PodSpec, template: PodSpec | None, limit_ranges: Sequence[LimitRange], *, allow_lowering: bool
 ) -> PodSpec:
-    spec = apply_limit_ranges(default_pod_spec(spec), ranges)
+    spec = apply_limit_ranges(default_pod_spec(spec), limit_ranges)
     if template is None:
         return spec
     template = default_pod_spec(template)
     explicit_resources, defaulted_resources = (
-        {c.name: c.resources for c in (*source.containers, *source.init_containers)}
-        for source in (template, apply_limit_ranges(template, ranges))
+        {c.name: c.resources for c in (*source_spec.containers, *source_spec.init_containers)}
+        for source_spec in (template, apply_limit_ranges(template, limit_ranges))
     )
 
-    def merged(existing: ResourceList, explicit: ResourceList, current: ResourceList) -> ResourceList:
-        defaults = {name: value for name, value in current.items() if name not in explicit}
+    def merge_defaults(
+        existing_resources: ResourceList, explicit_amounts: ResourceList, current_amounts: ResourceList
+    ) -> ResourceList:
+        defaults = {name: value for name, value in current_amounts.items() if name not in explicit_amounts}
         return {
-            **existing,
+            **existing_resources,
             **{
-                n: value
-                for n, value in defaults.items()
-                if allow_lowering or parse_quantity(value) > parse_quantity(existing[n])
+                resource_name: value
+                for resource_name, value in defaults.items()
+                if allow_lowering or parse_quantity(value) > parse_quantity(existing_resources[resource_name])
             },
         }
 
-    def updated(container: Container) -> Container:
+    def update_container(container: Container) -> Container:
         if (name := container.name) not in explicit_resources:
             return container
-        existing = container.resources
-        requests = merged(
-            existing.requests, explicit_resources[name].requests, defaulted_resources[name].requests
+        existing_resources = container.resources
+        requests = merge_defaults(
+            existing_resources.requests, explicit_resources[name].requests, defaulted_resources[name].requests
         )
-        limits = merged(existing.limits, explicit_resources[name].limits, defaulted_resources[name].limits)
-        return replace(container, resources=replace(existing, requests=requests, limits=limits))
+        limits = merge_defaults(
+            existing_resources.limits, explicit_resources[name].limits, defaulted_resources[name].limits
+        )
+        return replace(container, resources=replace(existing_resources, requests=requests, limits=limits))
 
-    containers, init = (tuple(map(updated, group)) for group in (spec.containers, spec.init_containers))
-    return replace(spec, containers=containers, init_containers=init)
+    containers, init_containers = (
+        tuple(map(update_container, container_list))
+        for container_list in (spec.containers, spec.init_containers)
+    )
+    return replace(spec, containers=containers, init_containers=init_containers)
 
 
 def _requests_above_limits(spec: PodSpec) -> Iterator[FieldProblem]:
-    for path, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
+    for list_name, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
         for index, container in enumerate(containers):
             limits = parse_quantities(container.resources.limits)
             for name, request in parse_quantities(container.resources.requests).items():
                 if name in limits and request > limits[name]:
-                    field = Field(f"spec.{path}[{index}].resources.requests", str(request))
+                    field = Field(f"spec.{list_name}[{index}].resources.requests", str(request))
                     yield field.invalid(f"must be less than or equal to {name} limit of {limits[name]}")

@@ -30,5 +30,5 @@ class AdmissionRejection(Struct, frozen=True):
         return next((error.hint for error in self.errors if error.hint), None)
 
     def __str__(self) -> str:
-        texts = [str(error) for error in self.errors]
-        return texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
+        error_texts = [str(error) for error in self.errors]
+        return error_texts[0] if len(error_texts) == 1 else f"[{', '.join(error_texts)}]"

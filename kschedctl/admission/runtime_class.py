@@ -20,18 +20,18 @@ def apply_runtime_class(spec: PodSpec, context: AdmissionContext) -> PodSpec | F
 
     A pod without a RuntimeClass keeps its own `spec.overhead`.
     """
-    name = spec.runtime_class_name
-    if name is None:
+    class_name = spec.runtime_class_name
+    if class_name is None:
         return spec
-    runtime_class = context.runtime_classes.get(name)
+    runtime_class = context.runtime_classes.get(class_name)
     if runtime_class is None and not context.missing_classes_refuse:
         return spec
     if runtime_class is None:
-        text = f'pod rejected: RuntimeClass "{name}" not found'
-        return FieldProblem(_PATH, text, missing_object_hint("RuntimeClass", name))
-    problem = _overhead_problem(spec, runtime_class)
-    if problem is not None:
-        return FieldProblem("spec.overhead", f"pod rejected: {problem}")
+        problem_text = f'pod rejected: RuntimeClass "{class_name}" not found'
+        return FieldProblem(_PATH, problem_text, missing_object_hint("RuntimeClass", class_name))
+    overhead_problem = _overhead_problem(spec, runtime_class)
+    if overhead_problem is not None:
+        return FieldProblem("spec.overhead", f"pod rejected: {overhead_problem}")
     if runtime_class.overhead is not None:
         spec = replace(spec, overhead=runtime_class.overhead.pod_fixed)
     return _with_scheduling_constraints(spec, runtime_class)
@@ -52,12 +52,12 @@ def _with_scheduling_constraints(spec: PodSpec, runtime_class: RuntimeClass) -> 
     if scheduling is None:
         return spec
     selector = dict(spec.node_selector or {})
-    for key, value in scheduling.node_selector.items():
-        if selector.setdefault(key, value) != value:
+    for label_key, label_value in scheduling.node_selector.items():
+        if selector.setdefault(label_key, label_value) != label_value:
             return FieldProblem(
-                f"spec.nodeSelector[{key}]",
-                f"conflict: runtimeClass.scheduling.nodeSelector[{key}] = {value}; "
-                f"pod.spec.nodeSelector[{key}] = {selector[key]}",
+                f"spec.nodeSelector[{label_key}]",
+                f"conflict: runtimeClass.scheduling.nodeSelector[{label_key}] = {label_value}; "
+                f"pod.spec.nodeSelector[{label_key}] = {selector[label_key]}",
             )
     tolerations = spec.tolerations
     if scheduling.tolerations:

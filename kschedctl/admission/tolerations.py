@@ -20,39 +20,44 @@ def with_default_tolerations(tolerations: Sequence[Toleration]) -> tuple[Tolerat
     A default is skipped if the pod already tolerates NoExecute for that key or for all keys, whatever the
     operator and value.
     """
-    covered = {t.key for t in tolerations if t.effect in ("", _NO_EXECUTE)}
-    added = [
+    tolerated_keys = {t.key for t in tolerations if t.effect in ("", _NO_EXECUTE)}
+    default_tolerations = [
         Toleration(
             key=key, operator="Exists", effect=_NO_EXECUTE, toleration_seconds=_DEFAULT_TOLERATION_SECONDS
         )
         for key in _DEFAULT_TOLERATED_KEYS
-        if key not in covered and "" not in covered
+        if key not in tolerated_keys and "" not in tolerated_keys
     ]
-    return (*tolerations, *added)
+    return (*tolerations, *default_tolerations)
 
 
 def extended_resource_tolerations(spec: PodSpec) -> list[Toleration]:
     """Return the tolerations that the ExtendedResourceToleration admission plugin gives a pod."""
     containers = (*spec.containers, *spec.init_containers)
-    names = {name for c in containers for name in (*c.resources.requests, *c.resources.limits)}
+    resource_names = {name for c in containers for name in (*c.resources.requests, *c.resources.limits)}
     return [
         Toleration(key=name, operator="Exists", effect="NoSchedule")
-        for name in sorted(names)
+        for name in sorted(resource_names)
         if is_extended_resource(name)
     ]
 
 
-def merge_tolerations(first: Sequence[Toleration], second: Sequence[Toleration]) -> tuple[Toleration, ...]:
+def merge_tolerations(
+    first_tolerations: Sequence[Toleration], second_tolerations: Sequence[Toleration]
+) -> tuple[Toleration, ...]:
     """Concatenate two lists, dropping tolerations that another one covers."""
-    combined = (*first, *second)
-    kept: list[Toleration] = []
-    for i, toleration in enumerate(combined):
-        if any(_is_superset(other, toleration) for other in kept):
+    all_tolerations = (*first_tolerations, *second_tolerations)
+    kept_tolerations: list[Toleration] = []
+    for i, toleration in enumerate(all_tolerations):
+        if any(_is_superset(kept_toleration, toleration) for kept_toleration in kept_tolerations):
             continue
-        if any(later != toleration and _is_superset(later, toleration) for later in combined[i + 1 :]):
+        if any(
+            later_toleration != toleration and _is_superset(later_toleration, toleration)
+            for later_toleration in all_tolerations[i + 1 :]
+        ):
             continue
-        kept.append(toleration)
-    return tuple(kept)
+        kept_tolerations.append(toleration)
+    return tuple(kept_tolerations)
 
 
 def _is_superset(superset: Toleration, subset: Toleration) -> bool:

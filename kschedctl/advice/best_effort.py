@@ -13,16 +13,16 @@ _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 
-def best_effort(search: Callable[_P, list[_T]]) -> Callable[_P, list[_T]]:
+def best_effort(suggestion_search: Callable[_P, list[_T]]) -> Callable[_P, list[_T]]:
     """Make a search that fails issue a `SuggestionWarning` and return no suggestions.
 
     Searches change the cluster only inside forks, which the exception has undone by the time it arrives here.
     """
 
-    @wraps(search)
-    def guarded(*args: _P.args, **kwargs: _P.kwargs) -> list[_T]:
+    @wraps(suggestion_search)
+    def guarded_search(*args: _P.args, **kwargs: _P.kwargs) -> list[_T]:
         try:
-            return search(*args, **kwargs)
+            return suggestion_search(*args, **kwargs)
         except Exception as error:
             # The exception's text is omitted because it may quote the input.
             warnings.warn(
@@ -33,4 +33,4 @@ def best_effort(search: Callable[_P, list[_T]]) -> Callable[_P, list[_T]]:
             )
             return []
 
-    return guarded
+    return guarded_search

@@ -29,9 +29,9 @@ from kschedctl.scheduler.cache.arrays import Ints
 _FixGenerator = Callable[[FixContext, Ints], Iterator[FixSteps]]
 
 
-def _as_single_steps(generator: Callable[[FixContext, Ints], Iterator[FixStep]]) -> _FixGenerator:
+def _as_single_steps(fix_generator: Callable[[FixContext, Ints], Iterator[FixStep]]) -> _FixGenerator:
     """Wrap a generator of single changes."""
-    return lambda context, rows: ((step,) for step in generator(context, rows))
+    return lambda context, node_rows: ((step,) for step in fix_generator(context, node_rows))
 
 
 _GENERATOR_BY_PLUGIN: Final[Mapping[str, _FixGenerator]] = {
@@ -69,44 +69,53 @@ class CandidateGenerator:
         costs: Mapping[str, float] = COSTS,
         closed_nodes: frozenset[str] = frozenset(),
         *,
-        disruptive: bool = False,
+        allow_disruptive: bool = False,
     ) -> None:
-        self._allow_disruptive = disruptive
-        self._context, self._costs, self._closed_nodes = context, costs, closed_nodes
+        self._allow_disruptive = allow_disruptive
+        self._fix_context, self._cost_by_fix_kind, self._closed_nodes = context, costs, closed_nodes
 
     def for_any_node(self) -> Iterator[FixSteps]:
         """Yield candidates for any node."""
-        if self._context.record.pod.spec.scheduling_gates:
-            yield from ((step,) for step in scheduling_gate_fixes(self._context))
+        if self._fix_context.record.pod.spec.scheduling_gates:
+            yield from ((step,) for step in scheduling_gate_fixes(self._fix_context))
             return
-        yield from self._distinct_allowed(self._all_candidates())
+        yield from self._distinct_allowed_fixes(self._all_candidates())
 
-    def for_node(self, row: int) -> Iterator[FixSteps]:
+    def for_node(self, node_row: int) -> Iterator[FixSteps]:
         """Yield candidates for one node."""
-        failed_plugins = [name for name, mask in self._context.rejected_by_plugin.items() if mask[row]]
-        candidates = islice(self._for_nodes(frozenset(failed_plugins), np.array([row])), _MAX_COMBINATIONS)
-        yield from self._distinct_allowed(candidates)
+        failed_plugins = [
+            plugin_name
+            for plugin_name, rejected_mask in self._fix_context.rejected_by_plugin.items()
+            if rejected_mask[node_row]
+        ]
+        candidates = islice(
+            self._candidates_for_nodes(frozenset(failed_plugins), np.array([node_row])), _MAX_COMBINATIONS
+        )
+        yield from self._distinct_allowed_fixes(candidates)
 
-    def _distinct_allowed(self, candidates: Iterator[FixSteps]) -> Iterator[FixSteps]:
+    def _distinct_allowed_fixes(self, candidates: Iterator[FixSteps]) -> Iterator[FixSteps]:
         """Drop duplicates, and candidates that reopen a closed node."""
-        seen: set[tuple[str, ...]] = set()
-        for steps in candidates:
-            key = tuple(step.text for step in steps)
-            targets = (e.target for step in steps for e in step.edits if isinstance(e, ObjectPatch))
-            if key not in seen and not any(
-                t.kind == "Node" and t.name in self._closed_nodes for t in targets
+        seen_step_texts: set[tuple[str, ...]] = set()
+        for fix_steps in candidates:
+            step_texts = tuple(step.text for step in fix_steps)
+            patched_objects = (
+                edit.target for step in fix_steps for edit in step.edits if isinstance(edit, ObjectPatch)
+            )
+            if step_texts not in seen_step_texts and not any(
+                patched_object.kind == "Node" and patched_object.name in self._closed_nodes
+                for patched_object in patched_objects
             ):
-                seen.add(key)
-                yield steps
+                seen_step_texts.add(step_texts)
+                yield fix_steps
 
     def _all_candidates(self) -> Iterator[FixSteps]:
-        context = self._context
+        context = self._fix_context
         node_groups = list(islice(context.nodes_by_failed_filters(), 64))
-        for plugins, rows in node_groups[:_MAX_NODE_GROUPS]:
-            yield from islice(self._for_nodes(plugins, rows), _MAX_COMBINATIONS)
-        for plugins, rows in node_groups[_MAX_NODE_GROUPS:]:
-            if plugins <= context.pod_dependent_plugins:
-                yield from self._evictions(plugins, rows, 6)
+        for plugin_names, node_rows in node_groups[:_MAX_NODE_GROUPS]:
+            yield from islice(self._candidates_for_nodes(plugin_names, node_rows), _MAX_COMBINATIONS)
+        for plugin_names, node_rows in node_groups[_MAX_NODE_GROUPS:]:
+            if plugin_names <= context.pod_dependent_plugins:
+                yield from self._eviction_candidates(plugin_names, node_rows, 6)
                 break
         for candidates in (
             new_node_fixes(context, self._closed_nodes),
@@ -115,59 +124,70 @@ class CandidateGenerator:
         ):
             yield from ((step,) for step in candidates)
 
-    def _for_nodes(self, plugins: frozenset[str], rows: Ints) -> Iterator[FixSteps]:
+    def _candidates_for_nodes(self, plugin_names: frozenset[str], node_rows: Ints) -> Iterator[FixSteps]:
         """Yield candidates for nodes that fail exactly these filters, cheapest first."""
-        node_generators = _generators_for(plugins - self._context.pod_dependent_plugins)
-        pod_plugins = sorted(plugins & self._context.pod_dependent_plugins)
+        node_generators = _generators_for(plugin_names - self._fix_context.pod_dependent_plugins)
+        pod_plugins = sorted(plugin_names & self._fix_context.pod_dependent_plugins)
         pod_generators = [
-            generator for generator in _generators_for(pod_plugins) if generator not in node_generators
+            fix_generator
+            for fix_generator in _generators_for(pod_plugins)
+            if fix_generator not in node_generators
         ]
-        strategies = [self._candidates_per_filter([*pod_generators, *node_generators], rows)]
+        strategies = [self._candidates_per_filter([*pod_generators, *node_generators], node_rows)]
         if pod_plugins:
             strategies.append(
-                [self._evictions(pod_plugins, rows, 10), *self._candidates_per_filter(node_generators, rows)]
+                [
+                    self._eviction_candidates(pod_plugins, node_rows, 10),
+                    *self._candidates_per_filter(node_generators, node_rows),
+                ]
             )
         for strategy in strategies:
-            for steps in islice(cheapest_first(strategy, self._costs), _MAX_RAW_COMBINATIONS):
-                if (combined := _consistent_steps(steps)) is not None:
-                    yield combined
+            for fix_steps in islice(cheapest_first(strategy, self._cost_by_fix_kind), _MAX_RAW_COMBINATIONS):
+                if (combined_steps := _consistent_steps(fix_steps)) is not None:
+                    yield combined_steps
 
-    def _evictions(self, plugins: Collection[str], rows: Ints, limit: int) -> list[FixSteps]:
-        steps = eviction_fixes(self._context, rows, plugins, allow_scale_down=self._allow_disruptive)
-        return [(step,) for step in islice(steps, limit)]
+    def _eviction_candidates(
+        self, plugin_names: Collection[str], node_rows: Ints, max_fixes: int
+    ) -> list[FixSteps]:
+        fix_steps = eviction_fixes(
+            self._fix_context, node_rows, plugin_names, allow_scale_down=self._allow_disruptive
+        )
+        return [(step,) for step in islice(fix_steps, max_fixes)]
 
     def _candidates_per_filter(
-        self, generators: Collection[_FixGenerator], rows: Ints
+        self, generators: Collection[_FixGenerator], node_rows: Ints
     ) -> list[list[FixSteps]]:
         """List the candidates per filter. A PVC change may also resolve an attach limit."""
-        parts = {
-            generator: list(islice(generator(self._context, rows), _MAX_CANDIDATES))
-            for generator in generators
+        candidates_by_generator = {
+            fix_generator: list(islice(fix_generator(self._fix_context, node_rows), _MAX_CANDIDATES))
+            for fix_generator in generators
         }
         if not self._allow_disruptive:
-            parts = {
-                generator: [c for c in part if c and highest_risk(c) < Risk.DISRUPTIVE]
-                for generator, part in parts.items()
+            candidates_by_generator = {
+                fix_generator: [c for c in generator_candidates if c and highest_risk(c) < Risk.DISRUPTIVE]
+                for fix_generator, generator_candidates in candidates_by_generator.items()
             }
-        if pvc_fixes in parts and attach_limit_fixes in parts:
-            parts[attach_limit_fixes].append(())
-        return list(parts.values())
+        if pvc_fixes in candidates_by_generator and attach_limit_fixes in candidates_by_generator:
+            candidates_by_generator[attach_limit_fixes].append(())
+        return list(candidates_by_generator.values())
 
 
-def _generators_for(plugins: Collection[str]) -> list[_FixGenerator]:
+def _generators_for(plugin_names: Collection[str]) -> list[_FixGenerator]:
     """Return the distinct generators for some plugins."""
-    return list(dict.fromkeys(_GENERATOR_BY_PLUGIN.get(plugin, _no_fixes) for plugin in sorted(plugins)))
+    return list(dict.fromkeys(_GENERATOR_BY_PLUGIN.get(plugin, _no_fixes) for plugin in sorted(plugin_names)))
 
 
-def _no_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
+def _no_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Yield no candidates for an unknown plugin."""
     return iter(())
 
 
-def _consistent_steps(steps: FixSteps) -> FixSteps | None:
+def _consistent_steps(fix_steps: FixSteps) -> FixSteps | None:
     """Deduplicate a combination, or return None if its changes target different nodes."""
-    rows = {step.node_row for step in steps if step.node_row is not None}
-    if len(rows) > 1 or not steps:
+    node_rows = {step.node_row for step in fix_steps if step.node_row is not None}
+    if len(node_rows) > 1 or not fix_steps:
         return None
-    unique = {step.text: step for step in steps}
-    return tuple(sorted(unique.values(), key=lambda c: not any(isinstance(e, PodPatch) for e in c.edits)))
+    step_by_text = {step.text: step for step in fix_steps}
+    return tuple(
+        sorted(step_by_text.values(), key=lambda c: not any(isinstance(edit, PodPatch) for edit in c.edits))
+    )

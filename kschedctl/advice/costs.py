@@ -63,37 +63,55 @@ def fix_cost(steps: FixSteps, costs: Mapping[str, float] = COSTS) -> float:
     return round(total_cost + len(steps) - 1, 2)
 
 
-def parse_costs(data: Any, origin: str) -> Mapping[str, float]:
-    """Override the default costs with the contents of the file `origin`. Raise UsageError if they are invalid."""
-    if not isinstance(data, Mapping):
-        raise UsageError(f"{origin}: expected a mapping from fix kinds to costs")
-    for kind, cost in data.items():
-        if kind not in COSTS:
+def parse_costs(raw_costs: Any, source_name: str) -> Mapping[str, float]:
+    """Override the default costs with the contents of the file `source_name`. Raise UsageError if they are invalid."""
+    if not isinstance(raw_costs, Mapping):
+        raise UsageError(f"{source_name}: expected a mapping from fix kinds to costs")
+    for fix_kind, cost in raw_costs.items():
+        if fix_kind not in COSTS:
             raise UsageError(
-                f"{origin}: unknown fix kind {kind!r}", hint=f"Valid kinds: {', '.join(sorted(COSTS))}."
+                f"{source_name}: unknown fix kind {fix_kind!r}",
+                hint=f"Valid kinds: {', '.join(sorted(COSTS))}.",
             )
         if isinstance(cost, bool) or not isinstance(cost, (int, float)) or not 0 <= cost < float("inf"):
-            raise UsageError(f"{origin}: the cost of {kind} is {cost!r}; expected a number of at least 0")
-    return {**COSTS, **data}
+            raise UsageError(
+                f"{source_name}: the cost of {fix_kind} is {cost!r}; expected a number of at least 0"
+            )
+    return {**COSTS, **raw_costs}
 
 
-def cheapest_first(parts: Sequence[Sequence[FixSteps]], costs: Mapping[str, float]) -> Iterator[FixSteps]:
+def cheapest_first(
+    candidate_lists: Sequence[Sequence[FixSteps]], costs: Mapping[str, float]
+) -> Iterator[FixSteps]:
     """Lazily yield every combination of one entry from each part, cheapest first."""
-    if not all(parts):
+    if not all(candidate_lists):
         return
-    priced = [sorted(((fix_cost(steps, costs), index) for index, steps in enumerate(part))) for part in parts]
-    start = (0,) * len(parts)
-    heap = [(sum(prices[0][0] for prices in priced), start)]
-    seen = {start}
-    while heap:
-        total, positions = heappop(heap)
+    sorted_cost_lists = [
+        sorted(((fix_cost(steps, costs), index) for index, steps in enumerate(candidate_list)))
+        for candidate_list in candidate_lists
+    ]
+    start_positions = (0,) * len(candidate_lists)
+    combination_heap = [(sum(sorted_costs[0][0] for sorted_costs in sorted_cost_lists), start_positions)]
+    seen_positions = {start_positions}
+    while combination_heap:
+        total_cost, positions = heappop(combination_heap)
         yield tuple(
             step
-            for part, prices, position in zip(parts, priced, positions, strict=True)
-            for step in part[prices[position][1]]
+            for candidate_list, sorted_costs, position in zip(
+                candidate_lists, sorted_cost_lists, positions, strict=True
+            )
+            for step in candidate_list[sorted_costs[position][1]]
         )
         for i, position in enumerate(positions):
             next_positions = (*positions[:i], position + 1, *positions[i + 1 :])
-            if position + 1 < len(priced[i]) and next_positions not in seen:
-                seen.add(next_positions)
-                heappush(heap, (total - priced[i][position][0] + priced[i][position + 1][0], next_positions))
+            if position + 1 < len(sorted_cost_lists[i]) and next_positions not in seen_positions:
+                seen_positions.add(next_positions)
+                heappush(
+                    combination_heap,
+                    (
+                        total_cost
+                        - sorted_cost_lists[i][position][0]
+                        + sorted_cost_lists[i][position + 1][0],
+                        next_positions,
+                    ),
+                )

@@ -68,13 +68,14 @@ class PatchTarget(Struct, frozen=True):
         patches: list[list[Operation]] | None = pod_patches(suggestion.changes)
         if self.pod is not None and target in self.templates:
             patches = translate_patches(patches or [], self.pod, self.templates[target])
-        prefix = pointer(
+        template_pointer = pointer(
             *(template_path(target.kind) if target.template_path is None else target.template_path)
         )
         if patches is None:
             return None
         return [
-            [{**operation, "path": prefix + operation["path"]} for operation in patch] for patch in patches
+            [{**operation, "path": template_pointer + operation["path"]} for operation in patch]
+            for patch in patches
         ]
 
     def can_apply(self, suggestion: Suggestion) -> bool:
@@ -107,8 +108,8 @@ class PatchTarget(Struct, frozen=True):
         elif operations:
             yield kubectl.patch(target, operations)
         if target.kind not in ("Pod", "CronJob") and not target.group:
-            for name in suggestion.verification.stale_pods:
-                yield kubectl.delete_pending(Reference("Pod", target.namespace, name))
+            for stale_pod_name in suggestion.verification.stale_pods:
+                yield kubectl.delete_pending(Reference("Pod", target.namespace, stale_pod_name))
 
 
 def _has_new_claims(steps: Sequence[FixStep]) -> bool:
@@ -126,35 +127,35 @@ def custom_resource_reference(template: TopLevel) -> Reference:
     """Return the custom resource that contains a synthesized workload's pod template."""
     owner = template.metadata.controller
     assert owner is not None
-    group = owner.api_version.rpartition("/")[0]
+    api_group = owner.api_version.rpartition("/")[0]
     return Reference(
         owner.kind,
         template.namespace,
         owner.name,
         embedded_template_path(template),
-        group,
+        api_group,
         is_synthesized=has_synthesized_template(template),
     )
 
 
 def patch_target_for_pod(pod: PodRecord | Pod, ownership: Ownership) -> PatchTarget:
     """Return the pod's highest owner that is in the input, or the pod itself."""
-    source = as_unbound_pod(pod)
-    direct_owner = ownership.workload(ownership.owner_chain(source)[0])
+    unbound_pod = as_unbound_pod(pod)
+    direct_owner = ownership.workload(ownership.owner_chain(unbound_pod)[0])
     if direct_owner is not None and embedded_template_path(direct_owner) is not None:
         custom_resource = custom_resource_reference(direct_owner)
         templates = (
             {} if custom_resource.is_synthesized else {custom_resource: template_document(direct_owner)}
         )
-        return PatchTarget(custom_resource, pod=to_document(source), templates=templates)
-    workload = next(filter(None, map(ownership.workload, reversed(ownership.owner_chain(source)))), None)
-    top_owner, root = workload or source, ownership.root_owner(source)
+        return PatchTarget(custom_resource, pod=to_document(unbound_pod), templates=templates)
+    workload = next(filter(None, map(ownership.workload, reversed(ownership.owner_chain(unbound_pod)))), None)
+    top_owner, root_owner = workload or unbound_pod, ownership.root_owner(unbound_pod)
     target = Reference(type(top_owner).__name__, top_owner.namespace, top_owner.name)
     return PatchTarget(
         target,
-        pod=to_document(source),
+        pod=to_document(unbound_pod),
         templates={target: template_document(workload)} if workload else {},
-        owner=f"{root.kind} {root.name}" if top_owner.metadata.controller else "",
+        owner=f"{root_owner.kind} {root_owner.name}" if top_owner.metadata.controller else "",
         source=deployment_source(top_owner),
         running=isinstance(pod, PodRecord) and bool(pod.pod.node_name),
     )
@@ -162,13 +163,13 @@ def patch_target_for_pod(pod: PodRecord | Pod, ownership: Ownership) -> PatchTar
 
 def deployment_source(obj: TopLevel) -> str:
     """Name the Flux, Argo CD or Helm source that an object is deployed from, if its metadata shows one."""
-    metadata = obj.metadata.labels | obj.metadata.annotations
-    for key, source in _GITOPS_SOURCES.items():
-        if key in metadata:
-            return f"{source} {metadata[key].partition(':')[0]}"
-    if metadata.get("app.kubernetes.io/managed-by") == "Helm":
-        release = metadata.get("app.kubernetes.io/instance")
-        return f"the values of Helm release {release}" if release else "the Helm values"
+    labels_and_annotations = obj.metadata.labels | obj.metadata.annotations
+    for gitops_key, source_description in _GITOPS_SOURCES.items():
+        if gitops_key in labels_and_annotations:
+            return f"{source_description} {labels_and_annotations[gitops_key].partition(':')[0]}"
+    if labels_and_annotations.get("app.kubernetes.io/managed-by") == "Helm":
+        release_name = labels_and_annotations.get("app.kubernetes.io/instance")
+        return f"the values of Helm release {release_name}" if release_name else "the Helm values"
     return ""
 
 
@@ -177,33 +178,39 @@ def fix_commands(suggestion: Suggestion, patch_target: PatchTarget) -> list[str]
     if suggestion.changes[0].kind == "gate":
         return []
     commands: list[str] = []
-    files, by_file = patch_target.manifests.files, dict[str, list[Operation]]()
+    file_by_object, operations_by_file = patch_target.manifests.files, dict[str, list[Operation]]()
     for step in suggestion.changes:
         patches = [edit for edit in step.edits if isinstance(edit, ObjectPatch)]
-        if file_edits := [edit for edit in patches if edit.target in files]:
+        if file_edits := [edit for edit in patches if edit.target in file_by_object]:
             for edit in file_edits:
-                by_file.setdefault(files[edit.target], []).extend(edit.operations)
+                operations_by_file.setdefault(file_by_object[edit.target], []).extend(edit.operations)
         elif not step.command:
             commands += [
-                kubectl.recreate(e.target, e.operations) for e in patches if e.target.kind in _IMMUTABLE_KINDS
+                kubectl.recreate(object_patch.target, object_patch.operations)
+                for object_patch in patches
+                if object_patch.target.kind in _IMMUTABLE_KINDS
             ]
         elif not (patch_target.owner and any(edit.target == patch_target.target for edit in patches)):
             commands.append(step.command)
     for target in patch_target.targets:
         operations: list[Operation] = [
-            op for patch in patch_target.patches(suggestion, target) or () for op in patch
+            patch_operation
+            for patch in patch_target.patches(suggestion, target) or ()
+            for patch_operation in patch
         ]
         if patch_target.file is None:
             commands += patch_target.commands(suggestion, target, operations)
         elif operations:
-            by_file.setdefault(patch_target.file, []).extend(operations)
+            operations_by_file.setdefault(patch_target.file, []).extend(operations)
     return commands + [
-        kubectl.patch_file(f, ops) for f, ops in by_file.items() if patch_target.manifests.can_patch(f)
+        kubectl.patch_file(file_path, file_operations)
+        for file_path, file_operations in operations_by_file.items()
+        if patch_target.manifests.can_patch(file_path)
     ]
 
 
 def _is_allowed_pod_update(operation: Operation) -> bool:
     """Return whether the API server allows the operation on an existing pod."""
     path = operation["path"]
-    added = operation["op"] == "add" and path in ("/spec/tolerations", "/spec/tolerations/-")
-    return added or (operation["op"] == "remove" and path == "/spec/schedulingGates")
+    adds_toleration = operation["op"] == "add" and path in ("/spec/tolerations", "/spec/tolerations/-")
+    return adds_toleration or (operation["op"] == "remove" and path == "/spec/schedulingGates")

@@ -84,39 +84,47 @@ class FixContext:
         """Whether tolerations may compare numbers."""
         return self.session.scheduler.configuration.gates.enabled("TaintTolerationComparisonOperators")
 
-    def rejected_nodes(self, record: PodRecord, plugins: Collection[str]) -> Mask:
+    def rejected_nodes(self, pod_record: PodRecord, plugins: Collection[str]) -> Mask:
         """Return the mask of nodes that any of the plugins rejects for another pod."""
-        _, rejections = self._run_plugins(record, plugins)
-        rejected = np.zeros(self.cluster.nodes.count, bool)
-        for mask in rejections.values():
-            rejected |= mask
-        return rejected
+        _, rejected_by_plugin = self._run_plugins(pod_record, plugins)
+        rejected_mask = np.zeros(self.cluster.nodes.count, bool)
+        for plugin_mask in rejected_by_plugin.values():
+            rejected_mask |= plugin_mask
+        return rejected_mask
 
     def _run_plugins(
-        self, record: PodRecord, plugins: Collection[str] | None
+        self, pod_record: PodRecord, plugins: Collection[str] | None
     ) -> tuple[PreFilterPhase, dict[str, Mask]]:
         """Run each of the plugins independently. None selects all."""
-        count, phase, rejections = self.cluster.nodes.count, PreFilterPhase(), dict[str, Mask]()
+        node_count, pre_filter_phase, rejected_by_plugin = (
+            self.cluster.nodes.count,
+            PreFilterPhase(),
+            dict[str, Mask](),
+        )
         if plugins is not None:
-            phase.skipped |= {plugin.name for plugin in self.framework.plugins} - set(plugins)
+            pre_filter_phase.skipped |= {plugin.name for plugin in self.framework.plugins} - set(plugins)
         for plugin in self.framework.plugins_at(ExtensionPoint.PRE_FILTER):
-            if plugin.name in phase.skipped:
+            if plugin.name in pre_filter_phase.skipped:
                 continue
-            result = plugin.pre_filter(record, self.cluster)
-            phase.states[plugin.name] = result.state
-            if result.status is not None:
-                rejections[plugin.name] = np.ones(count, bool)
-            elif result.nodes is not None:
-                names = result.nodes
-                rejections[plugin.name] = np.array([name not in names for name in self.cluster.nodes.names])
-            if result.skip or result.status is not None:
-                phase.skipped.add(plugin.name)
+            pre_filter_result = plugin.pre_filter(pod_record, self.cluster)
+            pre_filter_phase.states[plugin.name] = pre_filter_result.state
+            if pre_filter_result.status is not None:
+                rejected_by_plugin[plugin.name] = np.ones(node_count, bool)
+            elif pre_filter_result.nodes is not None:
+                allowed_node_names = pre_filter_result.nodes
+                rejected_by_plugin[plugin.name] = np.array(
+                    [node_name not in allowed_node_names for node_name in self.cluster.nodes.names]
+                )
+            if pre_filter_result.skip or pre_filter_result.status is not None:
+                pre_filter_phase.skipped.add(plugin.name)
         for plugin, verdicts in self.framework.run_filter_plugins(
-            record, phase, self.rows, run_all=True
+            pod_record, pre_filter_phase, self.rows, run_all=True
         ).verdicts:
-            rejected = np.asarray(verdicts.codes) != 0
-            rejections[plugin.name] = rejections.get(plugin.name, np.zeros(count, bool)) | rejected
-        return phase, rejections
+            rejected_mask = np.asarray(verdicts.codes) != 0
+            rejected_by_plugin[plugin.name] = (
+                rejected_by_plugin.get(plugin.name, np.zeros(node_count, bool)) | rejected_mask
+            )
+        return pre_filter_phase, rejected_by_plugin
 
     def _other_taints_mask(self) -> Mask:
         """Return the mask of nodes with an untolerated hard taint other than the cordon's."""
@@ -131,19 +139,23 @@ class FixContext:
 
     def nodes_by_failed_filters(self) -> Iterator[tuple[frozenset[str], Ints]]:
         """Group node rows by their failed filters, fewest filters and most nodes first."""
-        names = [name for name, mask in self.rejected_by_plugin.items() if mask.any()]
+        rejecting_plugins = [
+            plugin_name for plugin_name, plugin_mask in self.rejected_by_plugin.items() if plugin_mask.any()
+        ]
         failure_bits = np.zeros(self.cluster.nodes.count, np.int64)
-        for bit, name in enumerate(names):
-            failure_bits |= self.rejected_by_plugin[name].astype(np.int64) << bit
+        for bit, plugin_name in enumerate(rejecting_plugins):
+            failure_bits |= self.rejected_by_plugin[plugin_name].astype(np.int64) << bit
         failure_bits[~self.cluster.present.mask] = 0
-        patterns, counts = np.unique(failure_bits[failure_bits != 0], return_counts=True)
-        order = sorted(
-            zip(patterns.tolist(), counts.tolist(), strict=True),
+        failure_patterns, nodes_per_pattern = np.unique(failure_bits[failure_bits != 0], return_counts=True)
+        sorted_patterns = sorted(
+            zip(failure_patterns.tolist(), nodes_per_pattern.tolist(), strict=True),
             key=lambda k: (k[0].bit_count(), -k[1], k[0]),
         )
-        for pattern, _ in order:
-            plugins = frozenset(name for bit, name in enumerate(names) if pattern >> bit & 1)
-            yield plugins, np.flatnonzero(failure_bits == pattern).astype(np.int64)
+        for failure_pattern, _ in sorted_patterns:
+            plugins = frozenset(
+                plugin_name for bit, plugin_name in enumerate(rejecting_plugins) if failure_pattern >> bit & 1
+            )
+            yield plugins, np.flatnonzero(failure_bits == failure_pattern).astype(np.int64)
 
     @cached_property
     def requests(self) -> Mapping[str, int]:
@@ -152,39 +164,40 @@ class FixContext:
 
     def free(self, resource: str) -> Ints:
         """Return each node's free amount of a resource."""
-        column = self.cluster.resources.column(resource)
-        if column is None:
+        resource_column = self.cluster.resources.column(resource)
+        if resource_column is None:
             return np.zeros(self.cluster.nodes.count, np.int64)
-        return self.rows.allocatable[:, column] - self.rows.requested[:, column]
+        return self.rows.allocatable[:, resource_column] - self.rows.requested[:, resource_column]
 
     def free_without_protected(self, resource: str) -> Ints:
         """Return each node's free amount, ignoring the spared pods."""
-        free, pods = self.free(resource).copy(), self.cluster.pods
+        free_by_node, pods = self.free(resource).copy(), self.cluster.pods
         for pod in sorted(self.protected_pods):
-            free[pods.node[pod]] += pods.records[pod].pod_class.requests.get(resource, 0)
-        return free
+            free_by_node[pods.node[pod]] += pods.records[pod].pod_class.requests.get(resource, 0)
+        return free_by_node
 
     def allocatable(self, resource: str) -> Ints:
         """Return each node's allocatable amount of a resource."""
-        column = self.cluster.resources.column(resource)
-        if column is None:
+        resource_column = self.cluster.resources.column(resource)
+        if resource_column is None:
             return np.zeros(self.cluster.nodes.count, np.int64)
-        return self.rows.allocatable[:, column]
+        return self.rows.allocatable[:, resource_column]
 
     def shortfall(self) -> npt.NDArray[np.float64]:
         """Return, for each node, the largest fraction of a request that it lacks."""
-        worst = np.zeros(self.cluster.nodes.count)
-        for name, amount in self.requests.items():
-            worst = np.maximum(worst, (amount - self.free(name)) / amount)
-        return worst
+        worst_shortfall = np.zeros(self.cluster.nodes.count)
+        for resource_name, amount in self.requests.items():
+            worst_shortfall = np.maximum(worst_shortfall, (amount - self.free(resource_name)) / amount)
+        return worst_shortfall
 
-    def closest_rows(self, rows: Ints, max_rows: int) -> Ints:
+    def closest_rows(self, node_rows: Ints, max_rows: int) -> Ints:
         """Return the rows with the smallest shortfall, breaking ties by name."""
-        names, shortfalls = self.cluster.nodes.names, self.shortfall()
-        order = sorted(
-            rows.tolist(), key=lambda row: (round(float(shortfalls[row]), 6), len(names[row]), names[row])
+        node_names, shortfalls = self.cluster.nodes.names, self.shortfall()
+        sorted_rows = sorted(
+            node_rows.tolist(),
+            key=lambda row: (round(float(shortfalls[row]), 6), len(node_names[row]), node_names[row]),
         )
-        return np.array(order[:max_rows], np.int64)
+        return np.array(sorted_rows[:max_rows], np.int64)
 
 
 def as_unbound_pod(pod: Pod | PodRecord) -> Pod:

@@ -54,7 +54,7 @@ def group_suggestions(
     pod: Pod | PodRecord,
     other_members: Sequence[Pod] = (),
     *,
-    limits: SearchLimits = DEFAULT_LIMITS,
+    search_limits: SearchLimits = DEFAULT_LIMITS,
     costs: Mapping[str, float] = COSTS,
     closed_nodes: Collection[str] = (),
 ) -> GroupAdvice:
@@ -64,13 +64,13 @@ def group_suggestions(
     """
     with session.cluster.fork():
         # Replace the pending pods with unbound copies that can be patched.
-        pending = [] if isinstance(pod, Pod) else pending_members(session, pod)
-        for record in pending:
-            remove_existing_pod(session, record)
+        pending_records = [] if isinstance(pod, Pod) else pending_members(session, pod)
+        for pod_record in pending_records:
+            remove_existing_pod(session, pod_record)
         members = (
             list(other_members)
             if isinstance(pod, Pod)
-            else [as_unbound_pod(r) for r in pending if r.pod.source]
+            else [as_unbound_pod(r) for r in pending_records if r.pod.source]
         )
         required_pod = as_unbound_pod(pod)
         if all(member.full_name != required_pod.full_name for member in members):
@@ -79,71 +79,77 @@ def group_suggestions(
             group_result = None if isinstance(decision, AdmissionRejection) else decision.group
         if group_result is None or not group_result.exists or group_result.outcome not in _FIXABLE_OUTCOMES:
             return GroupAdvice([])
-        max_trials = limits.max_group_trials(
+        max_trials = search_limits.max_group_trials(
             len(members), session.cluster.nodes.count, max(1, len(group_result.placements))
         )
         if not max_trials:
             return GroupAdvice([])
-        name = next(
+        failed_member_name = next(
             (member.pod for member in group_result.members if member.tried and member.node is None), None
         )
-        gated = next((member for member in members if member.spec.scheduling_gates), None)
-        failing = next((member for member in members if member.full_name == name), gated)
-        verifier = GroupVerifier(session, failing or required_pod, members, required_pod, pending)
+        gated_member = next((member for member in members if member.spec.scheduling_gates), None)
+        failing_member = next(
+            (member for member in members if member.full_name == failed_member_name), gated_member
+        )
+        verifier = GroupVerifier(
+            session, failing_member or required_pod, members, required_pod, pending_records
+        )
         new_generator = partial(
             CandidateGenerator,
             costs=costs,
             closed_nodes=frozenset(closed_nodes),
-            disruptive=limits.allow_disruptive,
+            allow_disruptive=search_limits.allow_disruptive,
         )
-        candidates = _candidate_fixes(verifier, group_result, members, new_generator) if failing else ([], [])
+        candidates = (
+            _candidate_fixes(verifier, group_result, members, new_generator) if failing_member else ([], [])
+        )
         fixes = _verified_fixes(
-            verifier, group_result, candidates, replace(limits, max_trials=max_trials), costs
+            verifier, group_result, candidates, replace(search_limits, max_trials=max_trials), costs
         )
         return GroupAdvice(fixes, verifier.equivalent_pods)
 
 
 def _verified_fixes(
     verifier: GroupVerifier,
-    group: GroupSummary,
+    group_summary: GroupSummary,
     candidates: _Candidates,
-    limits: SearchLimits,
+    search_limits: SearchLimits,
     costs: Mapping[str, float],
 ) -> list[Suggestion]:
     """Search the candidates, the other topology keys, and the first step of each ladder that works."""
-    cluster, (fixes, ladders) = verifier.session.cluster, candidates
-    fixes = [*fixes, *((candidate,) for candidate in topology_key_fixes(cluster, group))]
+    cluster, (fixes, step_ladders) = verifier.session.cluster, candidates
+    fixes = [*fixes, *((candidate,) for candidate in topology_key_fixes(cluster, group_summary))]
 
-    def bisect(length: int, step_at: Callable[[int], FixStep | None]) -> None:
-        low, high, best = 0, length, None
-        while low < high:
+    def bisect(ladder_length: int, step_at: Callable[[int], FixStep | None]) -> None:
+        lower_index, upper_index, best_step = 0, ladder_length, None
+        while lower_index < upper_index:
             if (
-                verifier.trial_count >= limits.max_trials
-                or (candidate := step_at(middle := (low + high) // 2)) is None
+                verifier.trial_count >= search_limits.max_trials
+                or (candidate := step_at(middle := (lower_index + upper_index) // 2)) is None
             ):
                 return
             if verifier.verify((candidate,)) is None:
-                low = middle + 1
+                lower_index = middle + 1
             else:
-                high, best = middle, candidate
-        if best is not None:
-            fixes.append((best,))
+                upper_index, best_step = middle, candidate
+        if best_step is not None:
+            fixes.append((best_step,))
 
-    max_min_count = (group.minimum or 1) - 1
-    bisect(max_min_count, lambda index: lower_min_count(cluster, group, max_min_count - index))
-    for ladder in ladders:
-        bisect(len(ladder), ladder.__getitem__)
-    return FixSearch(verifier, limits, costs).run(fixes)
+    max_min_count = (group_summary.minimum or 1) - 1
+    bisect(max_min_count, lambda index: lower_min_count(cluster, group_summary, max_min_count - index))
+    for step_ladder in step_ladders:
+        bisect(len(step_ladder), step_ladder.__getitem__)
+    return FixSearch(verifier, search_limits, costs).run(fixes)
 
 
 def _candidate_fixes(
     verifier: GroupVerifier,
-    group: GroupSummary,
+    group_summary: GroupSummary,
     members: Sequence[Pod],
     new_generator: Callable[[FixContext], CandidateGenerator],
 ) -> _Candidates:
     """Generate candidates for the first unschedulable pod, with the earlier pods on their nodes."""
-    session, ladders = verifier.session, list[list[FixStep]]()
+    session, step_ladders = verifier.session, list[list[FixStep]]()
     bound_before = _bound_pod_ids(session)
     with evaluate_pod(session, verifier.pod, members) as decision:
         if isinstance(decision, AdmissionRejection) or decision.framework is None:
@@ -155,36 +161,42 @@ def _candidate_fixes(
             if all(c.kind not in _EXCLUDED_KINDS for c in fix)
         ]
         fixes += _combine_across_nodes(fixes)
-        for domain, rows in best_domains(context, group):
-            fixes += _prefixes(evictions_in_domain(context, rows))
-            ladders.append(smaller_requests(context, rows, len(members)))
-            ladders.append(new_nodes_in_domain(context, rows, domain, _MAX_NODES))
-    reword = partial(_reword_for_members, members=len(verifier.equivalent_pods))
-    return [tuple(map(reword, fix)) for fix in fixes], [list(map(reword, ladder)) for ladder in ladders]
+        for domain, domain_rows in best_domains(context, group_summary):
+            fixes += _step_prefixes(evictions_in_domain(context, domain_rows))
+            step_ladders.append(smaller_requests(context, domain_rows, len(members)))
+            step_ladders.append(new_nodes_in_domain(context, domain_rows, domain, _MAX_NODES))
+    reword_step = partial(_reword_for_members, member_count=len(verifier.equivalent_pods))
+    return [tuple(map(reword_step, fix)) for fix in fixes], [
+        list(map(reword_step, step_ladder)) for step_ladder in step_ladders
+    ]
 
 
 def _bound_pod_ids(session: Session) -> frozenset[int]:
     return frozenset(np.flatnonzero(session.cluster.pods.node >= 0).tolist())
 
 
-def _prefixes(steps: Sequence[FixStep]) -> list[FixSteps]:
+def _step_prefixes(steps: Sequence[FixStep]) -> list[FixSteps]:
     """Return every nonempty prefix."""
     return [tuple(steps[: count + 1]) for count in range(len(steps))]
 
 
 def _combine_across_nodes(fixes: Sequence[FixSteps]) -> list[FixSteps]:
     """Combine single-node changes of the same kind."""
-    by_kind: dict[str, list[FixStep]] = {}
+    steps_by_kind: dict[str, list[FixStep]] = {}
     for steps in fixes:
         if len(steps) == 1 and steps[0].node_row is not None and not steps[0].dedup_key:
-            by_kind.setdefault(steps[0].kind, []).append(steps[0])
-    return [combination for same_kind in by_kind.values() for combination in _prefixes(same_kind)[1:]]
+            steps_by_kind.setdefault(steps[0].kind, []).append(steps[0])
+    return [
+        combination
+        for same_kind_steps in steps_by_kind.values()
+        for combination in _step_prefixes(same_kind_steps)[1:]
+    ]
 
 
-def _reword_for_members(step: FixStep, members: int) -> FixStep:
+def _reword_for_members(step: FixStep, member_count: int) -> FixStep:
     """Reword a pod patch to cover all equivalent pods."""
-    if members < 2 or not any(isinstance(edit, PodPatch) for edit in step.edits):
+    if member_count < 2 or not any(isinstance(edit, PodPatch) for edit in step.edits):
         return step
     return replace(
-        step, text=f"{step.text} for each of its {members} pods", dedup_key=step.dedup_key or step.text
+        step, text=f"{step.text} for each of its {member_count} pods", dedup_key=step.dedup_key or step.text
     )

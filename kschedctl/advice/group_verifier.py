@@ -28,7 +28,7 @@ class GroupVerifier(FixVerifier):
         pod: The unbound pod to change.
         members: All pending pods of the group, in order of arrival.
         required_pod: The pod that must be scheduled.
-        replaced: The existing pods that `members` replace.
+        replaced_records: The existing pods that `members` replace.
     """
 
     def __init__(
@@ -37,28 +37,32 @@ class GroupVerifier(FixVerifier):
         pod: Pod,
         members: Sequence[Pod],
         required_pod: Pod,
-        replaced: Sequence[PodRecord] = (),
+        replaced_records: Sequence[PodRecord] = (),
     ) -> None:
         super().__init__(session, pod)
         self._original_spec = to_document(pod)["spec"]
         self._members = [(member, to_document(member)) for member in members]
         self._required_pod = required_pod
-        self._replaced = replaced
+        self._replaced_records = replaced_records
         # Preemption stays enabled: in 1.36, a group waits for the victims of its failed pods even if it is
         # large enough without those pods.
-        self._view = session.with_scheduler(self._scheduler)
+        self._session_view = session.with_scheduler(self._scheduler)
 
     @property
     def equivalent_pods(self) -> list[Pod]:
         """The pods that a change applies to."""
-        return [member for member, document in self._members if document["spec"] == self._original_spec]
+        return [
+            member
+            for member, member_document in self._members
+            if member_document["spec"] == self._original_spec
+        ]
 
-    def _place(self, pod: Pod, *, allow_preemption: bool) -> Verification | None:
-        for record in self._replaced:
-            remove_existing_pod(self.session, record)
+    def _place_pod(self, pod: Pod, *, allow_preemption: bool) -> Verification | None:
+        for pod_record in self._replaced_records:
+            remove_existing_pod(self.session, pod_record)
         cluster, members = self.session.cluster, self._members_with_spec(pod)
         required_pod = next(member for member in members if member.full_name == self._required_pod.full_name)
-        with evaluate_pod(self._view, required_pod, members) as decision:
+        with evaluate_pod(self._session_view, required_pod, members) as decision:
             group_result = None if isinstance(decision, AdmissionRejection) else decision.group
         if (
             group_result is None
@@ -66,14 +70,18 @@ class GroupVerifier(FixVerifier):
             or not (node := group_result.member_node(required_pod.full_name))
         ):
             return None
-        nodes = {member.pod: member.node for member in group_result.members if member.node is not None}
+        node_by_member = {
+            member.pod: member.node for member in group_result.members if member.node is not None
+        }
         for member_record in NewPods(self.session).enter(
-            [member for member in members if member.full_name in nodes]
+            [member for member in members if member.full_name in node_by_member]
         ):
             if isinstance(member_record, PodRecord):
-                cluster.assume(member_record.id, cluster.nodes.row_of[nodes[member_record.full_name]])
+                cluster.assume(
+                    member_record.id, cluster.nodes.row_of[node_by_member[member_record.full_name]]
+                )
         return Verification(
-            node, tuple(dict.fromkeys(nodes.values())), group_result.victims, unscheduled_replicas=0
+            node, tuple(dict.fromkeys(node_by_member.values())), group_result.victims, unscheduled_replicas=0
         )
 
     def _members_with_spec(self, pod: Pod) -> list[Pod]:
@@ -82,8 +90,8 @@ class GroupVerifier(FixVerifier):
         if spec == self._original_spec:
             return [member for member, _ in self._members]
         return [
-            msgspec.convert({**document, "spec": spec}, Pod)
-            if document["spec"] == self._original_spec
+            msgspec.convert({**member_document, "spec": spec}, Pod)
+            if member_document["spec"] == self._original_spec
             else member
-            for member, document in self._members
+            for member, member_document in self._members
         ]

@@ -14,14 +14,14 @@ from kschedctl.advice.json_patch import Operation
 
 def kubectl(*arguments: str | Reference) -> str:
     """Return a command line. A reference expands to its kind, name and namespace."""
-    words = ["kubectl"]
+    command_words = ["kubectl"]
     for argument in arguments:
         if isinstance(argument, str):
-            words.append(argument)
+            command_words.append(argument)
         else:
-            words += [f"{argument.kind}.{argument.group}".rstrip(".").lower(), argument.name]
-            words += ["-n", argument.namespace] if argument.namespace else []
-    return shlex.join(words)
+            command_words += [f"{argument.kind}.{argument.group}".rstrip(".").lower(), argument.name]
+            command_words += ["-n", argument.namespace] if argument.namespace else []
+    return shlex.join(command_words)
 
 
 def patch(target: Reference, operations: Sequence[Operation]) -> str:
@@ -41,15 +41,15 @@ def with_stdin(document: object, *arguments: str) -> str:
 
 def after_backup(target: Reference, command: str, *get_flags: str) -> str:
     """Run a command only if the object was saved. A second run does not overwrite the first copy."""
-    file = re.sub(r"[^\w.-]", "_", f"{target.kind.lower()}-{target.name}")[:200]
-    get = kubectl("get", target, *get_flags, "-o", "yaml")
-    return f'saved=$(mktemp {file}.backup.XXXXXX) && {get} > "$saved" && {command}'
+    backup_prefix = re.sub(r"[^\w.-]", "_", f"{target.kind.lower()}-{target.name}")[:200]
+    get_command = kubectl("get", target, *get_flags, "-o", "yaml")
+    return f'saved=$(mktemp {backup_prefix}.backup.XXXXXX) && {get_command} > "$saved" && {command}'
 
 
 def recreate(target: Reference, operations: Sequence[Operation]) -> str:
     """Delete an immutable object and create a patched copy."""
-    source = f'{patch_file("-", operations)} < "$saved"' if operations else 'cat "$saved"'
-    return after_backup(target, f"{source} | kubectl replace --force -f -")
+    manifest_command = f'{patch_file("-", operations)} < "$saved"' if operations else 'cat "$saved"'
+    return after_backup(target, f"{manifest_command} | kubectl replace --force -f -")
 
 
 def delete_pending(pod: Reference) -> str:
@@ -63,6 +63,6 @@ def delete_pending(pod: Reference) -> str:
 
 def evict(pod: Reference) -> str:
     """Evict a pod through the Eviction API, which enforces PDBs."""
-    path = f"/api/v1/namespaces/{quote(pod.namespace, '')}/pods/{quote(pod.name, '')}/eviction"
-    body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name}}
-    return after_backup(pod, with_stdin(body, "create", "--raw", path))
+    eviction_path = f"/api/v1/namespaces/{quote(pod.namespace, '')}/pods/{quote(pod.name, '')}/eviction"
+    eviction_body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name}}
+    return after_backup(pod, with_stdin(eviction_body, "create", "--raw", eviction_path))

@@ -57,26 +57,26 @@ def compose_patches(steps: Iterable[FixStep], get_document: DocumentGetter) -> C
 class _PatchedDocument:
     """A document that tracks removed list entries, so that later indexes can be adjusted."""
 
-    def __init__(self, data: Any) -> None:
-        self.data = data
-        self._removed: dict[str, set[int]] = defaultdict(set)
+    def __init__(self, document: Any) -> None:
+        self.data = document
+        self._removed_indexes_by_path: dict[str, set[int]] = defaultdict(set)
 
     def apply(self, operation: Operation) -> Iterator[Operation]:
         """Apply an operation and yield its adjusted form."""
         path = self._adjusted_path(operation["path"])
-        for adjusted in merge_add(self.data, {**operation, "path": path}):
-            apply_operation(self.data, adjusted)
-            yield adjusted
-        if (place := removed_index(operation)) >= 0:
-            self._removed[operation["path"].rpartition("/")[0]].add(place)
+        for adjusted_operation in merge_add(self.data, {**operation, "path": path}):
+            apply_operation(self.data, adjusted_operation)
+            yield adjusted_operation
+        if (removed_position := removed_index(operation)) >= 0:
+            self._removed_indexes_by_path[operation["path"].rpartition("/")[0]].add(removed_position)
 
     def _adjusted_path(self, path: str) -> str:
         """Adjust a path for the list entries removed so far."""
         original_path = adjusted_path = ""
-        for token in path.split("/")[1:]:
-            removed_indexes = self._removed.get(original_path)
-            original_path += f"/{token}"
-            if removed_indexes and token.isdecimal():
-                token = str(int(token) - sum(index < int(token) for index in removed_indexes))
-            adjusted_path += f"/{token}"
+        for path_token in path.split("/")[1:]:
+            removed_indexes = self._removed_indexes_by_path.get(original_path)
+            original_path += f"/{path_token}"
+            if removed_indexes and path_token.isdecimal():
+                path_token = str(int(path_token) - sum(index < int(path_token) for index in removed_indexes))
+            adjusted_path += f"/{path_token}"
         return adjusted_path

@@ -60,22 +60,22 @@ class _CandidateFix(msgspec.Struct, frozen=True):
 def pdb_fixes(drain_result: DrainSimulation, options: DrainOptions) -> list[PdbFix]:
     """Return fixes for each PDB that blocks the drain: at most one for ready pods, and one for unready pods."""
     api_state, fixes = drain_result.simulator.api_state, []
-    unschedulable = {
+    unschedulable_workloads = {
         tracked_pod.workload for tracked_pod in drain_result.unscheduled
     }  # their PDBs are not the cause
     pods = [
         blocked_pod
         for blocked_pod in drain_result.pdb_blocked_pods
-        if len(blocked_pod.blocking_pdbs) == 1 and blocked_pod.workload not in unschedulable
+        if len(blocked_pod.blocking_pdbs) == 1 and blocked_pod.workload not in unschedulable_workloads
     ]
-    blocked = {blocked_pod.blocking_pdbs[0].name: blocked_pod for blocked_pod in pods}
-    for blocked_pod in list(blocked.values())[:_MAX_PDBS]:
+    blocked_pod_by_pdb = {blocked_pod.blocking_pdbs[0].name: blocked_pod for blocked_pod in pods}
+    for blocked_pod in list(blocked_pod_by_pdb.values())[:_MAX_PDBS]:
         pdb_state = blocked_pod.blocking_pdbs[0]
         workload = api_state.ownership.workload(api_state.ownership.scale_owner(blocked_pod.pod))
         for candidates in _candidate_fix_lists(api_state, pdb_state, workload):
             for candidate in candidates:
                 if nodes := _replacement_nodes(drain_result, options, pdb_state, candidate):
-                    fixes.append(_verified(candidate, pdb_state, nodes))
+                    fixes.append(_to_pdb_fix(candidate, pdb_state, nodes))
                     break
     return fixes
 
@@ -93,14 +93,19 @@ def _candidate_fix_lists(
         )
     if pdb_state.desired_healthy >= pdb_state.expected_pods > 1:
         operations = [] if pdb.spec.min_available is None else [remove_op("spec", "minAvailable")]
-        text = f"Change PDB {pdb_state.name} to maxUnavailable: 1{' instead of minAvailable' if operations else ''}"
-        relax_fixes = [_CandidateFix("pdb", text, pdb, [*operations, add_op(1, "spec", "maxUnavailable")])]
+        fix_text = (
+            f"Change PDB {pdb_state.name} to maxUnavailable: "
+            f"1{' instead of minAvailable' if operations else ''}"
+        )
+        relax_fixes = [
+            _CandidateFix("pdb", fix_text, pdb, [*operations, add_op(1, "spec", "maxUnavailable")])
+        ]
     if pdb_state.healthy >= pdb_state.expected_pods:
         return [[*scale_fixes, *relax_fixes]]
-    text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {pdb_state.name}"
+    fix_text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {pdb_state.name}"
     note = "unready pods can always be evicted, so find out why they are unready; ready pods stay protected"
     policy_fix = _CandidateFix(
-        "pdb", text, pdb, [add_op("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note
+        "pdb", fix_text, pdb, [add_op("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note
     )
     # The policy is the narrower change, but on its own it leaves a PDB that blocks the next drain.
     note = "this also unblocks drains when all pods are ready, with one replica down at a time"
@@ -114,45 +119,74 @@ def _absolute_min_available_fixes(api_state: ApiState, pdb_state: PdbState) -> I
     """Restate a rule that needs a replica count as the minAvailable that it means for the current pods."""
     pdb, spec = pdb_state.source, pdb_state.source.spec
     pods = api_state.candidate_pods(pdb.namespace, pdb_state.selector).values()
-    count = sum(pdb_state.selects(pod) and not (pod.is_terminal or pod.is_terminating) for pod in pods)
+    selected_pod_count = sum(
+        pdb_state.selects(pod) and not (pod.is_terminal or pod.is_terminating) for pod in pods
+    )
     if spec.max_unavailable is None:
-        minimum, operations = scaled_value(spec.min_available or 0, count, round_up=True), []
-    else:
-        minimum = count - scaled_value(spec.max_unavailable, count, round_up=True)
-        operations = [remove_op("spec", "maxUnavailable")]
-    if 0 < minimum < count:  # 0 would remove the protection
-        text = (
-            f"Change PDB {pdb_state.name} to minAvailable: "
-            f"{minimum}{' instead of maxUnavailable' * bool(operations)}"
+        min_available, operations = (
+            scaled_value(spec.min_available or 0, selected_pod_count, round_up=True),
+            [],
         )
-        note = f"a fixed number suits the current {count} pods, so update it when their count changes"
-        yield _CandidateFix("pdb", text, pdb, [*operations, add_op(minimum, "spec", "minAvailable")], note)
+    else:
+        min_available = selected_pod_count - scaled_value(
+            spec.max_unavailable, selected_pod_count, round_up=True
+        )
+        operations = [remove_op("spec", "maxUnavailable")]
+    if 0 < min_available < selected_pod_count:  # 0 would remove the protection
+        fix_text = (
+            f"Change PDB {pdb_state.name} to minAvailable: "
+            f"{min_available}{' instead of maxUnavailable' * bool(operations)}"
+        )
+        note = f"a fixed number suits the current {selected_pod_count} pods, so update it when their count changes"
+        yield _CandidateFix(
+            "pdb", fix_text, pdb, [*operations, add_op(min_available, "spec", "minAvailable")], note
+        )
 
 
 def _is_singleton(deployment: Deployment) -> bool:
     """Return whether a second replica might corrupt the first one's state."""
     spec = deployment.spec
-    recreates = spec.strategy is not None and spec.strategy.type == "Recreate"
+    uses_recreate = spec.strategy is not None and spec.strategy.type == "Recreate"
     has_data = any(volume.persistent_volume_claim for volume in spec.template.spec.volumes)
-    return has_data or (recreates and replica_count(deployment) == 1)
+    return has_data or (uses_recreate and replica_count(deployment) == 1)
 
 
 def _scale_up_fixes(
     api_state: ApiState, deployment: Deployment, extra_replicas: int
 ) -> Iterator[_CandidateFix]:
-    count = (replica_count(deployment) or 0) + extra_replicas
-    autoscalers = bounds_by_target([*api_state.all(HorizontalPodAutoscaler), *api_state.all(ScaledObject)])
-    bounds, scaled = autoscalers.get(workload_key(deployment)), (deployment, count)
-    if bounds is None:
-        text = f"Scale Deployment {deployment.full_name} to {count} replicas"
+    new_replica_count = (replica_count(deployment) or 0) + extra_replicas
+    bounds_by_workload = bounds_by_target(
+        [*api_state.all(HorizontalPodAutoscaler), *api_state.all(ScaledObject)]
+    )
+    replica_bounds, scale_target = (
+        bounds_by_workload.get(workload_key(deployment)),
+        (deployment, new_replica_count),
+    )
+    if replica_bounds is None:
+        fix_text = f"Scale Deployment {deployment.full_name} to {new_replica_count} replicas"
         yield _CandidateFix(
-            "scale-up", text, deployment, [add_op(count, "spec", "replicas")], scale_target=scaled
+            "scale-up",
+            fix_text,
+            deployment,
+            [add_op(new_replica_count, "spec", "replicas")],
+            scale_target=scale_target,
         )
-    elif count <= bounds.maximum and not bounds.paused:  # the autoscaler would undo a change to `replicas`
-        field = "minReplicaCount" if isinstance(bounds.source, ScaledObject) else "minReplicas"
-        text = f"Raise {field} of {type(bounds.source).__name__} {bounds.source.full_name} to {count}"
+    elif (
+        new_replica_count <= replica_bounds.maximum and not replica_bounds.paused
+    ):  # the autoscaler would undo a change to `replicas`
+        min_replicas_field = (
+            "minReplicaCount" if isinstance(replica_bounds.source, ScaledObject) else "minReplicas"
+        )
+        fix_text = (
+            f"Raise {min_replicas_field} of {type(replica_bounds.source).__name__} "
+            f"{replica_bounds.source.full_name} to {new_replica_count}"
+        )
         yield _CandidateFix(
-            "scale-up", text, bounds.source, [add_op(count, "spec", field)], scale_target=scaled
+            "scale-up",
+            fix_text,
+            replica_bounds.source,
+            [add_op(new_replica_count, "spec", min_replicas_field)],
+            scale_target=scale_target,
         )
 
 
@@ -160,20 +194,20 @@ def _replacement_nodes(
     drain_result: DrainSimulation, options: DrainOptions, pdb_state: PdbState, fix: _CandidateFix
 ) -> list[str]:
     """Return the nodes of the PDB's replacement pods, or nothing if any pod stays blocked or unscheduled."""
-    with drain_result.simulator.fork() as fork:
+    with drain_result.simulator.fork() as forked_simulator:
         if not isinstance(fix.obj, Deployment):
-            fork.api_state.put(
+            forked_simulator.api_state.put(
                 msgspec.convert(apply_patch(to_document(fix.obj), fix.operations), type(fix.obj))
             )
         if fix.scale_target is not None:
-            scale(fork.api_state, *fix.scale_target)
-        fork.settle()
-        drainer = NodeDrainer(fork.api_state, drain_result.nodes, options)
-        fork.settle(drainer)
+            scale(forked_simulator.api_state, *fix.scale_target)
+        forked_simulator.settle()
+        drainer = NodeDrainer(forked_simulator.api_state, drain_result.nodes, options)
+        forked_simulator.settle(drainer)
         tracked_pods = [
-            drained.task
-            for drained in drainer.pods
-            if drained.is_evictable and pdb_state.selects(drained.pod)
+            drained_pod.task
+            for drained_pod in drainer.pods
+            if drained_pod.is_evictable and pdb_state.selects(drained_pod.pod)
         ]
         nodes = [
             tracked_pod.node
@@ -182,23 +216,25 @@ def _replacement_nodes(
         ]
         return (
             []
-            if fork.newly_unscheduled or fork.api_state.evictions or len(nodes) < len(tracked_pods)
+            if forked_simulator.newly_unscheduled
+            or forked_simulator.api_state.evictions
+            or len(nodes) < len(tracked_pods)
             else sorted(set(nodes))
         )
 
 
-def _verified(fix: _CandidateFix, budget: PdbState, nodes: list[str]) -> PdbFix:
+def _to_pdb_fix(fix: _CandidateFix, pdb_state: PdbState, nodes: list[str]) -> PdbFix:
     target, owner = (
         Reference(type(fix.obj).__name__, fix.obj.namespace, fix.obj.name),
         fix.obj.metadata.controller,
     )
     command = "" if owner else kubectl.patch(target, fix.operations)
-    change = FixStep(
+    fix_step = FixStep(
         fix.kind, fix.text, (ObjectPatch(target, tuple(fix.operations)),), command=command, note=fix.note
     )
     return PdbFix(
-        budget.name,
-        change,
+        pdb_state.name,
+        fix_step,
         target,
         nodes,
         f"{owner.kind} {owner.name}" if owner else deployment_source(fix.obj),

@@ -18,15 +18,15 @@ def simulated_messages(
     """Map each pending pod's `namespace/name` to its message. Return None if no pod can be evaluated."""
     if not pods:
         return None
-    messages: dict[str, str] = {}
+    message_by_pod: dict[str, str] = {}
     try:
         session = start_session(SchedulingOptions(preemption=False))
-        for group in group_equivalent_pods(
+        for equivalent_pods in group_equivalent_pods(
             session, [pod for pod in session.pending() if pod.full_name in pods]
         ):
-            with evaluate_pod(session, group[0], ()) as decision:
+            with evaluate_pod(session, equivalent_pods[0], ()) as decision:
                 message = "" if isinstance(decision, AdmissionRejection) else decision.event
-            messages |= {pod.full_name: message for pod in group}
+            message_by_pod |= {pod.full_name: message for pod in equivalent_pods}
     except KschedError:
         return None  # `snapshot info` also describes inputs that cannot be simulated
-    return messages
+    return message_by_pod

@@ -68,6 +68,6 @@ RISK_BY_KIND: Final[Mapping[str, tuple[Risk, str]]] = {
 """A `FixStep` can override both values. The consequence of an eviction comes from its simulation."""
 
 
-def risk_of_reduction(before: int, after: int) -> Risk:
+def risk_of_reduction(old_amount: int, new_amount: int) -> Risk:
     """Rate the reduction of a request. Cutting more than 25% is disruptive."""
-    return Risk.TRADE_OFF if 4 * after >= 3 * before else Risk.DISRUPTIVE
+    return Risk.TRADE_OFF if 4 * new_amount >= 3 * old_amount else Risk.DISRUPTIVE

@@ -22,13 +22,13 @@ class SearchLimits(Struct, frozen=True):
     max_scheduled_pods: int = 2000
     allow_disruptive: bool = False
 
-    def max_group_trials(self, members: int, nodes: int, placements: int) -> int:
+    def max_group_trials(self, member_count: int, node_count: int, placement_count: int) -> int:
         """Return how many group cycles to run, given the pending pods, nodes and candidate topology domains.
 
         The default search is skipped if it can afford only a few.
         """
-        cost = members * (nodes + _PLACEMENT_COST * placements)
-        affordable_trials = _MAX_GROUP_WORK // cost
+        trial_cost = member_count * (node_count + _PLACEMENT_COST * placement_count)
+        affordable_trials = _MAX_GROUP_WORK // trial_cost
         if self is FULL_LIMITS:
             return min(2 * self.max_trials, max(_MIN_GROUP_TRIALS, 8 * affordable_trials))
         return (
@@ -48,6 +48,6 @@ _MAX_GROUP_WORK: Final = 3_000_000
 _MIN_GROUP_TRIALS: Final = 8
 
 
-def default_limits_for(pods: int, nodes: int) -> SearchLimits | None:
+def default_limits_for(pod_count: int, node_count: int) -> SearchLimits | None:
     """Return the default limits, or None to skip the search for many pods in a large cluster."""
-    return DEFAULT_LIMITS if pods == 1 or pods * nodes <= _MAX_POD_NODE_PAIRS else None
+    return DEFAULT_LIMITS if pod_count == 1 or pod_count * node_count <= _MAX_POD_NODE_PAIRS else None

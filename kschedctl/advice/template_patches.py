@@ -29,53 +29,65 @@ def translate_patches(
 
     Admission and controllers add tolerations and volumes to a pod, so list indexes can differ.
     """
-    source, target = deepcopy(pod), deepcopy(template)
-    translated: list[list[Operation]] = []
+    pod_document, template_copy = deepcopy(pod), deepcopy(template)
+    translated_patches: list[list[Operation]] = []
     try:
         for patch in patches:
-            translated.append([])
+            translated_patches.append([])
             for operation in patch:
-                optional = operation["op"] == "remove" and operation["path"] in _SET_BY_ADMISSION
-                if not optional or split_pointer(operation["path"])[-1] in target.get("spec", ()):
-                    translated[-1].append(_translate_operation(operation, source, target))
-                    apply_operation(target, translated[-1][-1])
-                apply_operation(source, operation)
+                is_optional = operation["op"] == "remove" and operation["path"] in _SET_BY_ADMISSION
+                if not is_optional or split_pointer(operation["path"])[-1] in template_copy.get("spec", ()):
+                    translated_patches[-1].append(
+                        _translate_operation(operation, pod_document, template_copy)
+                    )
+                    apply_operation(template_copy, translated_patches[-1][-1])
+                apply_operation(pod_document, operation)
     except LookupError:
         return None
-    return translated
+    return translated_patches
 
 
 def _translate_operation(operation: Operation, pod: Any, template: Any) -> Operation:
     """Translate one operation. Raise LookupError if the template lacks its target."""
-    tokens: list[str | int] = []
-    source, target = pod, template
-    *parents, last = split_pointer(operation["path"])
-    for token in parents:
-        tokens.append(_index_in_template(token, source, target))
-        source, target = _child(source, token), _child(target, tokens[-1])
-    if operation["op"] != "remove" and (last == "-" or not isinstance(source, list)):
-        return add_with_parents(template, operation["value"], *tokens, last)
-    return {**operation, "path": pointer(*tokens, _index_in_template(last, source, target))}
+    path_tokens: list[str | int] = []
+    pod_value, template_value = pod, template
+    *parent_tokens, last_token = split_pointer(operation["path"])
+    for path_token in parent_tokens:
+        path_tokens.append(_index_in_template(path_token, pod_value, template_value))
+        pod_value, template_value = (
+            _child_value(pod_value, path_token),
+            _child_value(template_value, path_tokens[-1]),
+        )
+    if operation["op"] != "remove" and (last_token == "-" or not isinstance(pod_value, list)):
+        return add_with_parents(template, operation["value"], *path_tokens, last_token)
+    return {
+        **operation,
+        "path": pointer(*path_tokens, _index_in_template(last_token, pod_value, template_value)),
+    }
 
 
-def _index_in_template(token: str, source: Any, target: Any) -> str | int:
+def _index_in_template(path_token: str, pod_value: Any, template_value: Any) -> str | int:
     """Map a list index from the pod to the template. Keys are unchanged."""
-    if not isinstance(source, list):
-        return token
-    if target is None:
-        raise LookupError(token)
-    entry = source[int(token)]
-    name = entry.get("name") if isinstance(entry, dict) else None
-    for index, other in enumerate(target):
-        if other == entry or (name is not None and isinstance(other, dict) and other.get("name") == name):
+    if not isinstance(pod_value, list):
+        return path_token
+    if template_value is None:
+        raise LookupError(path_token)
+    pod_element = pod_value[int(path_token)]
+    element_name = pod_element.get("name") if isinstance(pod_element, dict) else None
+    for index, template_element in enumerate(template_value):
+        if template_element == pod_element or (
+            element_name is not None
+            and isinstance(template_element, dict)
+            and template_element.get("name") == element_name
+        ):
             return index
-    raise LookupError(token)
+    raise LookupError(path_token)
 
 
-def _child(data: Any, token: str | int) -> Any:
-    if data is None:
+def _child_value(parent_value: Any, path_token: str | int) -> Any:
+    if parent_value is None:
         return None
-    return data[int(token)] if isinstance(data, list) else data.get(token)
+    return parent_value[int(path_token)] if isinstance(parent_value, list) else parent_value.get(path_token)
 
 
 def template_document(workload: Workload) -> Any:

@@ -17,11 +17,14 @@ def closest_name(name: str, known_names: Collection[str]) -> str | None:
     """
     if name in known_names:
         return None
-    parts = _DISTINGUISHING_PARTS.findall(name.lower())
-    similar = {
-        other.lower(): other
-        for other in sorted(known_names)
-        if abs(len(other) - len(name)) <= 1 and _DISTINGUISHING_PARTS.findall(other.lower()) == parts
+    distinguishing_parts = _DISTINGUISHING_PARTS.findall(name.lower())
+    similar_names = {
+        known_name.lower(): known_name
+        for known_name in sorted(known_names)
+        if abs(len(known_name) - len(name)) <= 1
+        and _DISTINGUISHING_PARTS.findall(known_name.lower()) == distinguishing_parts
     }
-    matches = get_close_matches(name.lower(), similar, 2, 0.8)
-    return similar.get(name.lower()) or (similar[matches[0]] if len(matches) == 1 else None)
+    close_matches = get_close_matches(name.lower(), similar_names, 2, 0.8)
+    return similar_names.get(name.lower()) or (
+        similar_names[close_matches[0]] if len(close_matches) == 1 else None
+    )

@@ -20,8 +20,8 @@ class AutoscalerName(StrEnum):
 
 def pool_title(autoscaler: str, pool: str, *, plural: bool = False) -> str:
     """Return `NodePool NAME` or `node group NAME`, or the autoscaler's name if there is no pool."""
-    kind = "NodePool" if autoscaler == AutoscalerName.KARPENTER else "node group"
-    return f"{kind}{'s' if plural else ''} {pool}" if pool else str(autoscaler)
+    pool_kind = "NodePool" if autoscaler == AutoscalerName.KARPENTER else "node group"
+    return f"{pool_kind}{'s' if plural else ''} {pool}" if pool else str(autoscaler)
 
 
 class NewNode(Struct, frozen=True, kw_only=True):
@@ -121,7 +121,7 @@ class ScaleUp(Struct):
     unmodeled: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
-    def add_assumptions(self, unmodeled: Iterable[str], notes: Iterable[str] = ()) -> None:
-        """Add assumptions and notes without duplicates. This works in place, because forks share `unmodeled`."""
-        self.unmodeled[:] = dict.fromkeys([*self.unmodeled, *unmodeled])
+    def add_assumptions(self, unmodeled_notes: Iterable[str], notes: Iterable[str] = ()) -> None:
+        """Add assumptions and notes without duplicates. This works in place, because forks share `unmodeled_notes`."""
+        self.unmodeled[:] = dict.fromkeys([*self.unmodeled, *unmodeled_notes])
         self.notes[:] = dict.fromkeys([*self.notes, *notes])

@@ -27,18 +27,18 @@ class LoadedCluster:
 
     def __init__(self, objects: Sequence[TopLevel]) -> None:
         self.objects = objects
-        self._derived: dict[Hashable, Any] = {}
+        self._derived_cache: dict[Hashable, Any] = {}
 
     def __reduce__(self) -> tuple[type[LoadedCluster], tuple[Sequence[TopLevel]]]:
         """Pickle without the derived values."""
         return LoadedCluster, (self.objects,)
 
-    def cached(self, key: Hashable, build: Callable[[], T]) -> T:
+    def cached(self, cache_key: Hashable, build_value: Callable[[], T]) -> T:
         """Build a value once. It may depend on `objects`, the instance types and the node groups."""
-        if key not in self._derived:
-            self._derived[key] = build()
-        value: T = self._derived[key]
-        return value
+        if cache_key not in self._derived_cache:
+            self._derived_cache[cache_key] = build_value()
+        cached_value: T = self._derived_cache[cache_key]
+        return cached_value
 
 
 class AutoscalingSettings(Struct, frozen=True):
@@ -68,22 +68,22 @@ class AutoscalingSettings(Struct, frozen=True):
 
 
 def read_instance_types(
-    source: str | Path | InstanceTypeFile | None, stdin: BinaryIO | None = None
+    file_or_path: str | Path | InstanceTypeFile | None, stdin: BinaryIO | None = None
 ) -> InstanceTypeFile | None:
-    """Read an instance type file if `source` is a path, and otherwise return `source`."""
-    if not isinstance(source, str | Path):
-        return source
+    """Read an instance type file if `file_or_path` is a path, and otherwise return `file_or_path`."""
+    if not isinstance(file_or_path, str | Path):
+        return file_or_path
     from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
 
-    return load_instance_types(str(source), stdin)
+    return load_instance_types(str(file_or_path), stdin)
 
 
 def read_node_groups(
-    source: str | Path | NodeGroupFile | None, stdin: BinaryIO | None = None
+    file_or_path: str | Path | NodeGroupFile | None, stdin: BinaryIO | None = None
 ) -> NodeGroupFile | None:
-    """Read a node group file if `source` is a path, and otherwise return `source`."""
-    if not isinstance(source, str | Path):
-        return source
+    """Read a node group file if `file_or_path` is a path, and otherwise return `file_or_path`."""
+    if not isinstance(file_or_path, str | Path):
+        return file_or_path
     from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import load_node_groups
 
-    return load_node_groups(str(source), stdin)
+    return load_node_groups(str(file_or_path), stdin)

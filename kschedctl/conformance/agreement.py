@@ -85,54 +85,65 @@ class Agreement(Struct):
     cases: int = 0
     karpenter_cases: int = 0
 
-    def add(self, category: str, result: CaseResult) -> None:
+    def add(self, category: str, case_result: CaseResult) -> None:
         """Count one case. Cases without golden results are skipped."""
-        expected = result.case.expected
-        if expected is None:
+        expected_results = case_result.case.expected
+        if expected_results is None:
             return
         self.cases += 1
-        self.karpenter_cases += result.case.karpenter is not None
+        self.karpenter_cases += case_result.case.karpenter is not None
         tallies = (self.total, self.categories.setdefault(category, Tally()))
-        other_values = result.other_values
+        other_values = case_result.other_values
         unexpected_keys = (
-            other_values.keys() - result.case.other_expectations.keys() if result.failure is None else set()
+            other_values.keys() - case_result.case.other_expectations.keys()
+            if case_result.failure is None
+            else set()
         )
-        pod_count = len(expected) + len(result.case.other_expectations) + len(unexpected_keys)
+        pod_count = len(expected_results) + len(case_result.case.other_expectations) + len(unexpected_keys)
         for tally in tallies:
             tally.pods += pod_count
-        if result.failure is not None:
-            self._add_failure(result, pod_count, tallies)
+        if case_result.failure is not None:
+            self._add_failure(case_result, pod_count, tallies)
             return
-        for want, got in zip_longest(expected, result.results[: len(expected)]):
-            difference = compare(want, got)
+        for expected_value, actual_value in zip_longest(
+            expected_results, case_result.results[: len(expected_results)]
+        ):
+            difference = compare(expected_value, actual_value)
             if difference is None:
                 for tally in tallies:
                     tally.agreeing += 1
                 continue
-            self._add_difference(category, result.case.name, want["pod"], difference)
+            self._add_difference(category, case_result.case.name, expected_value["pod"], difference)
             for tally in tallies:
                 tally.preemption_only += difference.preemption_only
-        for key in [*result.case.other_expectations, *sorted(unexpected_keys)]:
-            want, got = result.case.other_expectations.get(key), other_values.get(key)
-            if key not in unexpected_keys and want == got:
+        for expectation_key in [*case_result.case.other_expectations, *sorted(unexpected_keys)]:
+            expected_value, actual_value = (
+                case_result.case.other_expectations.get(expectation_key),
+                other_values.get(expectation_key),
+            )
+            if expectation_key not in unexpected_keys and expected_value == actual_value:
                 for tally in tallies:
                     tally.agreeing += 1
                 continue
-            kind, name = key
-            if result.case.karpenter and want and got:
-                kind, want, got = next(
-                    (fact, want[fact], got[fact]) for fact in want if want[fact] != got[fact]
+            kind, name = expectation_key
+            if case_result.case.karpenter and expected_value and actual_value:
+                kind, expected_value, actual_value = next(
+                    (fact, expected_value[fact], actual_value[fact])
+                    for fact in expected_value
+                    if expected_value[fact] != actual_value[fact]
                 )
-            self._add_difference(category, result.case.name, name, Difference(kind, want, got))
+            self._add_difference(
+                category, case_result.case.name, name, Difference(kind, expected_value, actual_value)
+            )
 
-    def _add_failure(self, result: CaseResult, pods: int, tallies: Sequence[Tally]) -> None:
-        assert result.failure is not None
-        self.failures[result.failure, result.reason] += pods
-        if result.failure is ReplayFailure.UNSUPPORTED:
+    def _add_failure(self, case_result: CaseResult, pod_count: int, tallies: Sequence[Tally]) -> None:
+        assert case_result.failure is not None
+        self.failures[case_result.failure, case_result.reason] += pod_count
+        if case_result.failure is ReplayFailure.UNSUPPORTED:
             for tally in tallies:
-                tally.unsupported += pods
+                tally.unsupported += pod_count
         else:
-            self.fields[str(result.failure)] += pods
+            self.fields[str(case_result.failure)] += pod_count
 
     def _add_difference(self, category: str, case: str, pod: str, difference: Difference) -> None:
         self.fields[difference.field] += 1
@@ -162,8 +173,8 @@ class Agreement(Struct):
             fields=dict(self.fields.most_common()),
             plugins=dict(self.plugins.most_common()),
             failures=[
-                CaseFailure(kind=str(kind), reason=reason, pods=pods)
-                for (kind, reason), pods in self.failures.most_common()
+                CaseFailure(kind=str(kind), reason=reason, pods=pod_count)
+                for (kind, reason), pod_count in self.failures.most_common()
             ],
             differences=self.differences[:max_differences],
         )

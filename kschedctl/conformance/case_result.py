@@ -56,39 +56,40 @@ class CaseResult(Struct, frozen=True):
     @property
     def other_values(self) -> dict[ExpectationKey, Any]:
         """The other compared values. Each counts as one pod in the totals."""
-        if recorded := self.case.karpenter:
+        if karpenter_scenario := self.case.karpenter:
             return group_by_decision(
-                recorded.stable_fact_keys, extract_facts(recorded.objects, self.extra_output)
+                karpenter_scenario.stable_fact_keys,
+                extract_facts(karpenter_scenario.objects, self.extra_output),
             )
         return other_expectations(self.extra_output)
 
 
-def replay_cases(file: GoldenFile, stdin: BinaryIO | None = None) -> Iterator[CaseResult]:
+def replay_cases(golden_file: GoldenFile, stdin: BinaryIO | None = None) -> Iterator[CaseResult]:
     """Replay the cases of a file, one after another.
 
     Raises:
         InputError: The file cannot be read, or a line is not a golden case.
     """
-    cases = file.cases(stdin)
+    cases = golden_file.cases(stdin)
     # Replays leave too little cyclic garbage to be worth collecting between cases.
     with paused_gc():
-        for case in cases:
-            yield replay_case(case)
+        for golden_case in cases:
+            yield replay_case(golden_case)
 
 
-def replay_case(case: GoldenCase) -> CaseResult:
+def replay_case(golden_case: GoldenCase) -> CaseResult:
     """Replay one case."""
     try:
-        if case.karpenter is not None:
-            return CaseResult(case, (), extra_output=replay_karpenter(case.karpenter))
-        if case.scenario is None:
-            return CaseResult(case, (), ReplayFailure.UNSUPPORTED, case.unsupported_reason)
-        output = replay(case.scenario)
+        if golden_case.karpenter is not None:
+            return CaseResult(golden_case, (), extra_output=replay_karpenter(golden_case.karpenter))
+        if golden_case.scenario is None:
+            return CaseResult(golden_case, (), ReplayFailure.UNSUPPORTED, golden_case.unsupported_reason)
+        replay_output = replay(golden_case.scenario)
     except UnsupportedError as error:
-        return CaseResult(case, (), ReplayFailure.UNSUPPORTED, str(error))
+        return CaseResult(golden_case, (), ReplayFailure.UNSUPPORTED, str(error))
     except KschedError as error:
-        return CaseResult(case, (), ReplayFailure.REFUSED, str(error))
+        return CaseResult(golden_case, (), ReplayFailure.REFUSED, str(error))
     except Exception as error:
-        return CaseResult(case, (), ReplayFailure.CRASHED, f"{type(error).__name__}: {error}")
-    results = tuple(output.pop("results"))
-    return CaseResult(case, results, extra_output=output)
+        return CaseResult(golden_case, (), ReplayFailure.CRASHED, f"{type(error).__name__}: {error}")
+    pod_results = tuple(replay_output.pop("results"))
+    return CaseResult(golden_case, pod_results, extra_output=replay_output)

@@ -42,57 +42,59 @@ class Difference(Struct, frozen=True):
     preemption_only: bool = False
 
 
-def compare(want: GoldenResult, got: GoldenResult | None) -> Difference | None:
+def compare(expected_result: GoldenResult, actual_result: GoldenResult | None) -> Difference | None:
     """Return the first difference from the golden result, or None if they match."""
-    if got is None:
-        return Difference("missing", want["pod"], None)
-    if got.get("pod") != want["pod"]:
-        return Difference("pod", want["pod"], got.get("pod"))
-    for field, extract in _COMPARED_FIELDS.items():
-        expected, actual = extract(want), extract(got)
-        if expected != actual:
-            preemption_only = field in _PREEMPTION_FIELDS and _same_filter_message(want, got)
+    if actual_result is None:
+        return Difference("missing", expected_result["pod"], None)
+    if actual_result.get("pod") != expected_result["pod"]:
+        return Difference("pod", expected_result["pod"], actual_result.get("pod"))
+    for field_name, extract_field in _COMPARED_FIELDS.items():
+        expected_value, actual_value = extract_field(expected_result), extract_field(actual_result)
+        if expected_value != actual_value:
+            preemption_only = field_name in _PREEMPTION_FIELDS and _same_filter_message(
+                expected_result, actual_result
+            )
             return Difference(
-                field,
-                expected,
-                actual,
-                _responsible_plugin(field, want, got),
+                field_name,
+                expected_value,
+                actual_value,
+                _responsible_plugin(field_name, expected_result, actual_result),
                 preemption_only=preemption_only,
             )
-        if field == "outcome" and expected in _OUTCOMES_WITHOUT_DETAILS:
+        if field_name == "outcome" and expected_value in _OUTCOMES_WITHOUT_DETAILS:
             return None
     return None
 
 
-def check_shape(golden: GoldenResult) -> None:
+def check_shape(golden_result: GoldenResult) -> None:
     """Read every field of a golden result to check its structure.
 
     Raises:
         AttributeError, KeyError, TypeError, ValueError: The result is malformed.
     """
-    for extract in _COMPARED_FIELDS.values():
-        extract(golden)
+    for extract_field in _COMPARED_FIELDS.values():
+        extract_field(golden_result)
 
 
 ExpectationKey = tuple[str, str]
 """The `(kind, name)` of an expectation other than a pod result."""
 
 
-def other_expectations(expected: Mapping[str, Any]) -> dict[ExpectationKey, Any]:
+def other_expectations(expected_output: Mapping[str, Any]) -> dict[ExpectationKey, Any]:
     """Extract the expectations other than pod results: groups, extender calls, events and final pod states.
 
     Values are normalized for comparison by removing empty parts and sorting unordered lists.
     """
     expectations: dict[ExpectationKey, Any] = {}
-    for group in expected.get("groups") or ():
+    for group in expected_output.get("groups") or ():
         expectations["group", f"{group['group']} cycle {group['cycle']}"] = _normalize_value(group)
-    if "order" in expected:
-        expectations["order", "entities"] = expected["order"] or []
-    if "extenderCalls" in expected:
-        expectations["extenderCalls", "all"] = _normalize_value(expected["extenderCalls"] or [])
-    if "timeline" in expected:
-        expectations |= _timeline_expectations(expected["timeline"] or [])
-        for pod, final_state in (expected.get("pods") or {}).items():
+    if "order" in expected_output:
+        expectations["order", "entities"] = expected_output["order"] or []
+    if "extenderCalls" in expected_output:
+        expectations["extenderCalls", "all"] = _normalize_value(expected_output["extenderCalls"] or [])
+    if "timeline" in expected_output:
+        expectations |= _timeline_expectations(expected_output["timeline"] or [])
+        for pod, final_state in (expected_output.get("pods") or {}).items():
             expectations["end", pod] = _normalize_value(final_state)
     return expectations
 
@@ -100,8 +102,12 @@ def other_expectations(expected: Mapping[str, Any]) -> dict[ExpectationKey, Any]
 def _timeline_expectations(events: Sequence[Mapping[str, Any]]) -> dict[ExpectationKey, Any]:
     expectations: dict[ExpectationKey, Any] = {}
     for event in events:
-        fields = {name: value for name, value in event.items() if name not in _OMITTED_EVENT_FIELDS}
-        expectations.setdefault(("events", event["pod"]), []).append(_normalize_value(fields))
+        event_fields = {
+            field_name: value
+            for field_name, value in event.items()
+            if field_name not in _OMITTED_EVENT_FIELDS
+        }
+        expectations.setdefault(("events", event["pod"]), []).append(_normalize_value(event_fields))
     expectations["order", "decisions"] = [
         (event["at"], event["event"], event["pod"], event.get("node", ""))
         for event in events
@@ -114,12 +120,14 @@ def _normalize_value(value: Any) -> Any:
     match value:
         case dict():
             return {
-                name: _normalize_value(sorted(part) if name in _UNORDERED_FIELDS and part else part)
-                for name, part in sorted(value.items())
-                if part not in (None, "", [], {}, False) or name == "pods"
+                field_name: _normalize_value(
+                    sorted(nested_value) if field_name in _UNORDERED_FIELDS and nested_value else nested_value
+                )
+                for field_name, nested_value in sorted(value.items())
+                if nested_value not in (None, "", [], {}, False) or field_name == "pods"
             }
         case list():
-            return [_normalize_value(part) for part in value]
+            return [_normalize_value(nested_value) for nested_value in value]
         case _:
             return value
 
@@ -131,8 +139,10 @@ def _normalize_status(status: Mapping[str, Any] | None) -> tuple[str, str, list[
     return status["code"], status.get("plugin") or "", sorted(status.get("reasons") or ())
 
 
-def _normalize_statuses(by_node: Mapping[str, Any] | None) -> dict[str, tuple[str, str, list[str]] | None]:
-    return {node: _normalize_status(status) for node, status in (by_node or {}).items()}
+def _normalize_statuses(
+    status_by_node: Mapping[str, Any] | None,
+) -> dict[str, tuple[str, str, list[str]] | None]:
+    return {node: _normalize_status(status) for node, status in (status_by_node or {}).items()}
 
 
 def _normalize_preemption(preemption: Mapping[str, Any] | None) -> dict[str, Any] | None:
@@ -151,83 +161,95 @@ def _normalize_preemption(preemption: Mapping[str, Any] | None) -> dict[str, Any
     }
 
 
-def _text_field(name: str) -> FieldExtractor:
-    return lambda result: result.get(name) or ""
+def _text_field_getter(field_name: str) -> FieldExtractor:
+    return lambda pod_result: pod_result.get(field_name) or ""
 
 
-def _number_field(name: str) -> FieldExtractor:
-    return lambda result: result.get(name) or 0
+def _number_field_getter(field_name: str) -> FieldExtractor:
+    return lambda pod_result: pod_result.get(field_name) or 0
 
 
-def _list_field(name: str) -> FieldExtractor:
-    return lambda result: list(result.get(name) or ())
+def _list_field_getter(field_name: str) -> FieldExtractor:
+    return lambda pod_result: list(pod_result.get(field_name) or ())
 
 
-def _set_field(name: str) -> FieldExtractor:
-    return lambda result: sorted(result.get(name) or ())
+def _set_field_getter(field_name: str) -> FieldExtractor:
+    return lambda pod_result: sorted(pod_result.get(field_name) or ())
 
 
-def _map_field(name: str) -> FieldExtractor:
-    return lambda result: result.get(name) or {}
+def _map_field_getter(field_name: str) -> FieldExtractor:
+    return lambda pod_result: pod_result.get(field_name) or {}
 
 
 _COMPARED_FIELDS: Final[Mapping[str, FieldExtractor]] = {
-    "outcome": lambda result: result["outcome"],
-    "gated": _text_field("gated"),
-    "preFilter": lambda result: _normalize_status(result.get("preFilter")),
-    "feasible": _set_field("feasible"),
-    "failed": lambda result: _normalize_statuses(result.get("failed")),
-    "absent": lambda result: _normalize_status(result.get("absent")),
-    "scores": _map_field("scores"),
-    "totals": _map_field("totals"),
-    "ties": _set_field("ties"),
-    "preemption": lambda result: _normalize_preemption(result.get("preemption")),
-    "event": _text_field("event"),
-    "selected": _text_field("selected"),
-    "victims": _list_field("victims"),
-    "nominated": _text_field("nominated"),
-    "evaluated": _number_field("evaluated"),
-    "feasibleCount": _number_field("feasibleCount"),
+    "outcome": lambda pod_result: pod_result["outcome"],
+    "gated": _text_field_getter("gated"),
+    "preFilter": lambda pod_result: _normalize_status(pod_result.get("preFilter")),
+    "feasible": _set_field_getter("feasible"),
+    "failed": lambda pod_result: _normalize_statuses(pod_result.get("failed")),
+    "absent": lambda pod_result: _normalize_status(pod_result.get("absent")),
+    "scores": _map_field_getter("scores"),
+    "totals": _map_field_getter("totals"),
+    "ties": _set_field_getter("ties"),
+    "preemption": lambda pod_result: _normalize_preemption(pod_result.get("preemption")),
+    "event": _text_field_getter("event"),
+    "selected": _text_field_getter("selected"),
+    "victims": _list_field_getter("victims"),
+    "nominated": _text_field_getter("nominated"),
+    "evaluated": _number_field_getter("evaluated"),
+    "feasibleCount": _number_field_getter("feasibleCount"),
 }
 """The compared fields, in the order they are checked."""
 
 
-def _same_filter_message(want: GoldenResult, got: GoldenResult) -> bool:
+def _same_filter_message(expected_result: GoldenResult, actual_result: GoldenResult) -> bool:
     """Return whether two event messages match up to the end of the shorter one or the preemption text."""
-    parts = [(result.get("event") or "").split(_PREEMPTION_PREFIX)[0] for result in (want, got)]
-    short, long = sorted(parts, key=len)
-    return long.startswith(short)
+    filter_messages = [
+        (pod_result.get("event") or "").split(_PREEMPTION_PREFIX)[0]
+        for pod_result in (expected_result, actual_result)
+    ]
+    shorter_message, longer_message = sorted(filter_messages, key=len)
+    return longer_message.startswith(shorter_message)
 
 
-def _responsible_plugin(field: str, want: GoldenResult, got: GoldenResult) -> str:
+def _responsible_plugin(field_name: str, expected_result: GoldenResult, actual_result: GoldenResult) -> str:
     """Return the plugin responsible for a difference. A differing outcome is traced to node statuses."""
-    if field in ("preFilter", "absent"):
-        return _status_plugin(want.get(field)) or _status_plugin(got.get(field))
-    if field in ("outcome", "feasible", "failed"):
-        return _plugin_with_status_diff(want, got)
-    if field == "scores":
-        return _plugin_with_score_diff(want.get(field) or {}, got.get(field) or {})
-    return PREEMPTION_PLUGIN if field in ("preemption", "victims") else ""
+    if field_name in ("preFilter", "absent"):
+        return _status_plugin(expected_result.get(field_name)) or _status_plugin(
+            actual_result.get(field_name)
+        )
+    if field_name in ("outcome", "feasible", "failed"):
+        return _plugin_with_status_diff(expected_result, actual_result)
+    if field_name == "scores":
+        return _plugin_with_score_diff(
+            expected_result.get(field_name) or {}, actual_result.get(field_name) or {}
+        )
+    return PREEMPTION_PLUGIN if field_name in ("preemption", "victims") else ""
 
 
 def _status_plugin(status: Mapping[str, Any] | None) -> str:
     return (status or {}).get("plugin") or ""
 
 
-def _plugin_with_status_diff(want: GoldenResult, got: GoldenResult) -> str:
+def _plugin_with_status_diff(expected_result: GoldenResult, actual_result: GoldenResult) -> str:
     """Return the plugin of the first node, by name, whose status differs."""
-    if _normalize_status(want.get("preFilter")) != _normalize_status(got.get("preFilter")):
-        return _responsible_plugin("preFilter", want, got)
-    expected, actual = want.get("failed") or {}, got.get("failed") or {}
-    for node in sorted(expected.keys() | actual.keys()):
-        if _normalize_status(expected.get(node)) != _normalize_status(actual.get(node)):
-            return _status_plugin(expected.get(node)) or _status_plugin(actual.get(node))
+    if _normalize_status(expected_result.get("preFilter")) != _normalize_status(
+        actual_result.get("preFilter")
+    ):
+        return _responsible_plugin("preFilter", expected_result, actual_result)
+    expected_statuses, actual_statuses = (
+        expected_result.get("failed") or {},
+        actual_result.get("failed") or {},
+    )
+    for node in sorted(expected_statuses.keys() | actual_statuses.keys()):
+        if _normalize_status(expected_statuses.get(node)) != _normalize_status(actual_statuses.get(node)):
+            return _status_plugin(expected_statuses.get(node)) or _status_plugin(actual_statuses.get(node))
     return ""
 
 
-def _plugin_with_score_diff(want: Mapping[str, Any], got: Mapping[str, Any]) -> str:
-    for node in sorted(want.keys() & got.keys()):
-        for plugin in sorted(want[node].keys() | got[node].keys()):
-            if want[node].get(plugin) != got[node].get(plugin):
+def _plugin_with_score_diff(expected_scores: Mapping[str, Any], actual_scores: Mapping[str, Any]) -> str:
+    for node in sorted(expected_scores.keys() & actual_scores.keys()):
+        for plugin in sorted(expected_scores[node].keys() | actual_scores[node].keys()):
+            if expected_scores[node].get(plugin) != actual_scores[node].get(plugin):
                 return str(plugin)
     return ""

@@ -30,7 +30,7 @@ class ExtenderScheduler(Scheduler):
         configuration: A configuration with extenders.
         real_cycle_configuration: The same configuration, set to score every node.
         options: The options of the golden files.
-        script: Answers the calls and logs those that the recordings contain.
+        scripted_extender: Answers the calls and logs those that the recordings contain.
     """
 
     def __init__(
@@ -38,30 +38,32 @@ class ExtenderScheduler(Scheduler):
         configuration: SchedulerConfiguration,
         real_cycle_configuration: SchedulerConfiguration,
         options: SchedulingOptions,
-        script: ScriptedExtender,
+        scripted_extender: ScriptedExtender,
     ) -> None:
-        super().__init__(configuration, replace(options, reuse=False), transport=script)
-        self._script = script
+        super().__init__(configuration, replace(options, reuse=False), transport=scripted_extender)
+        self._scripted_extender = scripted_extender
         self._real_cycle_scheduler = Scheduler(
-            real_cycle_configuration, _REAL_CYCLE_OPTIONS, transport=script
+            real_cycle_configuration, _REAL_CYCLE_OPTIONS, transport=scripted_extender
         )
 
-    def decide(self, pod: PodRecord, cluster: ClusterState, **rules: Any) -> Decision:
+    def decide(self, pod: PodRecord, cluster: ClusterState, **decide_options: Any) -> Decision:
         """Run both passes, keeping the search start index from the real cycle."""
-        with self._script.logging_verbs(ExtenderVerb.FILTER, ExtenderVerb.PRIORITIZE):
-            self._real_cycle_scheduler.decide(pod, cluster, **rules)
-        start = cluster.next_start
-        with self._script.logging_verbs(ExtenderVerb.PREEMPT):
-            decision = super().decide(pod, cluster, **rules)
-        cluster.next_start = start
+        with self._scripted_extender.logging_verbs(ExtenderVerb.FILTER, ExtenderVerb.PRIORITIZE):
+            self._real_cycle_scheduler.decide(pod, cluster, **decide_options)
+        saved_next_start = cluster.next_start
+        with self._scripted_extender.logging_verbs(ExtenderVerb.PREEMPT):
+            decision = super().decide(pod, cluster, **decide_options)
+        cluster.next_start = saved_next_start
         return decision
 
     def bind(self, decision: Decision) -> str | None:
         """Bind through the first extender that has a bind verb. Return its error, or None on success."""
         assert decision.selected_node is not None
-        for client in self.extenders.interested_clients(decision.pod.pod):
-            if client.extender.bind_verb:
-                error = self._script.bind(client.extender, decision.pod.full_name, decision.selected_node)
-                if error is None or not client.extender.ignorable:
-                    return error
+        for extender_client in self.extenders.interested_clients(decision.pod.pod):
+            if extender_client.extender.bind_verb:
+                bind_error = self._scripted_extender.bind(
+                    extender_client.extender, decision.pod.full_name, decision.selected_node
+                )
+                if bind_error is None or not extender_client.extender.ignorable:
+                    return bind_error
         return None

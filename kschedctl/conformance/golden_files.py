@@ -55,28 +55,31 @@ def golden_files(paths: Sequence[str]) -> list[GoldenFile]:
     Raises:
         InputError: A path does not exist, or a directory contains no golden cases.
     """
-    return [file for path in (paths or (str(BUNDLED_GOLDEN_DIR),)) for file in _expand_path(path)]
+    return [case_file for path in (paths or (str(BUNDLED_GOLDEN_DIR),)) for case_file in _expand_path(path)]
 
 
 def _expand_path(path: str) -> list[GoldenFile]:
     if path == STDIN:
         return [GoldenFile("stdin", None)]
-    root = Path(path)
-    if not os.path.exists(root):
+    root_path = Path(path)
+    if not os.path.exists(root_path):
         raise InputError("no such file or directory", place=Place(file=path))
-    if not os.path.isdir(root):
-        return [GoldenFile(_stem(root.name), root)]
+    if not os.path.isdir(root_path):
+        return [GoldenFile(_file_stem(root_path.name), root_path)]
     try:
-        next(root.iterdir(), None)  # the recursive search skips unreadable directories
+        next(root_path.iterdir(), None)  # the recursive search skips unreadable directories
     except OSError as error:
         raise InputError(f"cannot be read: {error.strerror}", place=Place(file=path)) from error
-    files = sorted(file for suffix in _SUFFIXES for file in root.rglob(f"*{suffix}"))
-    if not files:
+    case_files = sorted(case_file for suffix in _SUFFIXES for case_file in root_path.rglob(f"*{suffix}"))
+    if not case_files:
         raise InputError(f"contains no golden cases (*{', *'.join(_SUFFIXES)})", place=Place(file=path))
-    return [GoldenFile(_stem(file.relative_to(root).as_posix()), file) for file in files]
+    return [
+        GoldenFile(_file_stem(case_file.relative_to(root_path).as_posix()), case_file)
+        for case_file in case_files
+    ]
 
 
-def _stem(name: str) -> str:
+def _file_stem(name: str) -> str:
     return next((name.removesuffix(suffix) for suffix in _SUFFIXES if name.endswith(suffix)), name)
 
 
@@ -89,7 +92,7 @@ def _cases_from_stream(stream: BinaryIO) -> Iterator[GoldenCase]:
 
 def _decompressed(stream: BinaryIO) -> BinaryIO:
     """Wrap the stream in a streaming decompressor if it is gzipped."""
-    buffered = io.BufferedReader(stream)  # type: ignore[type-var]
-    if buffered.peek(2)[:2] == _GZIP_MAGIC:
-        return gzip.open(buffered)  # type: ignore[return-value]
-    return buffered
+    buffered_stream = io.BufferedReader(stream)  # type: ignore[type-var]
+    if buffered_stream.peek(2)[:2] == _GZIP_MAGIC:
+        return gzip.open(buffered_stream)  # type: ignore[return-value]
+    return buffered_stream

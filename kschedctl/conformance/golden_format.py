@@ -14,14 +14,14 @@ from kschedctl.scheduler.preemption.result import PreemptionResult
 GoldenResult = dict[str, Any]
 
 
-def golden_result(decision: Decision, *, native: bool = False) -> GoldenResult:
+def golden_result(decision: Decision, *, uses_native_cycle: bool = False) -> GoldenResult:
     """Convert a decision to a golden result, omitting empty fields."""
-    result: GoldenResult = {"pod": decision.pod.full_name, "outcome": str(decision.outcome)}
+    golden_fields: GoldenResult = {"pod": decision.pod.full_name, "outcome": str(decision.outcome)}
     if decision.outcome is Outcome.GATED:
-        return result | {"gated": decision.message}
+        return golden_fields | {"gated": decision.message}
     if decision.outcome not in (Outcome.SCHEDULED, Outcome.UNSCHEDULABLE):
-        return result | ({"error": decision.message} if decision.message else {})
-    return result | (_native_result(decision) if native else _full_result(decision))
+        return golden_fields | ({"error": decision.message} if decision.message else {})
+    return golden_fields | (_native_result(decision) if uses_native_cycle else _full_result(decision))
 
 
 def _native_result(decision: Decision) -> GoldenResult:
@@ -37,37 +37,42 @@ def _native_result(decision: Decision) -> GoldenResult:
 
 def filter_statuses(decision: Decision) -> GoldenResult:
     """Return the statuses of a pod and of the nodes that it does not fit on."""
-    result: GoldenResult = {}
+    golden_fields: GoldenResult = {}
     if decision.pre_filter is not None:
-        result["preFilter"] = _golden_status(decision.pre_filter)
+        golden_fields["preFilter"] = _golden_status(decision.pre_filter)
     if decision.filters is not None and decision.examined is not None and decision.feasible is not None:
-        names = decision.cluster.nodes.names
-        rejected = decision.examined & (decision.filters.codes != 0)
-        failed = {names[r]: _golden_status(decision.row_status(r)) for r in rejected.nonzero()[0].tolist()}
+        node_names = decision.cluster.nodes.names
+        rejected_mask = decision.examined & (decision.filters.codes != 0)
+        failure_by_node = {
+            node_names[node_row]: _golden_status(decision.row_status(node_row))
+            for node_row in rejected_mask.nonzero()[0].tolist()
+        }
         extender_statuses = {} if decision.extender_result is None else decision.extender_result.statuses
-        failed |= {
+        failure_by_node |= {
             node: _golden_status(replace(status, plugin="")) for node, status in extender_statuses.items()
         }
-        if failed:
-            result["failed"] = failed
+        if failure_by_node:
+            golden_fields["failed"] = failure_by_node
         if decision.absent_nodes_status is not None:
-            result["absent"] = _golden_status(decision.absent_nodes_status)
-    return result
+            golden_fields["absent"] = _golden_status(decision.absent_nodes_status)
+    return golden_fields
 
 
 def _full_result(decision: Decision) -> GoldenResult:
-    result = filter_statuses(decision)
+    golden_fields = filter_statuses(decision)
     if decision.feasible is not None and len(decision.feasible):
-        result["feasible"] = sorted(decision.node_names[r] for r in decision.feasible.tolist())
+        golden_fields["feasible"] = sorted(
+            decision.node_names[node_row] for node_row in decision.feasible.tolist()
+        )
     if decision.scores is not None:
-        result |= _golden_scores(decision.scores, decision)
+        golden_fields |= _golden_scores(decision.scores, decision)
     if decision.selected is not None:
-        result["selected"] = decision.selected_node
+        golden_fields["selected"] = decision.selected_node
     if decision.event:
-        result["event"] = decision.event
+        golden_fields["event"] = decision.event
     if decision.preemption is not None:
-        result["preemption"] = _golden_preemption(decision.preemption, decision)
-    return result
+        golden_fields["preemption"] = _golden_preemption(decision.preemption, decision)
+    return golden_fields
 
 
 def _golden_status(status: Status | None) -> GoldenResult | None:
@@ -77,36 +82,40 @@ def _golden_status(status: Status | None) -> GoldenResult | None:
 
 
 def _golden_scores(scores: ScorePhase, decision: Decision) -> GoldenResult:
-    names = [decision.node_names[r] for r in scores.feasible.tolist()]
-    table: list[dict[str, int]] = [{} for _ in names]
-    for column in scores.columns:
-        for i, value in enumerate(column.weighted.tolist()):
-            if column.scored is None or column.scored[i]:
-                table[i][column.plugin] = table[i].get(column.plugin, 0) + value
+    node_names = [decision.node_names[node_row] for node_row in scores.feasible.tolist()]
+    plugin_scores_per_node: list[dict[str, int]] = [{} for _ in node_names]
+    for score_column in scores.columns:
+        for i, weighted_score in enumerate(score_column.weighted.tolist()):
+            if score_column.scored is None or score_column.scored[i]:
+                plugin_scores_per_node[i][score_column.plugin] = (
+                    plugin_scores_per_node[i].get(score_column.plugin, 0) + weighted_score
+                )
     return {
-        "scores": dict(zip(names, table, strict=True)),
-        "totals": dict(zip(names, scores.totals.tolist(), strict=True)),
-        "ties": [decision.node_names[r] for r in decision.ties],
+        "scores": dict(zip(node_names, plugin_scores_per_node, strict=True)),
+        "totals": dict(zip(node_names, scores.totals.tolist(), strict=True)),
+        "ties": [decision.node_names[node_row] for node_row in decision.ties],
     }
 
 
 def _golden_preemption(preemption: PreemptionResult, decision: Decision) -> GoldenResult:
-    names, records = decision.cluster.nodes.names, decision.cluster.pods.records
-    result: GoldenResult = {"eligible": preemption.eligible}
+    node_names, pod_records = decision.cluster.nodes.names, decision.cluster.pods.records
+    golden_fields: GoldenResult = {"eligible": preemption.eligible}
     if preemption.candidates:
-        result["candidates"] = {
-            names[row]: {
-                "pods": [records[pod].full_name for pod in candidate.victims],
+        golden_fields["candidates"] = {
+            node_names[row]: {
+                "pods": [pod_records[pod].full_name for pod in candidate.victims],
                 "pdbViolations": candidate.num_pdb_violations,
             }
             for row, candidate in preemption.candidates.items()
         }
     if preemption.failed:
-        result["failed"] = {names[row]: _golden_status(status) for row, status in preemption.failed.items()}
+        golden_fields["failed"] = {
+            node_names[row]: _golden_status(status) for row, status in preemption.failed.items()
+        }
     if preemption.best_rows:
-        result["chosen"] = [names[row] for row in preemption.best_rows]
+        golden_fields["chosen"] = [node_names[row] for row in preemption.best_rows]
     if preemption.nominated is not None:
-        result["nominated"] = names[preemption.nominated]
+        golden_fields["nominated"] = node_names[preemption.nominated]
     if preemption.nominated is None and decision.message:
-        result["message"] = decision.message
-    return result
+        golden_fields["message"] = decision.message
+    return golden_fields

@@ -49,33 +49,38 @@ class KarpenterScenario(Struct, frozen=True):
 
 def replay_karpenter(scenario: KarpenterScenario) -> dict[str, Any]:
     """Run one pass and return its result in the recorded format."""
-    api, table, recorded = (
+    api, type_table, recorded_settings = (
         Store(scenario.objects),
         InstanceTypeTable(scenario.instance_types),
         scenario.settings,
     )
     settings = KarpenterSettings(
-        ignore_preferences=recorded.preference_policy == "Ignore",
-        relax_min_values=recorded.min_values_policy == "BestEffort",
-        default_spread=recorded.scheduler_config.get("podTopologySpread", {}).get("defaultConstraints", ()),
+        ignore_preferences=recorded_settings.preference_policy == "Ignore",
+        relax_min_values=recorded_settings.min_values_policy == "BestEffort",
+        default_spread=recorded_settings.scheduler_config.get("podTopologySpread", {}).get(
+            "defaultConstraints", ()
+        ),
         now=_RECORDED_AT,
     )
     provisioner = Provisioner(
         api,
-        pools=[(pool, table) for pool in api.all(NodePool) if _is_usable(pool)],
+        pools=[(pool, type_table) for pool in api.all(NodePool) if _is_usable(pool)],
         nodes=state_nodes(api.all(Node), api.all(NodeClaim)),
         daemon_pods=daemon_pods(api),
-        pending=filter(is_provisionable, api.all(Pod)),
+        pending_pods=filter(is_provisionable, api.all(Pod)),
         settings=settings,
     )
     provisioner.run()
     return {
         "nodeClaims": [_golden_node_claim(claim) for claim in provisioner.new_claims],
         "existing": {
-            h.state.name: [pod.full_name for pod in h.pods] for h in provisioner.existing_nodes if h.pods
+            existing_host.state.name: [pod.full_name for pod in existing_host.pods]
+            for existing_host in provisioner.existing_nodes
+            if existing_host.pods
         },
         "errors": {
-            pod: {"reasons": sorted(set(map(str, steps)))} for pod, steps in provisioner.errors.items()
+            pod: {"reasons": sorted(set(map(str, failed_steps)))}
+            for pod, failed_steps in provisioner.errors.items()
         },
         "ignored": provisioner.batch.ignored,
     }
@@ -92,7 +97,10 @@ def _is_usable(pool: NodePool) -> bool:
 
 def _golden_node_claim(claim: PlannedClaim) -> dict[str, Any]:
     offerings = claim.cheapest_offerings()
-    names, cheapest = [claim.template.table.types[index].name for index, _ in offerings], offerings[0][1]
+    type_names, cheapest_offering = (
+        [claim.template.table.types[index].name for index, _ in offerings],
+        offerings[0][1],
+    )
     requests = sum_amounts([claim.requested, claim.template.min_overhead(claim.options)])
     return {
         "nodePool": claim.template.pool.name,
@@ -103,23 +111,23 @@ def _golden_node_claim(claim: PlannedClaim) -> dict[str, Any]:
             if key not in (HOSTNAME, REGISTERED, INITIALIZED)
         },
         "requests": {name: in_scheduler_units(name, amount) for name, amount in requests.items()},
-        "instanceTypes": names,
+        "instanceTypes": type_names,
         "cheapest": {
-            "instanceType": names[0],
-            "zone": cheapest.zone,
-            "capacityType": cheapest.capacity_type,
-            "price": cheapest.price or 0,
+            "instanceType": type_names[0],
+            "zone": cheapest_offering.zone,
+            "capacityType": cheapest_offering.capacity_type,
+            "price": cheapest_offering.price or 0,
         },
     }
 
 
 def _golden_requirement(values: ValueSet) -> dict[str, Any]:
-    fields = {
+    requirement_fields = {
         "values": sorted(values.values) or None,
         "gte": values.gte,
         "lte": values.lte,
         "minValues": values.min_values,
     }
     return {"operator": values.operator} | {
-        name: value for name, value in fields.items() if value is not None
+        name: value for name, value in requirement_fields.items() if value is not None
     }

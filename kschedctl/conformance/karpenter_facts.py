@@ -16,69 +16,78 @@ PassFacts: TypeAlias = dict[tuple[str, str], Any]
 """Values by kind and subject. The subject is a pod, an `app` label with its namespace, or `all`."""
 
 
-def extract_facts(objects: Sequence[TopLevel], result: Mapping[str, Any]) -> PassFacts:
+def extract_facts(objects: Sequence[TopLevel], pass_result: Mapping[str, Any]) -> PassFacts:
     """Return the facts of a result in the recorded format."""
     app_by_pod = {
-        o.full_name: f"{o.namespace}/{o.metadata.labels.get('app', o.name)}"
-        for o in objects
-        if isinstance(o, Pod)
+        api_object.full_name: f"{api_object.namespace}/{api_object.metadata.labels.get('app', api_object.name)}"
+        for api_object in objects
+        if isinstance(api_object, Pod)
     }
     facts: PassFacts = {}
-    per_app: dict[tuple[str, str], Counter[Any]] = defaultdict(Counter)
-    reported = []
-    for number, (pods, zone, details) in enumerate(_outcomes(objects, result)):
+    counts_by_app: dict[tuple[str, str], Counter[Any]] = defaultdict(Counter)
+    reported_pods = []
+    for outcome_index, (pods, zone, outcome_details) in enumerate(_outcomes(objects, pass_result)):
         for pod in pods:
-            reported.append(pod)
-            facts.update(((kind, pod), value) for kind, value in details.items())
+            reported_pods.append(pod)
+            facts.update(((fact_kind, pod), value) for fact_kind, value in outcome_details.items())
             app = app_by_pod.get(pod, pod)
-            per_app["appOutcomes", app][details["outcome"]] += 1
-            if details["outcome"] in ("new", "existing"):
-                per_app["appPerNode", app][number] += 1
-                per_app["appPerZone", app][zone] += 1
-    for (kind, app), counts in per_app.items():
-        facts[kind, app] = dict(counts) if kind == "appOutcomes" else sorted(counts.values())
-    claims = result.get("nodeClaims", ())
+            counts_by_app["appOutcomes", app][outcome_details["outcome"]] += 1
+            if outcome_details["outcome"] in ("new", "existing"):
+                counts_by_app["appPerNode", app][outcome_index] += 1
+                counts_by_app["appPerZone", app][zone] += 1
+    for (fact_kind, app), app_counts in counts_by_app.items():
+        facts[fact_kind, app] = (
+            dict(app_counts) if fact_kind == "appOutcomes" else sorted(app_counts.values())
+        )
+    claims = pass_result.get("nodeClaims", ())
     return facts | {
-        ("pods", "all"): sorted(reported),
+        ("pods", "all"): sorted(reported_pods),
         ("nodeClaims", "all"): dict(Counter(claim["nodePool"] for claim in claims)),
         ("price", "all"): round(sum(claim["cheapest"]["price"] for claim in claims), 6),
     }
 
 
-def stable_facts(objects: Sequence[TopLevel], record: Mapping[str, Any]) -> PassFacts:
+def stable_facts(objects: Sequence[TopLevel], golden_record: Mapping[str, Any]) -> PassFacts:
     """Return the expected facts that held in every recorded run."""
-    varying = {(kind, subject) for kind, subjects in record.get("varies", {}).items() for subject in subjects}
-    variants = [extract_facts(objects, variant) for variant in record.get("variants", ())]
+    varying_fact_keys = {
+        (fact_kind, subject)
+        for fact_kind, subjects in golden_record.get("varies", {}).items()
+        for subject in subjects
+    }
+    variants = [extract_facts(objects, variant) for variant in golden_record.get("variants", ())]
     return {
         key: value
-        for key, value in extract_facts(objects, record["expected"]).items()
-        if key not in varying and all(variant.get(key) == value for variant in variants)
+        for key, value in extract_facts(objects, golden_record["expected"]).items()
+        if key not in varying_fact_keys and all(variant.get(key) == value for variant in variants)
     }
 
 
 def group_by_decision(
-    keys: Iterable[tuple[str, str]], facts: PassFacts
+    fact_keys: Iterable[tuple[str, str]], facts: PassFacts
 ) -> dict[tuple[str, str], dict[str, Any]]:
     """Group some facts into what a report counts: one decision per pod, and one for the totals of the pass."""
     decisions: dict[tuple[str, str], dict[str, Any]] = defaultdict(dict)
-    for kind, subject in keys:
-        if subject == "all" or kind.startswith("app"):
-            decisions["provisioning totals", "all"][f"{kind} of {subject}"] = facts.get((kind, subject))
+    for fact_kind, subject in fact_keys:
+        if subject == "all" or fact_kind.startswith("app"):
+            decisions["provisioning totals", "all"][f"{fact_kind} of {subject}"] = facts.get(
+                (fact_kind, subject)
+            )
         else:
-            decisions["provisioning", subject][kind] = facts.get((kind, subject))
+            decisions["provisioning", subject][fact_kind] = facts.get((fact_kind, subject))
     return dict(decisions)
 
 
 def _outcomes(
-    objects: Sequence[TopLevel], result: Mapping[str, Any]
+    objects: Sequence[TopLevel], pass_result: Mapping[str, Any]
 ) -> Iterator[tuple[Sequence[str], str | None, dict[str, Any]]]:
     """Yield the pods that share an outcome, their zone if it is decided, and the outcome's details."""
-    for claim in result.get("nodeClaims", ()):
+    for claim in pass_result.get("nodeClaims", ()):
         requirements = {
-            key: {**r, "values": sorted(r.get("values", ()))} for key, r in claim["requirements"].items()
+            key: {**requirement, "values": sorted(requirement.get("values", ()))}
+            for key, requirement in claim["requirements"].items()
         }
         zones = requirements.pop(ZONE, {})
-        details = {
+        outcome_details = {
             "outcome": "new",
             "nodePool": claim["nodePool"],
             "cheapest": claim["cheapest"],
@@ -89,10 +98,14 @@ def _outcomes(
             "sharesWith": sorted(claim["pods"]),
         }
         is_decided = zones.get("operator") == "In" and len(zones["values"]) == 1
-        yield claim["pods"], zones["values"][0] if is_decided else None, details
-    zone_by_node = {o.name: o.metadata.labels.get(ZONE) for o in objects if isinstance(o, Node | NodeClaim)}
-    for node, pods in result.get("existing", {}).items():
+        yield claim["pods"], zones["values"][0] if is_decided else None, outcome_details
+    zone_by_node = {
+        api_object.name: api_object.metadata.labels.get(ZONE)
+        for api_object in objects
+        if isinstance(api_object, Node | NodeClaim)
+    }
+    for node, pods in pass_result.get("existing", {}).items():
         yield pods, zone_by_node.get(node), {"outcome": "existing", "node": node}
-    for pod, error in result.get("errors", {}).items():
+    for pod, error in pass_result.get("errors", {}).items():
         yield [pod], None, {"outcome": "error", "reasons": sorted(set(error["reasons"]))}
-    yield list(result.get("ignored", ())), None, {"outcome": "ignored"}
+    yield list(pass_result.get("ignored", ())), None, {"outcome": "ignored"}

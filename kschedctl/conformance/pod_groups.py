@@ -32,8 +32,8 @@ def has_groups(scenario: GoldenScenario, configuration: SchedulerConfiguration) 
     """Return whether a scenario has pod groups and group scheduling is enabled."""
     if configuration.gates.group_cycle is GroupCycle.NONE:
         return False
-    kinds = (PodGroup, CompositePodGroup, Workload)
-    return any(isinstance(o, kinds) for o in scenario.objects) or any(
+    group_kinds = (PodGroup, CompositePodGroup, Workload)
+    return any(isinstance(o, group_kinds) for o in scenario.objects) or any(
         pod.spec.scheduling_group is not None for pod in scenario.pods
     )
 
@@ -54,30 +54,32 @@ class _ReplayOutput(Struct):
 
 def replay_groups(scenario: GoldenScenario, session: Session) -> GoldenResult:
     """Queue all candidates, then schedule until the queue is empty."""
-    output = _ReplayOutput()
-    run = QueueRun(session.scheduler, session.cluster, filter_statuses)
-    queued: list[PodRecord] = []
+    replay_output = _ReplayOutput()
+    queue_run = QueueRun(session.scheduler, session.cluster, filter_statuses)
+    queued_pods: list[PodRecord] = []
     for pod in scenario.pods:
-        record = session.add_candidate(pod)
-        if isinstance(record, AdmissionRejection):
-            output.results[pod.full_name] = {"outcome": str(Outcome.INVALID), "error": str(record)}
-        elif session.scheduler.framework(record.pod.spec.scheduler_name) is None:
-            output.results[pod.full_name] = {"outcome": str(Outcome.NO_PROFILE)}
+        pod_record = session.add_candidate(pod)
+        if isinstance(pod_record, AdmissionRejection):
+            replay_output.results[pod.full_name] = {"outcome": str(Outcome.INVALID), "error": str(pod_record)}
+        elif session.scheduler.framework(pod_record.pod.spec.scheduler_name) is None:
+            replay_output.results[pod.full_name] = {"outcome": str(Outcome.NO_PROFILE)}
         else:
-            queued.append(record)
-            run.add(record)
+            queued_pods.append(pod_record)
+            queue_run.add(pod_record)
     for cycle in range(1, _MAX_CYCLES):
-        entity = run.pop()
-        if entity is None:
+        queue_entity = queue_run.pop()
+        if queue_entity is None:
             break
-        decision = run.decide(entity)
+        decision = queue_run.decide(queue_entity)
         statuses = _capture_statuses(decision)
-        effects = run.settle(decision)
-        _CycleRecorder(session, output, cycle, effects).record(decision, statuses)
-    _record_gated(session, output, queued)
-    results = [{"pod": pod.full_name} | output.results[pod.full_name] for pod in scenario.pods]
-    extra_output = {"groups": output.groups, "order": output.order}
-    return {"results": results} | {name: part for name, part in extra_output.items() if part}
+        cycle_effects = queue_run.settle(decision)
+        _CycleRecorder(session, replay_output, cycle, cycle_effects).record(decision, statuses)
+    _record_gated(session, replay_output, queued_pods)
+    pod_results = [{"pod": pod.full_name} | replay_output.results[pod.full_name] for pod in scenario.pods]
+    extra_output = {"groups": replay_output.groups, "order": replay_output.order}
+    return {"results": pod_results} | {
+        name: output_section for name, output_section in extra_output.items() if output_section
+    }
 
 
 def _capture_statuses(decision: Decision | GroupDecision) -> GoldenResult:
@@ -100,8 +102,8 @@ class _CycleRecorder(Struct, frozen=True):
         self.output.order.append(f"group {decision.root.full_name}")
         for index, verdict in enumerate(decision.verdicts):
             self.output.groups.append(self._group_result(decision, verdict, is_root=index == 0))
-            for member in verdict.members:
-                self._record_member(member)
+            for member_decision in verdict.members:
+                self._record_member(member_decision)
 
     def _record_pod(self, decision: Decision, statuses: GoldenResult) -> None:
         pod = decision.pod
@@ -110,10 +112,11 @@ class _CycleRecorder(Struct, frozen=True):
         elif decision.outcome is Outcome.ERROR:
             self._store_result(pod, {"outcome": str(Outcome.ERROR), "error": decision.message})
         else:
-            text = decision.event
-            nominated = {"nominated": node} if (node := self._nominated_node(decision)) else {}
+            message_text = decision.event
+            nomination_fields = {"nominated": node} if (node := self._nominated_node(decision)) else {}
             self._store_result(
-                pod, {"outcome": str(Outcome.UNSCHEDULABLE), "event": text} | statuses | nominated
+                pod,
+                {"outcome": str(Outcome.UNSCHEDULABLE), "event": message_text} | statuses | nomination_fields,
             )
             if self.effects.evicted:
                 self.output.results[pod.full_name]["victims"] = self._pod_names(self.effects.evicted)
@@ -126,30 +129,33 @@ class _CycleRecorder(Struct, frozen=True):
             else self._node_name(preemption.nominated)
         )
 
-    def _record_member(self, member: MemberDecision) -> None:
-        pod = member.pod
+    def _record_member(self, member_decision: MemberDecision) -> None:
+        pod = member_decision.pod
         row = self.effects.bound.get(pod.id)
         if row is not None:
             self._store_result(pod, {"outcome": str(Outcome.SCHEDULED), "selected": self._node_name(row)})
             return
-        if member.error:
-            self._store_result(pod, {"outcome": str(Outcome.ERROR), "error": member.message})
+        if member_decision.error:
+            self._store_result(pod, {"outcome": str(Outcome.ERROR), "error": member_decision.message})
             return
-        result: GoldenResult = {"outcome": str(Outcome.UNSCHEDULABLE), "event": member.message}
-        if member.is_own_failure and member.attempt is not None:
-            result |= member.attempt.inspected or {}
-        if member.nomination:
-            result["nominated"] = member.nomination
-        self._store_result(pod, result)
+        golden_fields: GoldenResult = {
+            "outcome": str(Outcome.UNSCHEDULABLE),
+            "event": member_decision.message,
+        }
+        if member_decision.is_own_failure and member_decision.attempt is not None:
+            golden_fields |= member_decision.attempt.inspected or {}
+        if member_decision.nomination:
+            golden_fields["nominated"] = member_decision.nomination
+        self._store_result(pod, golden_fields)
 
-    def _store_result(self, pod: PodRecord, result: GoldenResult) -> None:
+    def _store_result(self, pod: PodRecord, golden_fields: GoldenResult) -> None:
         """Store a pod's latest result, keeping the victims of earlier attempts."""
-        previous = self.output.results.get(pod.full_name, {})
-        earlier_victims = {"victims": previous["victims"]} if "victims" in previous else {}
-        self.output.results[pod.full_name] = result | earlier_victims
+        previous_result = self.output.results.get(pod.full_name, {})
+        earlier_victims = {"victims": previous_result["victims"]} if "victims" in previous_result else {}
+        self.output.results[pod.full_name] = golden_fields | earlier_victims
 
     def _group_result(self, decision: GroupDecision, verdict: GroupVerdict, *, is_root: bool) -> GoldenResult:
-        result: GoldenResult = {
+        golden_fields: GoldenResult = {
             "group": verdict.group.full_name,
             "kind": "CompositePodGroup" if verdict.group.is_composite else "",
             "root": "" if is_root else decision.root.full_name,
@@ -160,66 +166,69 @@ class _CycleRecorder(Struct, frozen=True):
             "placements": [_golden_placement(placement_result) for placement_result in verdict.placements]
             if is_root
             else [],
-            "order": [member.pod.full_name for member in verdict.members],
+            "order": [member_decision.pod.full_name for member_decision in verdict.members],
             "preemption": decision.preemption_message or "",
             "victims": self._pod_names(self.effects.evicted) if is_root else [],
             "nominated": {m.pod.full_name: m.nomination for m in verdict.members if m.nomination},
         }
         if verdict.members:
-            result["pods"] = {member.pod.full_name: self._bound_node(member) for member in verdict.members}
+            golden_fields["pods"] = {
+                member_decision.pod.full_name: self._bound_node(member_decision)
+                for member_decision in verdict.members
+            }
         if verdict.condition is not None:
             condition = verdict.condition
-            result["condition"] = {
+            golden_fields["condition"] = {
                 "type": self.session.scheduler.configuration.version.facts.group_condition,
                 "status": condition.status,
                 "reason": condition.reason,
                 "message": condition.message,
             }
-        return result
+        return golden_fields
 
-    def _bound_node(self, member: MemberDecision) -> str | None:
-        row = self.effects.bound.get(member.pod.id)
+    def _bound_node(self, member_decision: MemberDecision) -> str | None:
+        row = self.effects.bound.get(member_decision.pod.id)
         return None if row is None else self._node_name(row)
 
     def _node_name(self, row: int) -> str:
         return self.session.cluster.nodes.names[row]
 
     def _pod_names(self, pods: Iterable[int]) -> list[str]:
-        records = self.session.cluster.pods.records
-        return sorted(records[pod].full_name for pod in pods)
+        pod_records = self.session.cluster.pods.records
+        return sorted(pod_records[pod].full_name for pod in pods)
 
 
 def _golden_placement(placement_result: PlacementResult) -> GoldenResult:
-    result: GoldenResult = {
+    golden_fields: GoldenResult = {
         "name": placement_result.placement.name,
         "feasible": placement_result.feasible,
         "message": placement_result.message,
     }
     if placement_result.scores is not None:
-        result |= {"scores": dict(placement_result.scores), "total": placement_result.total}
-    return result
+        golden_fields |= {"scores": dict(placement_result.scores), "total": placement_result.total}
+    return golden_fields
 
 
-def _record_gated(session: Session, output: _ReplayOutput, queued: Sequence[PodRecord]) -> None:
+def _record_gated(session: Session, replay_output: _ReplayOutput, queued_pods: Sequence[PodRecord]) -> None:
     """Record the pods and groups that never had a cycle, with their PreEnqueue messages."""
     messages_by_group: dict[tuple[str, str], str] = {}
-    unattempted = [pod for pod in queued if pod.full_name not in output.results]
-    for pod in unattempted:
+    unattempted_pods = [pod for pod in queued_pods if pod.full_name not in replay_output.results]
+    for pod in unattempted_pods:
         framework = session.scheduler.framework(pod.pod.spec.scheduler_name)
         assert framework is not None
-        text = framework.pre_enqueue(pod, session.cluster) or ""
-        output.results[pod.full_name] = {"outcome": str(Outcome.GATED), "gated": text}
-        if (key := pod_group_key(pod)) is not None:
-            messages_by_group[key] = messages_by_group.get(key) or text
-    for pod in unattempted:
-        result = output.results[pod.full_name]
-        if not result["gated"] and (key := pod_group_key(pod)) is not None:
-            result["gated"] = messages_by_group[key]
-    seen = {group["group"] for group in output.groups}
-    for key, text in messages_by_group.items():
-        name = "/".join(key)
-        if name not in seen:
-            pods = {pod.full_name: None for pod in queued if pod_group_key(pod) == key}
-            output.groups.append(
-                {"group": name, "cycle": 0, "outcome": "Gated", "message": text, "pods": pods}
+        message_text = framework.pre_enqueue(pod, session.cluster) or ""
+        replay_output.results[pod.full_name] = {"outcome": str(Outcome.GATED), "gated": message_text}
+        if (group_key := pod_group_key(pod)) is not None:
+            messages_by_group[group_key] = messages_by_group.get(group_key) or message_text
+    for pod in unattempted_pods:
+        golden_fields = replay_output.results[pod.full_name]
+        if not golden_fields["gated"] and (group_key := pod_group_key(pod)) is not None:
+            golden_fields["gated"] = messages_by_group[group_key]
+    recorded_groups = {group["group"] for group in replay_output.groups}
+    for group_key, message_text in messages_by_group.items():
+        name = "/".join(group_key)
+        if name not in recorded_groups:
+            pods = {pod.full_name: None for pod in queued_pods if pod_group_key(pod) == group_key}
+            replay_output.groups.append(
+                {"group": name, "cycle": 0, "outcome": "Gated", "message": message_text, "pods": pods}
             )

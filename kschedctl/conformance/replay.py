@@ -54,7 +54,7 @@ def _noop_bind(_: Decision) -> None:
 
 
 def replay(scenario: GoldenScenario) -> dict[str, Any]:
-    """Replay a scenario and return `results` and any scenario-specific output, in the golden format.
+    """Replay a scenario and return `pod_results` and any scenario-specific output, in the golden format.
 
     Raises:
         UnsupportedError: A candidate needs a plugin that is not evaluated yet.
@@ -79,26 +79,28 @@ def replay(scenario: GoldenScenario) -> dict[str, Any]:
         return replay_groups(scenario, session)
     if not scenario.extender_replies:
         return {"results": _replay_pods(scenario, session)}
-    script = ScriptedExtender(scenario.extender_replies, scenario.objects, scenario.pods)
+    scripted_extender = ScriptedExtender(scenario.extender_replies, scenario.objects, scenario.pods)
     extender_urls = [extender["urlPrefix"] for extender in (scenario.config or {}).get("extenders", ())]
-    scheduler = ExtenderScheduler(configuration, without_sampling(configuration), options, script)
+    scheduler = ExtenderScheduler(configuration, without_sampling(configuration), options, scripted_extender)
     session.scheduler = scheduler
-    results = _replay_pods(scenario, session, scheduler.bind)
-    return {"results": results} | ({"extenderCalls": script.told(extender_urls)} if script.calls else {})
+    pod_results = _replay_pods(scenario, session, scheduler.bind)
+    return {"results": pod_results} | (
+        {"extenderCalls": scripted_extender.told(extender_urls)} if scripted_extender.calls else {}
+    )
 
 
 def _place_and_bind(decision: Decision, bind: Bind) -> str | None:
     """Place and bind a pod. On failure, undo the changes and return the error message."""
-    start = decision.cluster.mark()
+    undo_mark = decision.cluster.mark()
     # A pod bound to a nonexistent node from an extender affects no other node.
     rejection = reserve_on_unknown_node(decision) if decision.selected_unknown_node else place_pod(decision)
     if rejection is not None:
         return rejection.message
     decision.cluster.drop_nomination(decision.pod.id)
-    error = bind(decision)
-    if error is not None:
-        decision.cluster.undo_to(start)
-    return error
+    bind_error = bind(decision)
+    if bind_error is not None:
+        decision.cluster.undo_to(undo_mark)
+    return bind_error
 
 
 def _disable_controllers(cluster: ClusterState) -> None:
@@ -108,55 +110,61 @@ def _disable_controllers(cluster: ClusterState) -> None:
 
 
 def _replay_pods(scenario: GoldenScenario, session: Session, bind: Bind = _noop_bind) -> list[GoldenResult]:
-    sequential = scenario.is_sequential or scenario.uses_native_cycle
+    is_sequential = scenario.is_sequential or scenario.uses_native_cycle
     # In a sequence, all candidates are queued from the start, so their nominations are visible.
-    enter = session.add_pending_candidate if sequential else session.add_candidate
-    records = [enter(pod) for pod in scenario.pods]
-    results: list[GoldenResult] = []
-    for pod, record in zip(scenario.pods, records, strict=True):
-        if isinstance(record, AdmissionRejection):
-            errors = [str(error) for error in record.errors]
-            results.append(
+    add_pod = session.add_pending_candidate if is_sequential else session.add_candidate
+    pod_records = [add_pod(pod) for pod in scenario.pods]
+    pod_results: list[GoldenResult] = []
+    for pod, pod_record in zip(scenario.pods, pod_records, strict=True):
+        if isinstance(pod_record, AdmissionRejection):
+            field_errors = [str(field_error) for field_error in pod_record.errors]
+            pod_results.append(
                 {
                     "pod": pod.full_name,
                     "outcome": str(Outcome.INVALID),
-                    "fieldErrors": errors,
-                    "error": str(record),
+                    "fieldErrors": field_errors,
+                    "error": str(pod_record),
                 }
             )
             continue
-        results.append(
-            _replay_pod(session, record, bind, sequential=sequential, native=scenario.uses_native_cycle)
+        pod_results.append(
+            _replay_pod(
+                session,
+                pod_record,
+                bind,
+                is_sequential=is_sequential,
+                uses_native_cycle=scenario.uses_native_cycle,
+            )
         )
-    return results
+    return pod_results
 
 
 def _replay_pod(
-    session: Session, pod: PodRecord, bind: Bind, *, sequential: bool, native: bool
+    session: Session, pod: PodRecord, bind: Bind, *, is_sequential: bool, uses_native_cycle: bool
 ) -> GoldenResult:
     # Use the nomination in the candidate's status, even if earlier cycles cleared it.
     decision = session.scheduler.decide(pod, session.cluster, nominated=pod.pod.nominated_node_name)
-    result = golden_result(decision, native=native)
-    if not sequential:
-        return result
+    pod_result = golden_result(decision, uses_native_cycle=uses_native_cycle)
+    if not is_sequential:
+        return pod_result
     apply_post_filter_changes(decision)
     if decision.outcome is Outcome.SCHEDULED:
         bind_error = _place_and_bind(decision, bind)
         if bind_error is not None:
             return {"pod": pod.full_name, "outcome": str(Outcome.ERROR), "error": bind_error}
     elif decision.nominated_by_preemption:
-        result |= _preempt(session, decision, bind)
-    elif not native:
+        pod_result |= _preempt(session, decision, bind)
+    elif not uses_native_cycle:
         _settle_nomination(decision)
-    return result
+    return pod_result
 
 
 def _settle_nomination(decision: Decision) -> None:
     """Match the recordings: clear the nomination whenever preemption tried nodes, even after an error."""
     preemption = decision.preemption
-    tried = preemption is not None and preemption.eligible and decision.message != NOT_FOUND
+    tried_preemption = preemption is not None and preemption.eligible and decision.message != NOT_FOUND
     update_nomination_after_failure(
-        decision.updated(keeps_nomination=decision.keeps_nomination and not tried)
+        decision.updated(keeps_nomination=decision.keeps_nomination and not tried_preemption)
     )
 
 
@@ -166,10 +174,10 @@ def _preempt(session: Session, decision: Decision, bind: Bind) -> GoldenResult:
     assert preemption is not None
     assert preemption.nominated is not None
     victims = preemption.candidates[preemption.nominated].victims
-    result: GoldenResult = {"victims": [session.cluster.pods.records[pod].full_name for pod in victims]}
-    retry = evict_and_retry(session.scheduler, decision)
-    if retry.outcome is Outcome.SCHEDULED and _place_and_bind(retry, bind) is None:
-        result["selected"] = retry.selected_node
-    elif retry.outcome is not Outcome.SCHEDULED:
+    pod_result: GoldenResult = {"victims": [session.cluster.pods.records[pod].full_name for pod in victims]}
+    retry_decision = evict_and_retry(session.scheduler, decision)
+    if retry_decision.outcome is Outcome.SCHEDULED and _place_and_bind(retry_decision, bind) is None:
+        pod_result["selected"] = retry_decision.selected_node
+    elif retry_decision.outcome is not Outcome.SCHEDULED:
         session.cluster.nominate(decision.pod.id, session.cluster.nodes.names[preemption.nominated])
-    return result
+    return pod_result

@@ -84,18 +84,18 @@ def read_cases(path: Path) -> Iterator[GoldenCase]:
     yield from parse_cases(io.BytesIO(Input(str(path)).read()), str(path))
 
 
-def parse_cases(lines: IO[bytes] | Iterator[bytes], origin: str) -> Iterator[GoldenCase]:
+def parse_cases(lines: IO[bytes] | Iterator[bytes], source_name: str) -> Iterator[GoldenCase]:
     """Yield the cases in a stream of JSON lines. Raise InputError for a malformed line."""
-    for number, line in enumerate(lines, 1):
+    for line_number, line in enumerate(lines, 1):
         if not line.strip():
             continue
-        place = Place(file=origin, line=number)
+        source_location = Place(file=source_name, line=line_number)
         try:
             yield _parse_case(parse_json(line))
         except (ValueError, KeyError, TypeError, AttributeError, msgspec.ValidationError) as error:
             hint = 'each line must have the form {"scenario": ..., "expected": ...}'
             raise InputError(
-                f"not a golden case: {_describe_parse_error(error)}", place=place, hint=hint
+                f"not a golden case: {_describe_parse_error(error)}", place=source_location, hint=hint
             ) from error
 
 
@@ -111,56 +111,62 @@ def _describe_parse_error(error: Exception) -> str:
             return str(error)
 
 
-def _parse_case(data: Mapping[str, Any]) -> GoldenCase:
-    if isinstance(data, dict) and "instanceTypes" in data.get("scenario", data):
-        return _parse_karpenter_case(data)
-    scenario, expected = data["scenario"], data.get("expected") or {}
-    results = None if expected.get("error") else tuple(expected.get("results") or ())
-    for result in results or ():
-        if not isinstance(result, dict) or not isinstance(result.get("pod"), str):
+def _parse_case(raw_case: Mapping[str, Any]) -> GoldenCase:
+    if isinstance(raw_case, dict) and "instanceTypes" in raw_case.get("scenario", raw_case):
+        return _parse_karpenter_case(raw_case)
+    scenario, expected_output = raw_case["scenario"], raw_case.get("expected") or {}
+    expected_results = None if expected_output.get("error") else tuple(expected_output.get("results") or ())
+    for expected_result in expected_results or ():
+        if not isinstance(expected_result, dict) or not isinstance(expected_result.get("pod"), str):
             raise ValueError("each result must be an object with a pod name")
-        check_shape(result)
-    others = {} if results is None else other_expectations(expected)
+        check_shape(expected_result)
+    extra_expectations = {} if expected_results is None else other_expectations(expected_output)
     try:
-        return GoldenCase(scenario["name"], _parse_scenario(scenario), results, others)
+        return GoldenCase(scenario["name"], _parse_scenario(scenario), expected_results, extra_expectations)
     except UnsupportedError as error:
-        return GoldenCase(scenario["name"], None, results, others, str(error))
+        return GoldenCase(scenario["name"], None, expected_results, extra_expectations, str(error))
 
 
-def _parse_karpenter_case(data: Mapping[str, Any]) -> GoldenCase:
+def _parse_karpenter_case(raw_case: Mapping[str, Any]) -> GoldenCase:
     """Read a recorded pass, or a bare scenario."""
-    scenario = data.get("scenario", data)
+    scenario = raw_case.get("scenario", raw_case)
     objects = tuple(map(_parse_object, scenario["objects"]))
-    facts = stable_facts(objects, data) if "expected" in data else {}
-    karpenter = KarpenterScenario(
+    stable_fact_values = stable_facts(objects, raw_case) if "expected" in raw_case else {}
+    karpenter_scenario = KarpenterScenario(
         objects,
         msgspec.convert(scenario["instanceTypes"], tuple[InstanceType, ...]),
         msgspec.convert(scenario.get("settings") or {}, RecordedSettings),
-        tuple(facts),
+        tuple(stable_fact_values),
     )
     return GoldenCase(
-        scenario["name"], None, () if facts else None, group_by_decision(facts, facts), karpenter=karpenter
+        scenario["name"],
+        None,
+        () if stable_fact_values else None,
+        group_by_decision(stable_fact_values, stable_fact_values),
+        karpenter=karpenter_scenario,
     )
 
 
-def _parse_scenario(data: Mapping[str, Any]) -> GoldenScenario:
-    version = data.get("kubernetesVersion") or "1.36"
+def _parse_scenario(raw_scenario: Mapping[str, Any]) -> GoldenScenario:
+    version = raw_scenario.get("kubernetesVersion") or "1.36"
     return GoldenScenario(
-        name=data["name"],
-        objects=tuple(_parse_object(item) for item in data.get("objects") or ()),
-        pods=tuple(with_manifest(msgspec.convert(item, Pod), item) for item in data["pods"]),
-        config=data.get("config"),
-        gates=data.get("featureGates") or {},
+        name=raw_scenario["name"],
+        objects=tuple(_parse_object(raw_object) for raw_object in raw_scenario.get("objects") or ()),
+        pods=tuple(
+            with_manifest(msgspec.convert(raw_object, Pod), raw_object) for raw_object in raw_scenario["pods"]
+        ),
+        config=raw_scenario.get("config"),
+        gates=raw_scenario.get("featureGates") or {},
         version=parse_version(_RECORDED_PATCHES.get(version, version)),
-        is_sequential=bool(data.get("simulate")),
-        uses_native_cycle=bool(data.get("native")),
-        timeline=parse_timeline_scenario(data) if "timeline" in data else None,
-        extender_replies=tuple(data.get("extenderReplies") or ()),
+        is_sequential=bool(raw_scenario.get("simulate")),
+        uses_native_cycle=bool(raw_scenario.get("native")),
+        timeline=parse_timeline_scenario(raw_scenario) if "timeline" in raw_scenario else None,
+        extender_replies=tuple(raw_scenario.get("extenderReplies") or ()),
     )
 
 
-def _parse_object(item: Mapping[str, Any]) -> TopLevel:
-    kind = KIND_BY_GVK.get((item["apiVersion"], item["kind"]))
+def _parse_object(raw_object: Mapping[str, Any]) -> TopLevel:
+    kind = KIND_BY_GVK.get((raw_object["apiVersion"], raw_object["kind"]))
     if kind is None:
-        raise UnsupportedError(f"unsupported kind {item['apiVersion']} {item['kind']}")
-    return msgspec.convert(item, kind.type)
+        raise UnsupportedError(f"unsupported kind {raw_object['apiVersion']} {raw_object['kind']}")
+    return msgspec.convert(raw_object, kind.type)

@@ -21,15 +21,15 @@ _COLUMNS: Final[tuple[tuple[str, Callable[[CategoryCounts], str]], ...]] = (
 _MAX_VALUE_LENGTH: Final = 700
 
 
-def table_pieces(reports: Iterable[ConformanceReport], display: DisplayOptions) -> Iterator[str]:
+def table_pieces(reports: Iterable[ConformanceReport], display_options: DisplayOptions) -> Iterator[str]:
     """Yield the verdict, one line per category, difference counts, and the first differences."""
     for report in map(with_safe_text, reports):
-        yield "".join(f"{line}\n" for line in _report_lines(report, display))
+        yield "".join(f"{line}\n" for line in _report_lines(report, display_options))
 
 
-def _report_lines(report: ConformanceReport, display: DisplayOptions) -> list[str]:
-    lines = [_verdict_line(report, display)]
-    if display.quiet:
+def _report_lines(report: ConformanceReport, display_options: DisplayOptions) -> list[str]:
+    lines = [_verdict_line(report, display_options)]
+    if display_options.quiet:
         return lines
     lines += ["", *_category_lines(report)]
     lines += _count_lines("first difference in", list(report.fields.items()))
@@ -42,34 +42,37 @@ def _report_lines(report: ConformanceReport, display: DisplayOptions) -> list[st
     return lines
 
 
-def _verdict_line(report: ConformanceReport, display: DisplayOptions) -> str:
+def _verdict_line(report: ConformanceReport, display_options: DisplayOptions) -> str:
     all_agree = report.agreeing == report.pods
-    mark = ("✓" if all_agree else "✗") if display.unicode else ("ok:" if all_agree else "no:")
-    share = "all" if all_agree else f"{report.agreeing:,}"
-    percent = "" if all_agree else f" ({report.percent:.2f}%)"
-    counts = f"{share} of {report.pods:,} pods in {report.cases:,} cases"
-    reference = "kube-scheduler does"
+    verdict_mark = ("✓" if all_agree else "✗") if display_options.unicode else ("ok:" if all_agree else "no:")
+    agreeing_text = "all" if all_agree else f"{report.agreeing:,}"
+    percent_suffix = "" if all_agree else f" ({report.percent:.2f}%)"
+    counts_text = f"{agreeing_text} of {report.pods:,} pods in {report.cases:,} cases"
+    reference_phrase = "kube-scheduler does"
     if report.karpenter_cases:
-        reference = (
+        reference_phrase = (
             "Karpenter does" if report.karpenter_cases == report.cases else "kube-scheduler and Karpenter do"
         )
-    return f"{mark} {counts} decided as {reference}{percent}"
+    return f"{verdict_mark} {counts_text} decided as {reference_phrase}{percent_suffix}"
 
 
 def _category_lines(report: ConformanceReport) -> list[str]:
-    rows = [(counts.category, *(cell(counts) for _, cell in _COLUMNS)) for counts in report.categories]
+    rows = [
+        (category_counts.category, *(cell(category_counts) for _, cell in _COLUMNS))
+        for category_counts in report.categories
+    ]
     headers = ("category", *(header for header, _ in _COLUMNS))
-    widths = [max(map(len, column)) for column in zip(headers, *rows, strict=True)]
+    column_widths = [max(map(len, column)) for column in zip(headers, *rows, strict=True)]
     return [
-        "  ".join(f"{cell:{'<' if i == 0 else '>'}{widths[i]}}" for i, cell in enumerate(row))
+        "  ".join(f"{cell:{'<' if i == 0 else '>'}{column_widths[i]}}" for i, cell in enumerate(row))
         for row in (headers, *rows)
     ]
 
 
-def _count_lines(title: str, counts: Sequence[tuple[str, int]]) -> list[str]:
+def _count_lines(section_title: str, counts: Sequence[tuple[str, int]]) -> list[str]:
     if not counts:
         return []
-    return ["", title, *(f"  {pods:>6,}  {name}" for name, pods in counts)]
+    return ["", section_title, *(f"  {pod_count:>6,}  {name}" for name, pod_count in counts)]
 
 
 def _difference_lines(difference: PodDifference) -> list[str]:
@@ -81,5 +84,5 @@ def _difference_lines(difference: PodDifference) -> list[str]:
 
 
 def _truncated_json(value: Any) -> str:
-    text = json.dumps(value, ensure_ascii=False)
-    return text if len(text) <= _MAX_VALUE_LENGTH else f"{text[:_MAX_VALUE_LENGTH]} ..."
+    json_text = json.dumps(value, ensure_ascii=False)
+    return json_text if len(json_text) <= _MAX_VALUE_LENGTH else f"{json_text[:_MAX_VALUE_LENGTH]} ..."

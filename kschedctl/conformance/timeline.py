@@ -53,16 +53,16 @@ class TimelineScenario(Struct, frozen=True):
     uses_sampling: bool
 
 
-def parse_timeline_scenario(data: Mapping[str, Any]) -> TimelineScenario:
+def parse_timeline_scenario(raw_scenario: Mapping[str, Any]) -> TimelineScenario:
     """Parse the timeline fields of a scenario."""
-    world = data.get("world") or {}
+    world_settings = raw_scenario.get("world") or {}
     return TimelineScenario(
-        timeline=tuple(data.get("timeline") or ()),
-        recreates_pods=bool(world.get("replace")),
-        exit_after=world.get("exitAfter"),
-        failed_bindings=tuple(world.get("bindError") or ()),
-        until=data.get("until") or None,
-        uses_sampling=bool(data.get("native")),
+        timeline=tuple(raw_scenario.get("timeline") or ()),
+        recreates_pods=bool(world_settings.get("replace")),
+        exit_after=world_settings.get("exitAfter"),
+        failed_bindings=tuple(world_settings.get("bindError") or ()),
+        until=raw_scenario.get("until") or None,
+        uses_sampling=bool(raw_scenario.get("native")),
     )
 
 
@@ -75,7 +75,9 @@ def timeline_configuration(
 
 def without_sampling(configuration: SchedulerConfiguration) -> SchedulerConfiguration:
     """Return the configuration without sampling."""
-    profiles = tuple(replace(p, percentage_of_nodes_to_score=None) for p in configuration.profiles)
+    profiles = tuple(
+        replace(profile, percentage_of_nodes_to_score=None) for profile in configuration.profiles
+    )
     return replace(configuration, percentage_of_nodes_to_score=_ALL_NODES_PERCENT, profiles=profiles)
 
 
@@ -92,51 +94,55 @@ def replay_timeline(
         failing_bindings=scenario.failed_bindings,
         on_cache_reset=on_rebuild,
     )
-    run = SchedulerRun(session.cluster, session.scheduler, options)
-    run.run([_timeline_entry(item, session.admission) for item in scenario.timeline], scenario.until)
+    scheduler_run = SchedulerRun(session.cluster, session.scheduler, options)
+    scheduler_run.run(
+        [_timeline_entry(raw_entry, session.admission) for raw_entry in scenario.timeline], scenario.until
+    )
     return {
-        "timeline": [_golden_event(event) for event in run.event_log.events],
+        "timeline": [_golden_event(event) for event in scheduler_run.event_log.events],
         "pods": {
-            key: _final_pod_state(run, key) for key, pod in run.api.pods.items() if not is_terminal(pod)
+            pod_key: _final_pod_state(scheduler_run, pod_key)
+            for pod_key, pod in scheduler_run.api.pods.items()
+            if not is_terminal(pod)
         },
     }
 
 
 def _golden_event(event: RunEvent) -> GoldenResult:
-    fields: GoldenResult = {"at": event.at, "event": str(event.event_type), "pod": event.pod}
+    event_fields: GoldenResult = {"at": event.at, "event": str(event.event_type), "pod": event.pod}
     if event.node is not None:
-        fields["node"] = event.node
+        event_fields["node"] = event.node
     if event.message:
-        fields["message"] = truncate_message(event.message)
+        event_fields["message"] = truncate_message(event.message)
     if event.plugins:
-        fields["plugins"] = list(event.plugins)
+        event_fields["plugins"] = list(event.plugins)
     for name, value in (("queue", event.queue), ("by", event.trigger)):
         if value:
-            fields[name] = value
-    return fields
+            event_fields[name] = value
+    return event_fields
 
 
 def truncate_message(message: str) -> str:
     """Truncate an Event's note to the size limit, marking the cut with an ellipsis."""
-    data = message.encode()
-    if len(data) <= MAX_MESSAGE_BYTES:
+    message_bytes = message.encode()
+    if len(message_bytes) <= MAX_MESSAGE_BYTES:
         return message
-    return data[: MAX_MESSAGE_BYTES - 4].decode(errors="ignore") + " ..."
+    return message_bytes[: MAX_MESSAGE_BYTES - 4].decode(errors="ignore") + " ..."
 
 
-def _final_pod_state(run: SchedulerRun, key: str) -> GoldenResult:
-    pod, pool = run.api.pods[key], run.queue.subqueue_for(key)
-    parts = {
+def _final_pod_state(scheduler_run: SchedulerRun, pod_key: str) -> GoldenResult:
+    pod, subqueue = scheduler_run.api.pods[pod_key], scheduler_run.queue.subqueue_for(pod_key)
+    state_fields = {
         "node": pod.node_name,
         "nominated": pod.nominated_node_name,
-        "queue": pool.value if pool is not None else "",
+        "queue": subqueue.value if subqueue is not None else "",
         "terminating": pod.is_terminating,
     }
-    return {name: value for name, value in parts.items() if value}
+    return {name: value for name, value in state_fields.items() if value}
 
 
-def _timeline_entry(item: Mapping[str, Any], admission: AdmissionChain) -> TimedChange:
-    return TimedChange(item["at"], lambda api: apply_entry(item, api, admission))
+def _timeline_entry(raw_entry: Mapping[str, Any], admission: AdmissionChain) -> TimedChange:
+    return TimedChange(raw_entry["at"], lambda api: apply_entry(raw_entry, api, admission))
 
 
 class _CopyingController:
@@ -154,8 +160,12 @@ class _CopyingController:
             if gone:
                 yield _pending_copy(pod, pod.name)
         elif not gone:
-            base, _, number = pod.name.rpartition("-r")
-            original_name = base if number and self._copy_counts[f"{pod.namespace}/{base}"] else pod.name
+            name_prefix, _, copy_number = pod.name.rpartition("-r")
+            original_name = (
+                name_prefix
+                if copy_number and self._copy_counts[f"{pod.namespace}/{name_prefix}"]
+                else pod.name
+            )
             self._copy_counts[f"{pod.namespace}/{original_name}"] += 1
             yield _pending_copy(
                 pod, f"{original_name}-r{self._copy_counts[f'{pod.namespace}/{original_name}']}"

@@ -24,9 +24,9 @@ class Weight(StrEnum):
     """It cannot change the verdict."""
 
 
-def unknown_if(decides: bool) -> Weight:
+def unknown_if(affects_verdict: bool) -> Weight:
     """Return the weight of an assumption, given whether the verdict depends on it."""
-    return Weight.UNKNOWN if decides else Weight.NOTE
+    return Weight.UNKNOWN if affects_verdict else Weight.NOTE
 
 
 def blocker_if(is_proven: bool) -> Weight:
@@ -92,5 +92,7 @@ class Finding(Struct, frozen=True):
         """The clause for the headline. Empty if the evidence reduced the finding to a note."""
         if self.weight is Weight.NOTE and self.check.weight is not Weight.NOTE:
             return ""
-        names = [str(key) for key in self.objects]
-        return self.check.summary.replace("{}", format_names(names, 2) if names else "an object")
+        object_titles = [str(object_key) for object_key in self.objects]
+        return self.check.summary.replace(
+            "{}", format_names(object_titles, 2) if object_titles else "an object"
+        )

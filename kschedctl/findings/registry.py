@@ -42,45 +42,51 @@ def register(
 def runs_on(subject: type[S]) -> Callable[[Runner[S]], Runner[S]]:
     """Call the decorated function for every subject of this type, in every command."""
 
-    def add(runner: Runner[S]) -> Runner[S]:
+    def register_runner(runner: Runner[S]) -> Runner[S]:
         runners = _RUNNERS.setdefault(subject, [])
         runners.append(runner)
-        runners.sort(key=lambda known: known.__module__)  # the order of imports must not show in reports
+        runners.sort(
+            key=lambda registered_runner: registered_runner.__module__
+        )  # the order of imports must not show in reports
         return runner
 
-    return add
+    return register_runner
 
 
 @cache
 def all_checks() -> Mapping[str, CheckResult]:
     """Return every check by id."""
-    for module in iter_modules(import_module(_PACKAGE).__path__):
-        import_module(f"{_PACKAGE}.{module.name}")
+    for check_module in iter_modules(import_module(_PACKAGE).__path__):
+        import_module(f"{_PACKAGE}.{check_module.name}")
     return _CHECKS
 
 
 def run_checks(*subjects: Subject) -> list[Finding]:
     """Return the findings about the subjects and their parts."""
     all_checks()
-    return [finding for subject in subjects for finding in _findings_of(subject)]
+    return [finding for subject in subjects for finding in _run_checks_on(subject)]
 
 
-def _findings_of(subject: Subject) -> Iterator[Finding]:
-    findings = [finding for part in subject.parts() for finding in _findings_of(part)]
+def _run_checks_on(subject: Subject) -> Iterator[Finding]:
+    findings = [finding for sub_subject in subject.parts() for finding in _run_checks_on(sub_subject)]
     findings += (finding for runner in _RUNNERS.get(type(subject), ()) for finding in runner(subject))
     return (finding for finding in findings if finding.weight is not Weight.NOTE or subject.has_notes)
 
 
-def check_caveat_id(name: str, place: Place | None = None) -> None:
+def check_caveat_id(caveat_id: str, place: Place | None = None) -> None:
     """Reject a name that is not the id of a check.
 
     Raises:
         UsageError: The id is unknown.
     """
-    if name in all_checks():
+    if caveat_id in all_checks():
         return
     from difflib import get_close_matches
 
-    close = get_close_matches(name, all_checks(), 1)
-    hint = f"Did you mean {close[0]}?" if close else "--strict-caveats prints the id of each caveat."
-    raise UsageError(f"unknown caveat id {name!r}", place=place, hint=hint)
+    close_matches = get_close_matches(caveat_id, all_checks(), 1)
+    hint = (
+        f"Did you mean {close_matches[0]}?"
+        if close_matches
+        else "--strict-caveats prints the id of each caveat."
+    )
+    raise UsageError(f"unknown caveat id {caveat_id!r}", place=place, hint=hint)

@@ -49,7 +49,7 @@ _CONTROLLERS: Final[Mapping[tuple[str, str], type[TopLevel]]] = {
 _VOLUME_PLUGINS: Final = frozenset(
     plugin.spec.name for plugin in (VolumeBinding, VolumeRestrictions, VolumeZone, NodeVolumeLimits)
 )
-_OF_VOLUMES: Final[tuple[type[TopLevel], ...]] = (
+_VOLUME_KINDS: Final[tuple[type[TopLevel], ...]] = (
     storage.PersistentVolumeClaim,
     storage.PersistentVolume,
     storage.StorageClass,
@@ -58,7 +58,7 @@ _OF_VOLUMES: Final[tuple[type[TopLevel], ...]] = (
     storage.VolumeAttachment,
     storage.VolumeAttributesClass,
 )
-_OF_DEVICES: Final[tuple[type[TopLevel], ...]] = (DeviceClass, ResourceClaim, ResourceSlice)
+_DEVICE_KINDS: Final[tuple[type[TopLevel], ...]] = (DeviceClass, ResourceClaim, ResourceSlice)
 
 
 class Reading(Struct, frozen=True):
@@ -98,19 +98,19 @@ def readings_of(
     scheduler: Scheduler,
     cluster: ClusterState,
     kinds: Collection[type[TopLevel]],
-    effects: Effects,
+    scope: Effects,
 ) -> list[Reading]:
     """Return the result's dependencies on the given kinds. Equivalent pods are checked once."""
     if not kinds:
         return []
-    found = [*_of_effects(effects)]
-    terms = (term for pod_class in cluster.pods.classes.with_affinity for term in _terms(pod_class.terms))
-    checked = (
-        kinds if any(map(_by_labels, terms)) else {*kinds} - {Namespace}
+    dependencies = [*_scope_dependencies(scope)]
+    terms = (term for pod_class in cluster.pods.classes.with_affinity for term in _all_terms(pod_class.terms))
+    kinds_to_check = (
+        kinds if any(map(_has_namespace_selector, terms)) else {*kinds} - {Namespace}
     )  # else quadratic in pod classes
     for pod in {pod.pod_class.index: pod for pod in pods}.values():
-        found += readings_of_pod(pod, scheduler, cluster, checked)
-    return [reading for reading in found if reading.kind in kinds]
+        dependencies += readings_of_pod(pod, scheduler, cluster, kinds_to_check)
+    return [dependency for dependency in dependencies if dependency.kind in kinds]
 
 
 def readings_of_pod(
@@ -121,82 +121,97 @@ def readings_of_pod(
         yield Reading(Namespace, True, frozenset({InterPodAffinity.spec.name}))
     if LimitRange in kinds and not pod.pod.metadata.creation_timestamp:
         yield Reading(LimitRange, True)
-    yield from _of_volumes(pod, cluster, kinds)
-    yield from _of_devices(pod, scheduler, cluster, kinds)
-    yield from _spread_by_controller(pod, scheduler, cluster)
+    yield from _volume_dependencies(pod, cluster, kinds)
+    yield from _device_dependencies(pod, scheduler, cluster, kinds)
+    yield from _default_spread_dependencies(pod, scheduler, cluster)
 
 
-def _of_effects(effects: Effects) -> Iterator[Reading]:
+def _scope_dependencies(scope: Effects) -> Iterator[Reading]:
     """Yield dependencies of effects. PDBs can block a drain, but only influence the choice of victims."""
-    if effects.preempts or effects.drains:
-        yield Reading(PodDisruptionBudget, effects.drains)
-    if effects.preempts:
+    if scope.preempts or scope.drains:
+        yield Reading(PodDisruptionBudget, scope.drains)
+    if scope.preempts:
         yield Reading(PriorityClass, True)
-    if effects.new_nodes:
+    if scope.new_nodes:
         yield Reading(DaemonSet, True)
 
 
-def _of_volumes(
+def _volume_dependencies(
     pod: PodRecord, cluster: ClusterState, kinds: Collection[type[TopLevel]]
 ) -> Iterator[Reading]:
-    claims = any(v.persistent_volume_claim or v.ephemeral for v in pod.pod.spec.volumes)
-    if claims:
-        for kind in _OF_VOLUMES:
+    has_pvcs = any(
+        pod_volume.persistent_volume_claim or pod_volume.ephemeral for pod_volume in pod.pod.spec.volumes
+    )
+    if has_pvcs:
+        for kind in _VOLUME_KINDS:
             yield Reading(kind, True, _VOLUME_PLUGINS)
-    unknown = claims and storage.PersistentVolumeClaim in kinds
-    if storage.CsiNode in kinds and (unknown or _attaches(pod, cluster)):
+    pvcs_unknown = has_pvcs and storage.PersistentVolumeClaim in kinds
+    if storage.CsiNode in kinds and (pvcs_unknown or _has_attachable_volumes(pod, cluster)):
         yield Reading(storage.CsiNode, True, _VOLUME_PLUGINS)
 
 
-def _of_devices(
+def _device_dependencies(
     pod: PodRecord, scheduler: Scheduler, cluster: ClusterState, kinds: Collection[type[TopLevel]]
 ) -> Iterator[Reading]:
     """Yield dependencies of ResourceClaims and of extended resources that a DeviceClass may back."""
-    backed = set(_backed(pod, scheduler, cluster, DeviceClass in kinds))
-    if not pod.pod.spec.resource_claims and not backed:
+    device_backed_resources = set(_device_backed_resources(pod, scheduler, cluster, DeviceClass in kinds))
+    if not pod.pod.spec.resource_claims and not device_backed_resources:
         return
-    refusals = frozenset({DynamicResources.spec.name, *(f"Insufficient {name}" for name in backed)})
-    for kind in _OF_DEVICES:
-        yield Reading(kind, True, refusals)
+    rejection_sources = frozenset(
+        {
+            DynamicResources.spec.name,
+            *(f"Insufficient {resource_name}" for resource_name in device_backed_resources),
+        }
+    )
+    for kind in _DEVICE_KINDS:
+        yield Reading(kind, True, rejection_sources)
     if any(claim.resource_claim_template_name for claim in pod.pod.spec.resource_claims):
-        yield Reading(ResourceClaimTemplate, True, refusals)
+        yield Reading(ResourceClaimTemplate, True, rejection_sources)
     if scheduler.configuration.gates.enabled("DRADeviceTaintRules"):
-        yield Reading(DeviceTaintRule, True, refusals)
+        yield Reading(DeviceTaintRule, True, rejection_sources)
 
 
-def _backed(pod: PodRecord, scheduler: Scheduler, cluster: ClusterState, unknown: bool) -> Iterator[str]:
+def _device_backed_resources(
+    pod: PodRecord, scheduler: Scheduler, cluster: ClusterState, classes_unknown: bool
+) -> Iterator[str]:
     if not scheduler.configuration.gates.enabled("DRAExtendedResource"):
         return
-    if not unknown and not cluster.objects.all(DeviceClass):
+    if not classes_unknown and not cluster.objects.all(DeviceClass):
         return
     from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
     from kschedctl.scheduler.dra.device_classes import may_be_device_backed  # loaded only where devices are
 
-    classes = ClusterDevices.for_cluster(cluster).class_index(
+    device_class_index = ClusterDevices.for_cluster(cluster).class_index(
         scheduler.configuration.version.facts.devices.extended
     )
-    for name in pod_requests(pod.pod.spec):
-        if classes.class_for_resource(name) or (unknown and may_be_device_backed(name)):
-            yield name
+    for resource_name in pod_requests(pod.pod.spec):
+        if device_class_index.class_for_resource(resource_name) or (
+            classes_unknown and may_be_device_backed(resource_name)
+        ):
+            yield resource_name
 
 
 def _selects_namespaces(pod: PodRecord, cluster: ClusterState) -> bool:
     """Return whether a namespaceSelector appears in the pod's affinity, or in another pod's term matching it."""
-    if any(_by_labels(term) for term in _terms(pod.pod_class.terms)):
+    if any(_has_namespace_selector(term) for term in _all_terms(pod.pod_class.terms)):
         return True
-    others = (term for pod_class in cluster.pods.classes.with_affinity for term in _terms(pod_class.terms))
-    return any(_by_labels(term) and term.selector.matches(pod.pod.labels) for term in others)
+    other_pod_terms = (
+        term for pod_class in cluster.pods.classes.with_affinity for term in _all_terms(pod_class.terms)
+    )
+    return any(
+        _has_namespace_selector(term) and term.selector.matches(pod.pod.labels) for term in other_pod_terms
+    )
 
 
-def _terms(terms: AffinityTerms) -> tuple[AffinityTerm, ...]:
+def _all_terms(terms: AffinityTerms) -> tuple[AffinityTerm, ...]:
     return (*terms.required, *terms.required_anti, *terms.preferred, *terms.preferred_anti)
 
 
-def _by_labels(term: AffinityTerm) -> bool:
+def _has_namespace_selector(term: AffinityTerm) -> bool:
     return bool(term.namespace_selector.requirements)
 
 
-def _attaches(pod: PodRecord, cluster: ClusterState) -> bool:
+def _has_attachable_volumes(pod: PodRecord, cluster: ClusterState) -> bool:
     """Return whether the pod has volumes that count toward a node's attachment limit."""
     if not may_attach(pod.pod):
         return False
@@ -209,23 +224,28 @@ def _attaches(pod: PodRecord, cluster: ClusterState) -> bool:
         return False  # refused in words of its own
 
 
-def _spread_by_controller(pod: PodRecord, scheduler: Scheduler, cluster: ClusterState) -> Iterator[Reading]:
+def _default_spread_dependencies(
+    pod: PodRecord, scheduler: Scheduler, cluster: ClusterState
+) -> Iterator[Reading]:
     """Yield the Service and owner kinds that default topology spreading uses, unless the owner exists."""
     spec = pod.pod.spec
     framework = scheduler.framework(spec.scheduler_name)
     if spec.topology_spread_constraints or framework is None:
         return
-    args = framework.profile.args(PodTopologySpread.spec.name)
-    if not isinstance(args, PodTopologySpreadArgs):
+    spread_args = framework.profile.args(PodTopologySpread.spec.name)
+    if not isinstance(spread_args, PodTopologySpreadArgs):
         return
-    if not args.default_constraints and args.defaulting_type != SYSTEM_DEFAULTING:
+    if not spread_args.default_constraints and spread_args.defaulting_type != SYSTEM_DEFAULTING:
         return
-    hard = any(c.when_unsatisfiable == "DoNotSchedule" for c in args.default_constraints)
-    refusals = frozenset({PodTopologySpread.spec.name} if hard else ())
-    yield Reading(Service, hard, refusals)
+    is_required = any(
+        default_constraint.when_unsatisfiable == "DoNotSchedule"
+        for default_constraint in spread_args.default_constraints
+    )
+    rejection_sources = frozenset({PodTopologySpread.spec.name} if is_required else ())
+    yield Reading(Service, is_required, rejection_sources)
     owner = pod.pod_class.controller
     if owner is None:
         return
     kind = _CONTROLLERS.get((owner.api_version, owner.kind))
     if kind is not None and cluster.objects.find(kind, owner.name, pod.namespace) is None:
-        yield Reading(kind, hard, refusals)
+        yield Reading(kind, is_required, rejection_sources)

@@ -66,12 +66,12 @@ class Subject(Struct, frozen=True, dict=True, eq=False):
 
     def cached(self, compute: Callable[[Any], T]) -> T:
         """Return `compute(self)`, which is evaluated only once."""
-        if compute not in self._results:
-            self._results[compute] = compute(self)
-        return cast("T", self._results[compute])
+        if compute not in self._cached_results:
+            self._cached_results[compute] = compute(self)
+        return cast("T", self._cached_results[compute])
 
     @cached_property
-    def _results(self) -> dict[object, object]:
+    def _cached_results(self) -> dict[object, object]:
         return {}
 
 
@@ -143,7 +143,11 @@ class AppliedRelease(Subject, frozen=True):
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
         yield (manifests := AppliedObjects(self.cluster, self.release))
-        workloads = [obj for obj in self.release.objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))]
+        workloads = [
+            api_object
+            for api_object in self.release.objects
+            if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
+        ]
         yield AppliedWorkloads(manifests, workloads, self.release.unknown_fields, self.with_new_pods)
 
 
@@ -212,12 +216,12 @@ class SinglePod(Subject, frozen=True):
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        cluster, decision, cause = self.cluster, self.decision, None
-        rejected = [self.pod] if decision is None and isinstance(self.pod, Pod) else []
-        if cluster.gaps and rejected:
-            cause = why_rejected(cluster.gaps, rejected[0])
+        cluster, decision, unevaluated_cause = self.cluster, self.decision, None
+        rejected_pods = [self.pod] if decision is None and isinstance(self.pod, Pod) else []
+        if cluster.gaps and rejected_pods:
+            unevaluated_cause = why_rejected(cluster.gaps, rejected_pods[0])
         elif cluster.gaps and decision is not None and decision.outcome is Outcome.UNSCHEDULABLE:
-            cause = why_unschedulable(
+            unevaluated_cause = why_unschedulable(
                 cluster.gaps, cluster.session, [decision.pod], lambda: self.node_results(decision)
             )
         yield CreatedPods(
@@ -225,8 +229,8 @@ class SinglePod(Subject, frozen=True):
             cluster.session,
             [] if decision is None else [decision.pod],
             Effects(preempts=bool(decision and decision.preemption and decision.preemption.candidates)),
-            rejected,
-            {self.pod.full_name: cause} if cause else {},
+            rejected_pods,
+            {self.pod.full_name: unevaluated_cause} if unevaluated_cause else {},
             with_groups=self.with_groups,
             with_resizes=self.is_resize,
         )
@@ -252,35 +256,41 @@ class SettledCluster(Subject, frozen=True):
     @cached_property
     def unevaluated(self) -> Mapping[str, str]:
         """For each pending pod whose result depends on kinds that could not be read, the cause."""
-        tasks = () if self.is_preparation else self.result.unscheduled
-        return unevaluated_pods(self.cluster.gaps, self.result.session, tasks)
+        tracked_pods = () if self.is_preparation else self.result.unscheduled
+        return unevaluated_pods(self.cluster.gaps, self.result.session, tracked_pods)
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        result, plan, further = self.result, self.result.spec, self.further
+        simulation_result, spec, extra_scope = self.result, self.result.spec, self.further
         if self.release is not None:
-            yield AppliedRelease(self.cluster, self.release, {task.workload for task in result.tasks})
+            yield AppliedRelease(
+                self.cluster, self.release, {tracked_pod.workload for tracked_pod in simulation_result.tasks}
+            )
         from kschedctl.whatif.changes.changes import DrainNodes
 
         yield CreatedPods(
             self.cluster,
-            result.session,
-            [task.record for task in result.tasks if task.record is not None],
+            simulation_result.session,
+            [tracked_pod.record for tracked_pod in simulation_result.tasks if tracked_pod.record is not None],
             Effects(
-                preempts=bool(result.evictions),
-                drains=further.drains,
-                new_nodes=further.new_nodes or adds_nodes(plan.changes),
-                changes=further.changes or bool(plan.manifests or plan.changes),
-                evicts=any(isinstance(change, DrainNodes) for change in plan.changes),
+                preempts=bool(simulation_result.evictions),
+                drains=extra_scope.drains,
+                new_nodes=extra_scope.new_nodes or adds_nodes(spec.changes),
+                changes=extra_scope.changes or bool(spec.manifests or spec.changes),
+                evicts=any(isinstance(change, DrainNodes) for change in spec.changes),
             ),
-            [task.pod for task in result.tasks if task.outcome is Outcome.INVALID],
+            [
+                tracked_pod.pod
+                for tracked_pod in simulation_result.tasks
+                if tracked_pod.outcome is Outcome.INVALID
+            ],
             self.unevaluated,
-            plan.manifests,
-            result.simulator,
-            with_groups=result.group_messages is not None,
+            spec.manifests,
+            simulation_result.simulator,
+            with_groups=simulation_result.group_messages is not None,
             with_resizes=self.is_preparation
-            or bool(result.simulator.informer.resizing_pods)
-            or not result.session.deferred_resizes,
+            or bool(simulation_result.simulator.informer.resizing_pods)
+            or not simulation_result.session.deferred_resizes,
         )
 
 
@@ -306,8 +316,8 @@ class PlannedNodes(Subject, frozen=True):
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        effects = Effects(new_nodes=adds_nodes(self.result.spec.changes))
-        yield CreatedPods(self.cluster, self.result.session, (), effects, with_resizes=True, is_trial=True)
+        scope = Effects(new_nodes=adds_nodes(self.result.spec.changes))
+        yield CreatedPods(self.cluster, self.result.session, (), scope, with_resizes=True, is_trial=True)
 
 
 class Disruptions(Subject, frozen=True):
@@ -321,16 +331,26 @@ class Disruptions(Subject, frozen=True):
     @cached_property
     def displaced(self) -> list[PodRecord]:
         """The pods that one of the disruptions would have to replace."""
-        world, state = self.result.api_state, self.result.session.cluster
-        targets = (drain.nodes for drain in self.drains)
+        api_state, cluster_state = self.result.api_state, self.result.session.cluster
+        drain_targets = (drain.nodes for drain in self.drains)
         from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
-        nodes = world.nodes if self.survival.is_required else find_nodes_to_drain(world, *targets)
-        bound = (
-            state.pods.records[pod] for n in nodes for pod in state.usage.pods[state.nodes.row_of[n.name]]
+        nodes = (
+            api_state.nodes if self.survival.is_required else find_nodes_to_drain(api_state, *drain_targets)
+        )
+        bound_pods = (
+            cluster_state.pods.records[pod]
+            for affected_node in nodes
+            for pod in cluster_state.usage.pods[cluster_state.nodes.row_of[affected_node.name]]
         )
         return [
-            r for r in bound if not (r.pod.is_terminating or is_daemon_set_pod(r.pod) or is_static_pod(r.pod))
+            pod_record
+            for pod_record in bound_pods
+            if not (
+                pod_record.pod.is_terminating
+                or is_daemon_set_pod(pod_record.pod)
+                or is_static_pod(pod_record.pod)
+            )
         ]
 
     def parts(self) -> Iterator[Subject]:
@@ -338,19 +358,24 @@ class Disruptions(Subject, frozen=True):
         if not (self.survival.is_required or self.drains):
             return
         session = self.result.session
-        models = {
-            record.pod_class.index: record.pod for record in self.displaced if record.pod_class.controller
+        sample_pod_by_class = {
+            pod_record.pod_class.index: pod_record.pod
+            for pod_record in self.displaced
+            if pod_record.pod_class.controller
         }
         with session.cluster.fork():
-            admitted = (
-                session.admit(replacement_pod(running_pod(pod, "")), existing=True) for pod in models.values()
+            admitted_pods = (
+                session.admit(replacement_pod(running_pod(pod, "")), existing=True)
+                for pod in sample_pod_by_class.values()
             )
             pods = [
-                session.cluster.add_pod(pod) for pod in admitted if not isinstance(pod, AdmissionRejection)
+                session.cluster.add_pod(pod)
+                for pod in admitted_pods
+                if not isinstance(pod, AdmissionRejection)
             ]
-            effects = Effects(changes=True)
+            scope = Effects(changes=True)
             yield CreatedPods(
-                self.cluster, session, pods, effects, with_groups=True, with_resizes=True, is_trial=True
+                self.cluster, session, pods, scope, with_groups=True, with_resizes=True, is_trial=True
             )
 
 
@@ -368,18 +393,24 @@ class CheckedScenario(Subject, frozen=True):
         from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
         from kschedctl.whatif.scenarios.scenario import DrainableExpectation
 
-        expected = self.expectations
-        for outcome in self.outcomes:
-            if outcome.upgrade is not None:
-                yield UpgradedPools(outcome.upgrade)
-            if outcome.with_new_nodes is not None:
-                yield PlannedNodes(self.cluster, outcome.with_new_nodes)
-        drains = [expected.drainable] if expected.drainable else []
+        scenario_expectations = self.expectations
+        for expectation_result in self.outcomes:
+            if expectation_result.upgrade is not None:
+                yield UpgradedPools(expectation_result.upgrade)
+            if expectation_result.with_new_nodes is not None:
+                yield PlannedNodes(self.cluster, expectation_result.with_new_nodes)
+        drains = [scenario_expectations.drainable] if scenario_expectations.drainable else []
         drains += (
-            [DrainableExpectation(expected.upgradable.nodes, together=True)] if expected.upgradable else []
+            [DrainableExpectation(scenario_expectations.upgradable.nodes, together=True)]
+            if scenario_expectations.upgradable
+            else []
         )
-        survival = FailureTolerance(expected.survives_nodes, expected.survives_zones, expected.fail_mode)
-        yield Disruptions(self.cluster, self.result, survival, drains)
+        failure_tolerance = FailureTolerance(
+            scenario_expectations.survives_nodes,
+            scenario_expectations.survives_zones,
+            scenario_expectations.fail_mode,
+        )
+        yield Disruptions(self.cluster, self.result, failure_tolerance, drains)
 
 
 class NodeAutoscaling(Subject, frozen=True):

@@ -22,7 +22,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.snapshot import Header
 
-_NAMED: Final = 3
+_MAX_NAMES: Final = 3
 
 
 class UnreadKind(Struct, frozen=True):
@@ -47,26 +47,30 @@ Gaps = Mapping[type[TopLevel], UnreadKind]
 
 
 def gaps_of(
-    headers: Iterable[Header], skipped: Mapping[tuple[str, str], int]
+    headers: Iterable[Header], skipped_counts: Mapping[tuple[str, str], int]
 ) -> dict[type[TopLevel], UnreadKind]:
     """Return the kinds that the headers list as missing or that were skipped for their API version."""
-    by_resource = {kind.resource: kind for kind in KINDS}
+    kind_by_resource = {kind.resource: kind for kind in KINDS}
     gaps = {}
-    for entry in (entry for header in headers for entry in header.missing if entry.weakens):
-        kind = by_resource.get(entry.resource)
+    for missing_kind in (
+        missing_kind for header in headers for missing_kind in header.missing if missing_kind.weakens
+    ):
+        kind = kind_by_resource.get(missing_kind.resource)
         if kind is not None:
-            gaps[kind.type] = UnreadKind(kind, entry.reason, entry.weakens, detail=entry.message)
-    for kind, text in unread_versions(skipped):
-        gaps.setdefault(kind.type, UnreadKind(kind, "", text=text))
+            gaps[kind.type] = UnreadKind(
+                kind, missing_kind.reason, missing_kind.weakens, detail=missing_kind.message
+            )
+    for kind, gap_message in unread_versions(skipped_counts):
+        gaps.setdefault(kind.type, UnreadKind(kind, "", text=gap_message))
     return gaps
 
 
-def unread_versions(skipped: Mapping[tuple[str, str], int]) -> Iterator[tuple[Kind, str]]:
+def unread_versions(skipped_counts: Mapping[tuple[str, str], int]) -> Iterator[tuple[Kind, str]]:
     """Yield each relevant kind that was skipped for its API version, with a message."""
-    for (api_version, name), count in sorted(skipped.items()):
-        if (kind := kind_of(api_version, name)) is not None and kind.is_in_group_of(api_version):
-            read = ", ".join(kind.api_versions)
-            yield kind, f"{count} {name} in version {api_version} ignored; supported: {read}"
+    for (api_version, kind_name), object_count in sorted(skipped_counts.items()):
+        if (kind := kind_of(api_version, kind_name)) is not None and kind.is_in_group_of(api_version):
+            supported = ", ".join(kind.api_versions)
+            yield kind, f"{object_count} {kind_name} in version {api_version} ignored; supported: {supported}"
 
 
 class FilterFailure(Protocol):
@@ -97,64 +101,87 @@ class NodeResult(Protocol):
         """Every failure, if all filters were run."""
 
 
-def unevaluated_pods(gaps: Gaps, session: Session, tasks: Iterable[TrackedPod]) -> dict[str, str]:
+def unevaluated_pods(gaps: Gaps, session: Session, tracked_pods: Iterable[TrackedPod]) -> dict[str, str]:
     """Map each pending pod whose result depends on the gaps to the cause."""
-    causes = {task.name: _cause_of(task, gaps, session) for task in tasks if task.pending} if gaps else {}
-    return {name: cause for name, cause in causes.items() if cause is not None}
+    cause_by_pod = (
+        {
+            tracked_pod.name: _unevaluated_cause(tracked_pod, gaps, session)
+            for tracked_pod in tracked_pods
+            if tracked_pod.pending
+        }
+        if gaps
+        else {}
+    )
+    return {pod_name: cause for pod_name, cause in cause_by_pod.items() if cause is not None}
 
 
-def _cause_of(task: TrackedPod, gaps: Gaps, session: Session) -> str | None:
-    if task.record is None:
-        return why_rejected(gaps, task.pod)
-    return why_inspected(gaps, session, [task.record], task.inspected)
+def _unevaluated_cause(tracked_pod: TrackedPod, gaps: Gaps, session: Session) -> str | None:
+    if tracked_pod.record is None:
+        return why_rejected(gaps, tracked_pod.pod)
+    return why_inspected(gaps, session, [tracked_pod.record], tracked_pod.inspected)
 
 
-def why_inspected(gaps: Gaps, session: Session, pods: Sequence[PodRecord], inspected: Any) -> str | None:
+def why_inspected(gaps: Gaps, session: Session, pods: Sequence[PodRecord], pod_inspection: Any) -> str | None:
     """Like `why_unschedulable`, for what a simulation's `inspect` callback returned."""
-    if getattr(inspected, "outcome", None) != Outcome.UNSCHEDULABLE.value:
+    if getattr(pod_inspection, "outcome", None) != Outcome.UNSCHEDULABLE.value:
         return None
-    return why_unschedulable(gaps, session, pods, lambda: inspected.nodes)
+    return why_unschedulable(gaps, session, pods, lambda: pod_inspection.nodes)
 
 
 def why_unschedulable(
     gaps: Gaps, session: Session, pods: Sequence[PodRecord], nodes: Callable[[], Iterable[NodeResult]]
 ) -> str | None:
     """Return the cause if missing kinds are all that keeps an unschedulable pod off some node, or None."""
-    readings = readings_of(pods, session.scheduler, session.cluster, gaps, Effects())
-    return why_filtered(gaps, readings, nodes()) if readings else None
+    dependencies = readings_of(pods, session.scheduler, session.cluster, gaps, Effects())
+    return why_filtered(gaps, dependencies, nodes()) if dependencies else None
 
 
-def why_filtered(gaps: Gaps, readings: Iterable[Reading], nodes: Iterable[NodeResult]) -> str | None:
+def why_filtered(gaps: Gaps, dependencies: Iterable[Reading], nodes: Iterable[NodeResult]) -> str | None:
     """Like `why_unschedulable`, given the kinds that the pod depends on."""
-    missing = [reading for reading in readings if reading.kind in gaps and reading.refusals]
-    blamed = frozenset().union(*(reading.refusals for reading in missing))
-    if not blamed or not any(_only_by(blamed, node) for node in nodes if not node.feasible):
+    missing_readings = [
+        dependency for dependency in dependencies if dependency.kind in gaps and dependency.refusals
+    ]
+    blamed_rejections = frozenset().union(*(dependency.refusals for dependency in missing_readings))
+    if not blamed_rejections or not any(
+        _is_rejected_only_by(blamed_rejections, node) for node in nodes if not node.feasible
+    ):
         return None
-    return _because(gaps, [reading.kind for reading in missing])
+    return _describe_cause(gaps, [dependency.kind for dependency in missing_readings])
 
 
-def _only_by(blamed: frozenset[str], node: NodeResult) -> bool:
+def _is_rejected_only_by(blamed_rejections: frozenset[str], node: NodeResult) -> bool:
     """Whether nothing else rejects the node."""
     failures = node.all_failures or ([node.status] if node.status else [])
-    return all(f.plugin in blamed or blamed.issuperset(f.reasons) for f in failures)
+    return all(
+        filter_failure.plugin in blamed_rejections or blamed_rejections.issuperset(filter_failure.reasons)
+        for filter_failure in failures
+    )
 
 
 def why_rejected(gaps: Gaps, pod: Pod) -> str | None:
     """Return the cause if the pod names a PriorityClass or RuntimeClass that could not be read, or None."""
-    named: dict[type[TopLevel], str | None] = {
+    class_name_by_kind: dict[type[TopLevel], str | None] = {
         PriorityClass: pod.spec.priority_class_name,
         RuntimeClass: pod.spec.runtime_class_name,
     }
-    return _because(gaps, [kind for kind, name in named.items() if name and kind in gaps]) or None
+    return (
+        _describe_cause(
+            gaps, [kind for kind, class_name in class_name_by_kind.items() if class_name and kind in gaps]
+        )
+        or None
+    )
 
 
-def _because(gaps: Gaps, kinds: Iterable[type[TopLevel]]) -> str:
-    by_reason: dict[str, list[str]] = {}
-    texts = []
+def _describe_cause(gaps: Gaps, kinds: Iterable[type[TopLevel]]) -> str:
+    resources_by_reason: dict[str, list[str]] = {}
+    gap_messages = []
     for gap in (gaps[kind] for kind in dict.fromkeys(kinds)):
         if gap.text:
-            texts.append(gap.text)
+            gap_messages.append(gap.text)
         else:
-            by_reason.setdefault(gap.reason, []).append(gap.kind.resource)
-    causes = (f"{format_names(names, _NAMED)} could not be read ({why})" for why, names in by_reason.items())
-    return "; ".join([*causes, *texts])
+            resources_by_reason.setdefault(gap.reason, []).append(gap.kind.resource)
+    cause_texts = (
+        f"{format_names(resource_names, _MAX_NAMES)} could not be read ({reason})"
+        for reason, resource_names in resources_by_reason.items()
+    )
+    return "; ".join([*cause_texts, *gap_messages])

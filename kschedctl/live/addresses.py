@@ -13,18 +13,18 @@ from kschedctl.errors import ClusterError
 _PROXY_SCHEMES: Final = ("http", "https", "socks5", "socks5h")
 
 
-def parse_url(text: str, source: str, schemes: tuple[str, ...]) -> SplitResult:
+def parse_url(url_text: str, setting_name: str, schemes: tuple[str, ...]) -> SplitResult:
     """Parse a URL whose default scheme is `schemes[0]`. Errors omit the URL, which may contain a password."""
     from urllib3 import util
 
     with suppress(ValueError):
-        url = urlsplit(text if "://" in text else f"{schemes[0]}://{text}")
+        url = urlsplit(url_text if "://" in url_text else f"{schemes[0]}://{url_text}")
         util.parse_url(url.geturl())  # stricter about host names
         # An @ after the host means that an unescaped password was parsed as host, port and path.
         if url.scheme in schemes and url.hostname and url.port != 0 and "@" not in "".join(url[2:]):
             return url
     raise ClusterError(
-        f"{source} is not a valid {' or '.join(schemes)} URL",
+        f"{setting_name} is not a valid {' or '.join(schemes)} URL",
         hint="use SCHEME://HOST:PORT and percent-encode any password",
     )
 
@@ -38,34 +38,37 @@ def proxy_for(server: SplitResult, proxy_url: str, environment: Mapping[str, str
     """Return the proxy for a server. The kubeconfig's `proxy-url` overrides all variables, even NO_PROXY."""
     if proxy_url:
         return parse_url(proxy_url, "proxy-url", _PROXY_SCHEMES)
-    variable = f"{server.scheme.upper()}_PROXY"
-    proxy, no_proxy = (environment.get(n) or environment.get(n.lower(), "") for n in (variable, "NO_PROXY"))
+    proxy_variable = f"{server.scheme.upper()}_PROXY"
+    proxy, no_proxy = (
+        environment.get(variable_name) or environment.get(variable_name.lower(), "")
+        for variable_name in (proxy_variable, "NO_PROXY")
+    )
     host, port = server.hostname or "", server.port or (443 if server.scheme == "https" else 80)
     bypass_entries = ["127.0.0.0/8", "::1", *no_proxy.lower().split(",")]
     if (
         not proxy
         or host == "localhost"
-        or any(_matches_no_proxy(entry.strip(), host, port) for entry in bypass_entries)
+        or any(_matches_no_proxy(no_proxy_entry.strip(), host, port) for no_proxy_entry in bypass_entries)
     ):
         return None
-    return parse_url(proxy, variable, _PROXY_SCHEMES)
+    return parse_url(proxy, proxy_variable, _PROXY_SCHEMES)
 
 
-def _matches_no_proxy(entry: str, host: str, port: int) -> bool:
+def _matches_no_proxy(no_proxy_entry: str, host: str, port: int) -> bool:
     """Match one NO_PROXY entry: `*`, a CIDR block, or an address or domain with an optional port."""
-    if entry == "*":
+    if no_proxy_entry == "*":
         return True
-    if entry.count(":") == 1 or "]:" in entry:
-        entry, _, entry_port = entry.rpartition(":")
+    if no_proxy_entry.count(":") == 1 or "]:" in no_proxy_entry:
+        no_proxy_entry, _, entry_port = no_proxy_entry.rpartition(":")
         if entry_port not in ("", str(port)):
             return False
     try:
         address = ip_address(host)
     except ValueError:
-        if entry.startswith((".", "*.")):  # subdomains only
-            return host.endswith(entry.removeprefix("*"))
-        return bool(entry) and f".{host}".endswith(f".{entry}")
+        if no_proxy_entry.startswith((".", "*.")):  # subdomains only
+            return host.endswith(no_proxy_entry.removeprefix("*"))
+        return bool(no_proxy_entry) and f".{host}".endswith(f".{no_proxy_entry}")
     try:
-        return address in ip_network(entry.strip("[]"), strict=False)
+        return address in ip_network(no_proxy_entry.strip("[]"), strict=False)
     except ValueError:
         return False

@@ -26,33 +26,40 @@ def get_config_maps(
     reader: RetryingReader, objects: Iterable[TopLevel]
 ) -> tuple[Listing, MissingKind | None]:
     """Return the ConfigMaps that the autoscaler among `objects`, or a managed one, uses, and why any is missing."""
-    kind, listing, missing = AUTOSCALER_CONFIG_MAPS, Listing(), None
+    kind, listing, missing_kind = AUTOSCALER_CONFIG_MAPS, Listing(), None
     for path in _config_map_paths(objects):
         try:
             response = reader.get(path, {}, optional=True)
-            data = msgspec.json.decode(response.body) if response.status == 200 else None
+            raw_config_map = msgspec.json.decode(response.body) if response.status == 200 else None
         except (Unavailable, *DECODE_ERRORS) as error:
             return listing, missing_kinds.unavailable(kind, str(error))
         if response.status == 403:
-            missing = missing_kinds.forbidden(kind, decode_status(response.body).message)
-        elif isinstance(data, dict) and (data.get("apiVersion"), data.get("kind")) == ("v1", kind.kind):
+            missing_kind = missing_kinds.forbidden(kind, decode_status(response.body).message)
+        elif isinstance(raw_config_map, dict) and (
+            raw_config_map.get("apiVersion"),
+            raw_config_map.get("kind"),
+        ) == ("v1", kind.kind):
             try:
-                listing.objects.append(reduce_object(decode_auxiliary(data, kind)))
+                listing.objects.append(reduce_object(decode_auxiliary(raw_config_map, kind)))
             except SchemaMismatchError as error:
-                listing.notes.append(malformed_note(data, kind, error))
+                listing.notes.append(malformed_note(raw_config_map, kind, error))
         elif response.status != 404:
-            missing = missing_kinds.unavailable(kind, f"unexpected response with status {response.status}")
-    return listing, missing
+            missing_kind = missing_kinds.unavailable(
+                kind, f"unexpected response with status {response.status}"
+            )
+    return listing, missing_kind
 
 
 def _config_map_paths(objects: Iterable[TopLevel]) -> list[str]:
-    commands = [obj.kschedctl_autoscaler for obj in objects if isinstance(obj, Deployment)]
-    default = AutoscalerFlags()
+    autoscaler_commands = [obj.kschedctl_autoscaler for obj in objects if isinstance(obj, Deployment)]
+    default_flags = AutoscalerFlags()
     return sorted(
         {
-            f"/api/v1/namespaces/{flags.namespace}/configmaps/{name}"
-            for flags in [default.with_flags(command.flags)[0] for command in commands if command]
-            or [default]
-            for name in (flags.status_config_map_name, PRIORITY_CONFIG_MAP)
+            f"/api/v1/namespaces/{flags.namespace}/configmaps/{config_map_name}"
+            for flags in [
+                default_flags.with_flags(command.flags)[0] for command in autoscaler_commands if command
+            ]
+            or [default_flags]
+            for config_map_name in (flags.status_config_map_name, PRIORITY_CONFIG_MAP)
         }
     )

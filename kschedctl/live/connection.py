@@ -58,20 +58,24 @@ class Connection:
         user = UserEntry(as_user=as_user or "", as_groups=tuple(as_groups))
         self._configure(SelectedContext(context, "", cluster, user), {}, SecretMask())
         self._headers += headers
-        self._pool = client.rest_client.pool_manager
+        self._connection_pool = client.rest_client.pool_manager
 
-    def _configure(self, context: SelectedContext, environment: Mapping[str, str], mask: SecretMask) -> None:
+    def _configure(
+        self, context: SelectedContext, environment: Mapping[str, str], secret_mask: SecretMask
+    ) -> None:
         cluster, user = context.cluster, context.user
         url = parse_url(cluster.server, f"the server of context {context.name!r}", ("https", "http"))
         self.server = without_credentials(url)
         self.context = context.name
         self.namespace = context.namespace
         self.impersonated = ", ".join(filter(None, (user.as_user, *user.as_groups)))
-        self._mask = mask
+        self._secret_mask = secret_mask
         self._proxy = proxy_for(url, cluster.proxy_url, environment)
-        mask.add(url.password or "", (self._proxy and self._proxy.password) or "")
+        secret_mask.add(url.password or "", (self._proxy and self._proxy.password) or "")
         self._url_auth = (
-            mask.basic_header(unquote(url.username), unquote(url.password or "")) if url.username else ""
+            secret_mask.basic_header(unquote(url.username), unquote(url.password or ""))
+            if url.username
+            else ""
         )
         self._headers = [
             ("Accept", "application/json"),
@@ -82,9 +86,16 @@ class Connection:
 
     def _authorization(self) -> str:
         with self._lock:  # the client renews an expiring token here
-            settings = self._client.configuration.auth_settings().values()
-            header = next((str(s["value"]) for s in settings if s["in"] == "header" and s["value"]), "")
-            self._mask.add(header.split(" ", 1)[-1])
+            auth_settings = self._client.configuration.auth_settings().values()
+            header = next(
+                (
+                    str(auth_setting["value"])
+                    for auth_setting in auth_settings
+                    if auth_setting["in"] == "header" and auth_setting["value"]
+                ),
+                "",
+            )
+            self._secret_mask.add(header.split(" ", 1)[-1])
         return header
 
     def __str__(self) -> str:
@@ -92,7 +103,7 @@ class Connection:
 
     def masked(self, body: bytes) -> bytes:
         """Mask credentials in a response body that will be quoted. Some gateways echo request headers."""
-        return self._mask.apply(body.decode(errors="replace")).encode()
+        return self._secret_mask.apply(body.decode(errors="replace")).encode()
 
     def get(self, path: str, query: Mapping[str, str], timeout: float) -> Response:
         """Send one GET request and read the whole response.
@@ -107,19 +118,19 @@ class Connection:
         except (ClusterError, IncompleteResponse):
             raise
         except Exception as error:
-            failure = self._translate_error(error)
+            translated_error = self._translate_error(error)
         # Raised outside the handler so that no traceback shows the original, which may quote a header.
-        raise failure
+        raise translated_error
 
     def _translate_error(self, error: Exception) -> Exception:
         from urllib3.exceptions import HTTPError, NewConnectionError, ProxyError, SSLError
 
         if isinstance(error, NewConnectionError | ProxyError):
-            reason = self._mask.apply(_os_error_reason(getattr(error, "original_error", error)))
+            reason = self._secret_mask.apply(_os_error_reason(getattr(error, "original_error", error)))
             return NoConnection(
                 f"proxy {without_credentials(self._proxy)}: {reason}" if self._proxy else reason
             )
-        reason = self._mask.apply(f"{type(error).__name__}: {error}")
+        reason = self._secret_mask.apply(f"{type(error).__name__}: {error}")
         if isinstance(error, SSLError):
             return tls_trouble(self.server, reason)
         if isinstance(error, HTTPError | OSError) and not isinstance(error, ValueError):
@@ -133,7 +144,7 @@ class Connection:
         if authorization := self._authorization() or self._url_auth:
             headers["Authorization"] = authorization
         deadline = time.monotonic() + timeout
-        response = self._pool.request(
+        response = self._connection_pool.request(
             "GET",
             url,
             headers=headers,
@@ -161,13 +172,17 @@ class Connection:
 class _KubeconfigConnection(Connection):
     """A connection that handles credentials, TLS and proxies as kubectl does, without an ApiClient."""
 
-    def __init__(self, context: SelectedContext, environment: Mapping[str, str], plugins: ExecRunner) -> None:
-        self._configure(context, environment, plugins.mask)
+    def __init__(
+        self, context: SelectedContext, environment: Mapping[str, str], exec_runner: ExecRunner
+    ) -> None:
+        self._configure(context, environment, exec_runner.mask)
         # Like kubectl, never send the user's credentials over plain HTTP.
-        secure = self.server.startswith("https:")
-        self._credentials = Credentials(context.user if secure else UserEntry(), plugins.run, self._mask)
-        tls = tls_context(context.cluster, self._credentials.key_pair) if secure else None
-        self._pool = connection_pool(context.cluster, tls, self._proxy, self._mask)
+        uses_tls = self.server.startswith("https:")
+        self._credentials = Credentials(
+            context.user if uses_tls else UserEntry(), exec_runner.run, self._secret_mask
+        )
+        tls = tls_context(context.cluster, self._credentials.key_pair) if uses_tls else None
+        self._connection_pool = connection_pool(context.cluster, tls, self._proxy, self._secret_mask)
 
     def _authorization(self) -> str:
         return self._credentials.authorization()
@@ -207,8 +222,10 @@ def connect(
         ClusterError: The kubeconfig, context or credentials are missing or invalid.
     """
     environment = default_environment() if environment is None else environment
-    selected = select_context(kubeconfig, context, environment)
-    user = selected.user
+    selected_context = select_context(kubeconfig, context, environment)
+    user = selected_context.user
     user = replace(user, as_user=as_user or user.as_user, as_groups=as_groups or user.as_groups)
-    plugins = ExecRunner(selected.cluster, SecretMask(), timeout, interactive, terminal or interactive)
-    return _KubeconfigConnection(replace(selected, user=user), environment, plugins)
+    exec_runner = ExecRunner(
+        selected_context.cluster, SecretMask(), timeout, interactive, terminal or interactive
+    )
+    return _KubeconfigConnection(replace(selected_context, user=user), environment, exec_runner)

@@ -20,14 +20,14 @@ class Credentials:
     """A user's credentials. `key_pair` is the PEM client certificate and key, if any."""
 
     def __init__(
-        self, user: UserEntry, run_plugin: Callable[[ExecEntry], ExecStatus], mask: SecretMask
+        self, user: UserEntry, run_plugin: Callable[[ExecEntry], ExecStatus], secret_mask: SecretMask
     ) -> None:
         self._user = user
         self._run_plugin = run_plugin
-        self._mask = mask
+        self._secret_mask = secret_mask
         self._lock = threading.Lock()
         self._token = user.token
-        self._status = ExecStatus()
+        self._exec_status = ExecStatus()
         self.key_pair = read_field(
             "client-certificate", user.client_certificate, user.client_certificate_data
         )
@@ -35,10 +35,10 @@ class Credentials:
             self.key_pair += b"\n" + read_field("client-key", user.client_key, user.client_key_data)
         if not (user.token or user.token_file or user.username):
             if user.auth_provider:
-                self._token = _provider_token(user.auth_provider, mask)
+                self._token = _provider_token(user.auth_provider, secret_mask)
             elif user.exec and not self.key_pair:
-                self._status = run_plugin(user.exec)
-                self.key_pair = self._status.key_pair
+                self._exec_status = run_plugin(user.exec)
+                self.key_pair = self._exec_status.key_pair
         self.authorization()  # report an unusable token before any request
 
     def authorization(self) -> str:
@@ -47,12 +47,12 @@ class Credentials:
         with self._lock:
             if user.token_file:
                 self._read_token_file()
-            elif user.exec and self._status.token and self._status.expired:
-                self._status = self._run_plugin(user.exec)
-            token = (self._status.token or self._token).strip()
+            elif user.exec and self._exec_status.token and self._exec_status.expired:
+                self._exec_status = self._run_plugin(user.exec)
+            token = (self._exec_status.token or self._token).strip()
             if not token:
-                return self._mask.basic_header(user.username, user.password) if user.username else ""
-            self._mask.add(token)
+                return self._secret_mask.basic_header(user.username, user.password) if user.username else ""
+            self._secret_mask.add(token)
         if not (token.isascii() and token.isprintable()):
             raise ClusterError(
                 "the token contains a line break or another invalid character", hint="log in again"
@@ -62,12 +62,12 @@ class Credentials:
     def _read_token_file(self) -> None:
         """Keep the previous token if the file is missing or empty, as it can be during rotation."""
         try:
-            content = read_field("tokenFile", self._user.token_file)
+            token_bytes = read_field("tokenFile", self._user.token_file)
         except ClusterError:
             if self._token:
                 return
             raise
-        self._token = content.decode("utf-8-sig", "replace").strip() or self._token
+        self._token = token_bytes.decode("utf-8-sig", "replace").strip() or self._token
         if not self._token:
             raise ClusterError(f"tokenFile {self._user.token_file} is empty", hint="log in again")
 
@@ -94,27 +94,29 @@ def configure_client(configuration: Any, cluster: dict[str, Any], user: dict[str
     """Fill a `kubernetes.client.Configuration` from kubeconfig entries."""
     import kubernetes
 
-    library: Any = kubernetes
-    config = {
+    kubernetes_library: Any = kubernetes
+    kubeconfig_data = {
         "contexts": [{"name": "only", "context": {"cluster": "only", "user": "only"}}],
         "clusters": [{"name": "only", "cluster": cluster}],
         "users": [{"name": "only", "user": user}],
     }
-    library.config.load_kube_config_from_dict(config, "only", configuration, persist_config=False)
+    kubernetes_library.config.load_kube_config_from_dict(
+        kubeconfig_data, "only", configuration, persist_config=False
+    )
 
 
-def _provider_token(provider: AuthProviderEntry, mask: SecretMask) -> str:
+def _provider_token(provider: AuthProviderEntry, secret_mask: SecretMask) -> str:
     """Get a legacy auth provider's token from the Kubernetes client, without writing to the kubeconfig."""
     import kubernetes
 
-    library: Any = kubernetes
+    kubernetes_library: Any = kubernetes
     for name, value in provider.config.items():
-        mask.add_named(name, value)
-    configuration = library.client.Configuration()
+        secret_mask.add_named(name, value)
+    configuration = kubernetes_library.client.Configuration()
     try:
         configure_client(configuration, {}, {"auth-provider": msgspec.to_builtins(provider)})
     except Exception as error:  # providers let the exceptions of their HTTP and OAuth libraries escape
-        reason = f"failed: {mask.apply_to_log(str(error))}"
+        reason = f"failed: {secret_mask.apply_to_log(str(error))}"
     else:
         for header in configuration.api_key.values():
             return str(header).removeprefix("Bearer ")

@@ -24,20 +24,24 @@ _T = TypeVar("_T")
 
 def server_version(reader: RetryingReader) -> str:
     """Return the server version, or an empty string if a proxy blocks `/version`."""
-    return _read(reader, "/version", VERSION_DECODER, ServerVersion()).text
+    return _get_and_decode(reader, "/version", VERSION_DECODER, ServerVersion()).text
 
 
 def unsupported_versions(reader: RetryingReader, kind: Kind) -> tuple[str, ...]:
     """Return the served API versions of a kind that kschedctl does not support."""
-    group = _read(reader, f"/apis/{kind.group}", GROUP_DECODER, ApiGroup(), optional=True)
-    served = []
-    for version in (entry.version for entry in group.versions if entry.version not in kind.versions):
-        resources = _read(
+    api_group = _get_and_decode(reader, f"/apis/{kind.group}", GROUP_DECODER, ApiGroup(), optional=True)
+    served_versions = []
+    for version in (
+        group_version.version
+        for group_version in api_group.versions
+        if group_version.version not in kind.versions
+    ):
+        resources = _get_and_decode(
             reader, f"/apis/{kind.group}/{version}", RESOURCES_DECODER, Resources(), optional=True
         )
         if any(resource.name == kind.plural for resource in resources.resources):
-            served.append(version)
-    return tuple(served)
+            served_versions.append(version)
+    return tuple(served_versions)
 
 
 def is_group_missing(reader: RetryingReader, kind: Kind) -> bool:
@@ -48,7 +52,7 @@ def is_group_missing(reader: RetryingReader, kind: Kind) -> bool:
         return False
 
 
-def _read(
+def _get_and_decode(
     reader: RetryingReader,
     path: str,
     decoder: msgspec.json.Decoder[_T],

@@ -21,10 +21,10 @@ class Unavailable(ClusterError):
     """One request keeps failing on a reachable server, as when an aggregated API is down."""
 
 
-def decode_status(body: bytes) -> ApiStatus:
+def decode_status(response_body: bytes) -> ApiStatus:
     """Decode a Status body. Return an empty Status for anything else, such as a proxy's error page."""
     try:
-        return STATUS_DECODER.decode(body)
+        return STATUS_DECODER.decode(response_body)
     except DECODE_ERRORS:
         return ApiStatus()
 
@@ -63,20 +63,22 @@ def unauthorized_error(server: str) -> ClusterError:
 
 def forbidden(server: str, kind: Kind, message: str) -> ClusterError:
     """Describe a required kind that the user may not list."""
-    group = kind.group or '""'
+    api_group = kind.group or '""'
     return ClusterError(
         f"{server}: cannot list {kind.plural} (403): {message}",
-        hint=f"you need a ClusterRole with apiGroups [{group}], resources [{kind.plural}], verbs [list]; {RBAC_HINT}. "
+        hint=f"you need a ClusterRole with apiGroups [{api_group}], resources [{kind.plural}], verbs [list]; {RBAC_HINT}. "
         "With access to only one namespace, use -n NAMESPACE --kubeconfig FILE --cluster NODES_FILE",
     )
 
 
-def unexpected_response_error(server: str, path: str, status: int, body: bytes) -> ClusterError:
+def unexpected_response_error(server: str, path: str, status: int, response_body: bytes) -> ClusterError:
     """Describe any other response that is not the requested list."""
-    return ClusterError(f"{server}: GET {path} returned {status}: {error_message(body) or 'empty response'}")
+    return ClusterError(
+        f"{server}: GET {path} returned {status}: {error_message(response_body) or 'empty response'}"
+    )
 
 
-def error_message(body: bytes) -> str:
+def error_message(response_body: bytes) -> str:
     """Return an error response's Status message, or else its first line."""
-    lines = body[:200].decode(errors="replace").strip().splitlines()
-    return decode_status(body).message or (lines[0] if lines else "")
+    body_lines = response_body[:200].decode(errors="replace").strip().splitlines()
+    return decode_status(response_body).message or (body_lines[0] if body_lines else "")

@@ -71,55 +71,62 @@ class ExecRunner(Struct, frozen=True):
     terminal: bool
     directory: str | None = None
 
-    def run(self, plugin: ExecEntry) -> ExecStatus:
+    def run(self, exec_plugin: ExecEntry) -> ExecStatus:
         """Run the plugin and return its credentials."""
-        if not plugin.command or not plugin.api_version:
-            raise _error(plugin, "requires command and apiVersion", "correct the kubeconfig")
-        if plugin.interactive_mode == "Always" and not self.interactive:
-            raise _error(plugin, "requires a terminal on stdin (interactiveMode: Always)")
-        self._register_secrets(plugin)
-        code, output, log = self._execute(plugin)
+        if not exec_plugin.command or not exec_plugin.api_version:
+            raise _plugin_error(exec_plugin, "requires command and apiVersion", "correct the kubeconfig")
+        if exec_plugin.interactive_mode == "Always" and not self.interactive:
+            raise _plugin_error(exec_plugin, "requires a terminal on stdin (interactiveMode: Always)")
+        self._register_secrets(exec_plugin)
+        exit_code, plugin_stdout, plugin_stderr = self._execute(exec_plugin)
         try:
-            status, problem = self._decode(plugin, output), ""
+            status, problem = self._decode(exec_plugin, plugin_stdout), ""
         except (ValueError, msgspec.DecodeError, RecursionError) as error:
             status, problem = None, str(error)
-        if code:
-            reason = " ".join(self.mask.apply_to_log(log).split())
-            raise _error(plugin, f"failed with exit code {code}" + (f": {reason}" if reason else ""))
+        if exit_code:
+            reason = " ".join(self.mask.apply_to_log(plugin_stderr).split())
+            raise _plugin_error(
+                exec_plugin, f"failed with exit code {exit_code}" + (f": {reason}" if reason else "")
+            )
         if status is None:
-            raise _error(plugin, f"returned no credentials: {problem}")
+            raise _plugin_error(exec_plugin, f"returned no credentials: {problem}")
         return status
 
-    def _register_secrets(self, plugin: ExecEntry) -> None:
-        for variable in plugin.env:
-            self.mask.add_named(variable.name, variable.value)
-        for argument, following in pairwise((*plugin.args, "")):
-            name, equals, value = argument.partition("=")
-            if equals or name.startswith("-"):
-                self.mask.add_named(name, value if equals else following)
+    def _register_secrets(self, exec_plugin: ExecEntry) -> None:
+        for env_variable in exec_plugin.env:
+            self.mask.add_named(env_variable.name, env_variable.value)
+        for argument, next_argument in pairwise((*exec_plugin.args, "")):
+            name, equals_sign, value = argument.partition("=")
+            if equals_sign or name.startswith("-"):
+                self.mask.add_named(name, value if equals_sign else next_argument)
 
-    def _decode(self, plugin: ExecEntry, output: str) -> ExecStatus:
-        credential = _DECODER.decode(output)
+    def _decode(self, exec_plugin: ExecEntry, plugin_stdout: str) -> ExecStatus:
+        credential = _DECODER.decode(plugin_stdout)
         status = credential.status
         self.mask.add(status.token or "", status.client_key_data or "")
-        if credential.api_version != plugin.api_version:
-            raise ValueError(f"apiVersion {credential.api_version} is not {plugin.api_version}")
+        if credential.api_version != exec_plugin.api_version:
+            raise ValueError(f"apiVersion {credential.api_version} is not {exec_plugin.api_version}")
         if bool(status.client_certificate_data) != bool(status.client_key_data):
             raise ValueError("clientCertificateData and clientKeyData must be set together")
         if not status.token and not status.key_pair:
             raise ValueError("status has no token or certificate")
         return status
 
-    def _execute(self, plugin: ExecEntry) -> tuple[int, str, str]:
-        interactive = self.interactive and plugin.interactive_mode != "Never"
-        environment = _environment(plugin)
+    def _execute(self, exec_plugin: ExecEntry) -> tuple[int, str, str]:
+        interactive = self.interactive and exec_plugin.interactive_mode != "Never"
+        environment = _plugin_environment(exec_plugin)
         for name, value in environment.items():
             if len(value) >= 16:  # inherited secrets, but not switches such as USE_KEYRING=1
                 self.mask.add_named(name, value)
-        environment["KUBERNETES_EXEC_INFO"] = json.dumps(self._exec_info(plugin, interactive), default=str)
+        environment["KUBERNETES_EXEC_INFO"] = json.dumps(
+            self._exec_info(exec_plugin, interactive), default=str
+        )
         try:
             process = subprocess.Popen(
-                [shutil.which(plugin.command) or plugin.command, *plugin.args],  # finds .cmd files on Windows
+                [
+                    shutil.which(exec_plugin.command) or exec_plugin.command,
+                    *exec_plugin.args,
+                ],  # finds .cmd files on Windows
                 stdin=None if interactive else subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=None if self.terminal else subprocess.PIPE,
@@ -130,35 +137,42 @@ class ExecRunner(Struct, frozen=True):
                 start_new_session=not self.terminal,
             )
         except OSError as error:
-            raise _error(plugin, f"cannot be run: {error.strerror}", plugin.install_hint) from None
+            raise _plugin_error(
+                exec_plugin, f"cannot be run: {error.strerror}", exec_plugin.install_hint
+            ) from None
         except ValueError:
-            raise _error(plugin, "has an invalid character in command, args or env") from None
+            raise _plugin_error(exec_plugin, "has an invalid character in command, args or env") from None
         with process:
             try:
-                output, log = process.communicate(
+                plugin_stdout, plugin_stderr = process.communicate(
                     timeout=self.timeout if self.timeout < _MAX_TIMEOUT else None
                 )
             except subprocess.TimeoutExpired:
                 self._kill(process)
-                raise _error(plugin, f"timed out after {self.timeout:g}s") from None
+                raise _plugin_error(exec_plugin, f"timed out after {self.timeout:g}s") from None
             except BaseException:
                 self._kill(process)
                 raise
-        return process.returncode, output, log or ""
+        return process.returncode, plugin_stdout, plugin_stderr or ""
 
-    def _exec_info(self, plugin: ExecEntry, interactive: bool) -> dict[str, Any]:
+    def _exec_info(self, exec_plugin: ExecEntry, interactive: bool) -> dict[str, Any]:
         spec: dict[str, Any] = {"interactive": interactive}
-        if plugin.provide_cluster_info:
+        if exec_plugin.provide_cluster_info:
             cluster = msgspec.to_builtins(self.cluster)
             del cluster["certificate-authority"], cluster["extensions"]
             cluster["certificate-authority-data"] = base64.b64encode(
                 certificate_authority(self.cluster)
             ).decode()
             cluster["config"] = next(
-                (e.extension for e in self.cluster.extensions if e.name == _EXTENSION), None
+                (
+                    cluster_extension.extension
+                    for cluster_extension in self.cluster.extensions
+                    if cluster_extension.name == _EXTENSION
+                ),
+                None,
             )
             spec["cluster"] = {key: value for key, value in cluster.items() if value}
-        return {"apiVersion": plugin.api_version, "kind": "ExecCredential", "spec": spec}
+        return {"apiVersion": exec_plugin.api_version, "kind": "ExecCredential", "spec": spec}
 
     def _kill(self, process: subprocess.Popen[str]) -> None:
         """Kill the plugin and, if possible, its children, which would keep its pipes open."""
@@ -172,18 +186,18 @@ class ExecRunner(Struct, frozen=True):
         process.kill()
 
 
-def _environment(plugin: ExecEntry) -> dict[str, str]:
+def _plugin_environment(exec_plugin: ExecEntry) -> dict[str, str]:
     """Return the inherited environment with the plugin's `env` added."""
     import kubernetes
 
-    config: Any = kubernetes.config
-    node = config.kube_config.ConfigNode("exec", msgspec.to_builtins(plugin))
-    return dict(config.exec_provider.ExecProvider(node, None).env)
+    kubernetes_config: Any = kubernetes.config
+    config_node = kubernetes_config.kube_config.ConfigNode("exec", msgspec.to_builtins(exec_plugin))
+    return dict(kubernetes_config.exec_provider.ExecProvider(config_node, None).env)
 
 
-def _error(plugin: ExecEntry, problem: str, hint: str = "") -> ClusterError:
+def _plugin_error(exec_plugin: ExecEntry, problem: str, hint: str = "") -> ClusterError:
     """Name the plugin without its arguments, which often include a client secret."""
-    program = plugin.command.partition(" -")[0]
+    program = exec_plugin.command.partition(" -")[0]
     return ClusterError(
         f"credential plugin `{program}` {problem}",
         hint=" ".join(hint.split()) or "check that `kubectl get nodes` works",

@@ -39,39 +39,57 @@ def default_environment() -> dict[str, str]:
 
 
 def select_context(
-    kubeconfig: str | None, name: str | None, environment: Mapping[str, str]
+    kubeconfig: str | None, context_name: str | None, environment: Mapping[str, str]
 ) -> SelectedContext:
     """Return the named or current context, or the pod's service account if no context is defined.
 
     The first file that sets `current-context` or defines a name wins. Entries are never combined.
     """
-    files = [read_kubeconfig(path) for path in _paths(kubeconfig, environment)]
-    contexts = {item.name: item.context for file in reversed(files) for item in file.contexts}
-    clusters = {item.name: item.cluster for file in reversed(files) for item in file.clusters}
-    users = {item.name: item.user for file in reversed(files) for item in file.users}
-    name = name or next((file.current_context for file in files if file.current_context), "")
-    if not (name or contexts or kubeconfig):
+    kubeconfig_files = [read_kubeconfig(path) for path in _kubeconfig_paths(kubeconfig, environment)]
+    contexts = {
+        named_entry.name: named_entry.context
+        for file in reversed(kubeconfig_files)
+        for named_entry in file.contexts
+    }
+    clusters = {
+        named_entry.name: named_entry.cluster
+        for file in reversed(kubeconfig_files)
+        for named_entry in file.clusters
+    }
+    users = {
+        named_entry.name: named_entry.user
+        for file in reversed(kubeconfig_files)
+        for named_entry in file.users
+    }
+    context_name = context_name or next(
+        (file.current_context for file in kubeconfig_files if file.current_context), ""
+    )
+    if not (context_name or contexts or kubeconfig):
         return _service_account(environment)
-    if name not in contexts:
+    if context_name not in contexts:
         raise ClusterError(
-            f"context {name!r} not found" if name else "the kubeconfig has no current-context",
+            f"context {context_name!r} not found"
+            if context_name
+            else "the kubeconfig has no current-context",
             hint=f"use --context with one of {', '.join(sorted(contexts))}" if contexts else NO_CLUSTER_HINT,
         )
-    context = contexts[name]
+    context = contexts[context_name]
     if context.cluster not in clusters:
-        raise ClusterError(f"cluster {context.cluster!r} of context {name!r} not found", hint=NO_CLUSTER_HINT)
+        raise ClusterError(
+            f"cluster {context.cluster!r} of context {context_name!r} not found", hint=NO_CLUSTER_HINT
+        )
     return SelectedContext(
-        name, context.namespace, clusters[context.cluster], users.get(context.user, UserEntry())
+        context_name, context.namespace, clusters[context.cluster], users.get(context.user, UserEntry())
     )
 
 
-def _paths(kubeconfig: str | None, environment: Mapping[str, str]) -> list[str]:
-    listed = (
+def _kubeconfig_paths(kubeconfig: str | None, environment: Mapping[str, str]) -> list[str]:
+    candidate_paths = (
         [kubeconfig] if kubeconfig else (environment.get("KUBECONFIG") or "~/.kube/config").split(os.pathsep)
     )
-    paths = [path for path in map(os.path.expanduser, listed) if os.path.exists(path)]
+    paths = [path for path in map(os.path.expanduser, candidate_paths) if os.path.exists(path)]
     # CI secrets are often passed as content where a path is expected; such a value must not be echoed.
-    if not paths and any("\n" in path or "{" in path or len(path) > 255 for path in listed):
+    if not paths and any("\n" in path or "{" in path or len(path) > 255 for path in candidate_paths):
         raise ClusterError("the kubeconfig must be given as a path, not as its content", hint=NO_CLUSTER_HINT)
     if kubeconfig and not paths:
         raise ClusterError(f"kubeconfig {kubeconfig} not found", hint=NO_CLUSTER_HINT)
@@ -81,15 +99,15 @@ def _paths(kubeconfig: str | None, environment: Mapping[str, str]) -> list[str]:
 def _service_account(environment: Mapping[str, str]) -> SelectedContext:
     import kubernetes
 
-    library: Any = kubernetes
-    configuration = library.client.Configuration()
+    kubernetes_library: Any = kubernetes
+    configuration = kubernetes_library.client.Configuration()
     try:
-        library.config.load_incluster_config(client_configuration=configuration)
-    except (library.config.ConfigException, OSError, UnicodeError):
+        kubernetes_library.config.load_incluster_config(client_configuration=configuration)
+    except (kubernetes_library.config.ConfigException, OSError, UnicodeError):
         raise ClusterError(
             "no kubeconfig or in-cluster service account found", hint=NO_CLUSTER_HINT
         ) from None
-    token_file = library.config.incluster_config.SERVICE_TOKEN_FILENAME
+    token_file = kubernetes_library.config.incluster_config.SERVICE_TOKEN_FILENAME
     namespace = environment.get("POD_NAMESPACE", "")
     with suppress(OSError):
         namespace = namespace or Path(token_file).with_name("namespace").read_text("utf-8").strip()

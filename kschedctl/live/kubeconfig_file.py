@@ -103,25 +103,27 @@ class KubeconfigFile(Struct, rename="kebab"):
 def read_kubeconfig(path: str) -> KubeconfigFile:
     """Read a UTF-8 or UTF-16 kubeconfig and resolve its relative paths against its own directory."""
     try:
-        config = msgspec.convert(_parse(_read(path)) or {}, KubeconfigFile)
+        config = msgspec.convert(_parse_json_or_yaml(_read_file(path)) or {}, KubeconfigFile)
     except OSError as error:
-        raise _invalid(path, f"cannot read it: {error.strerror}") from None
+        raise _invalid_kubeconfig_error(path, f"cannot read it: {error.strerror}") from None
     except msgspec.ValidationError as error:
-        raise _invalid(path, str(error).replace("- at `$.", "at `")) from None
+        raise _invalid_kubeconfig_error(path, str(error).replace("- at `$.", "at `")) from None
     except (yaml.YAMLError, ValueError, LookupError, RecursionError) as error:
-        mark = getattr(error, "problem_mark", None)
-        raise _invalid(path, "not valid YAML or JSON", mark.line + 1 if mark else None) from None
+        problem_mark = getattr(error, "problem_mark", None)
+        raise _invalid_kubeconfig_error(
+            path, "not valid YAML or JSON", problem_mark.line + 1 if problem_mark else None
+        ) from None
     for section in ("clusters", "users", "contexts"):
-        names = set()
-        for item in getattr(config, section):
-            if item.name in names:
-                raise _invalid(path, f"duplicate name {item.name!r} in {section}")
-            names.add(item.name)
-            _resolve_paths(item, os.path.dirname(os.path.abspath(path)))
+        seen_names = set()
+        for named_entry in getattr(config, section):
+            if named_entry.name in seen_names:
+                raise _invalid_kubeconfig_error(path, f"duplicate name {named_entry.name!r} in {section}")
+            seen_names.add(named_entry.name)
+            _resolve_paths(named_entry, os.path.dirname(os.path.abspath(path)))
     return config
 
 
-def _read(path: str) -> bytes:
+def _read_file(path: str) -> bytes:
     file = Path(path)
     return _read_pipe(file, file.stat().st_ino) if file.is_fifo() else file.read_bytes()
 
@@ -132,7 +134,7 @@ def _read_pipe(file: Path, inode: int) -> bytes:
     return file.read_bytes()
 
 
-def _invalid(path: str, reason: str, line: int | None = None) -> ClusterError:
+def _invalid_kubeconfig_error(path: str, reason: str, line: int | None = None) -> ClusterError:
     return ClusterError(
         f"invalid kubeconfig: {reason}",
         place=Place(path, line=line),
@@ -140,17 +142,17 @@ def _invalid(path: str, reason: str, line: int | None = None) -> ClusterError:
     )
 
 
-def _resolve_paths(item: _Named, directory: str) -> None:
-    def resolve(path: str) -> str:
+def _resolve_paths(named_entry: _Named, directory: str) -> None:
+    def resolve_path(path: str) -> str:
         return path and os.path.normpath(os.path.join(directory, path))
 
-    cluster, user = item.cluster, item.user
-    cluster.certificate_authority = resolve(cluster.certificate_authority)
-    user.client_certificate = resolve(user.client_certificate)
-    user.client_key = resolve(user.client_key)
-    user.token_file = resolve(user.token_file)
+    cluster, user = named_entry.cluster, named_entry.user
+    cluster.certificate_authority = resolve_path(cluster.certificate_authority)
+    user.client_certificate = resolve_path(user.client_certificate)
+    user.client_key = resolve_path(user.client_key)
+    user.token_file = resolve_path(user.token_file)
     if user.exec and os.path.dirname(user.exec.command):  # a bare name is looked up on PATH
-        user.exec.command = resolve(user.exec.command)
+        user.exec.command = resolve_path(user.exec.command)
 
 
 def _without_nulls(mapping: dict[Any, Any]) -> dict[Any, Any]:
@@ -167,7 +169,7 @@ class _Loader(yaml.SafeLoader):
 _Loader.add_constructor("tag:yaml.org,2002:timestamp", lambda loader, node: node.value)
 
 
-def _parse(content: bytes) -> Any:
+def _parse_json_or_yaml(content: bytes) -> Any:
     try:
         return json.loads(content, object_hook=_without_nulls)  # PyYAML rejects JSON indented with tabs
     except ValueError:

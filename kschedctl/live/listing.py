@@ -101,35 +101,35 @@ class _Lister:
         self._api_version = api_version
         namespace_path = f"namespaces/{namespace}/" if namespace else ""
         self._path = f"/{'apis' if kind.group else 'api'}/{api_version}/{namespace_path}{kind.plural}"
-        self._limit = {"limit": str(chunk_size)} if chunk_size else {}
-        self._progress = progress
-        self._optional = optional
-        self._restarts = 0
+        self._limit_query = {"limit": str(chunk_size)} if chunk_size else {}
+        self._on_progress = progress
+        self._is_optional = optional
+        self._restart_count = 0
         self._namespace = namespace
         self._listing = Listing(namespace=namespace)
-        self._quantities = QuantityCheck()
+        self._quantity_check = QuantityCheck()
 
     def list(self) -> Listing:
-        token: str | None = ""
-        while token is not None:
-            token = self._read_page(token)
+        continue_token: str | None = ""
+        while continue_token is not None:
+            continue_token = self._read_page(continue_token)
         self._check_names()
         return self._listing
 
     def _check_names(self) -> None:
         """Reject unnamed and duplicate objects, which would make the snapshot unreadable."""
-        seen = set()
+        seen_names = set()
         for obj in self._listing.objects:
             name = obj.full_name if self._kind.namespaced else obj.metadata.name
-            if not obj.metadata.name or name in seen:
+            if not obj.metadata.name or name in seen_names:
                 problem = f"{name} twice" if obj.metadata.name else "without metadata.name"
                 raise ClusterError(f"{self._reader.connection} sent a {self._kind.kind} {problem}")
-            seen.add(name)
+            seen_names.add(name)
 
-    def _read_page(self, token: str) -> str | None:
+    def _read_page(self, continue_token: str) -> str | None:
         """Read one page and return the next continue token, or None after the last page."""
-        query = {**self._limit, "continue": token} if token else self._limit
-        response = self._reader.get(self._path, query, optional=self._optional)
+        query = {**self._limit_query, "continue": continue_token} if continue_token else self._limit_query
+        response = self._reader.get(self._path, query, optional=self._is_optional)
         match response.status:
             case 200:
                 return self._add_page(response)
@@ -137,9 +137,9 @@ class _Lister:
                 raise Forbidden(decode_status(response.body).message)
             case 404:
                 raise NotServed
-            case 410 if token:
+            case 410 if continue_token:
                 return self._on_expired_token(decode_status(response.body).metadata.continue_)
-            case 400 if token and self._restarts < _MAX_RESTARTS:
+            case 400 if continue_token and self._restart_count < _MAX_RESTARTS:
                 return self._restart()
             case _:
                 raise unexpected_response_error(
@@ -158,31 +158,40 @@ class _Lister:
         decode_item = self._decode_auxiliary_object if self._kind.auxiliary else self._decode_object
         listing.objects += filter(None, map(decode_item, page.items or ()))
         listing.resource_version = listing.resource_version or page.metadata.resource_version
-        done, remaining = len(listing.objects), page.metadata.remaining_item_count
+        listed_count, remaining_count = len(listing.objects), page.metadata.remaining_item_count
         has_more = bool(page.metadata.continue_)
-        self._progress(done, done + remaining if remaining is not None else None if has_more else done)
+        self._on_progress(
+            listed_count,
+            listed_count + remaining_count
+            if remaining_count is not None
+            else None
+            if has_more
+            else listed_count,
+        )
         return page.metadata.continue_ or None
 
     def _on_expired_token(self, offered_token: str) -> str:
         """Handle an expired continue token (410) and return the token to use instead."""
-        if self._restarts < _MAX_RESTARTS or not offered_token:
+        if self._restart_count < _MAX_RESTARTS or not offered_token:
             return self._restart()
-        text = (
+        note_text = (
             f"the list of {self._kind.plural} took too long to be consistent: "
             f"items after the first {len(self._listing.objects)} are newer"
         )
-        self._listing.notes.append(Note(code="list-inconsistent", text=text))
+        self._listing.notes.append(Note(code="list-inconsistent", text=note_text))
         return offered_token
 
     def _restart(self) -> str:
-        self._restarts += 1
-        if self._restarts > _MAX_RESTARTS + 1:
+        self._restart_count += 1
+        if self._restart_count > _MAX_RESTARTS + 1:
             raise ClusterError(
                 f"{self._reader.connection}: the list of {self._kind.plural} keeps expiring before it is complete",
                 hint="increase --chunk-size to send fewer requests",
             )
-        text = f"the list of {self._kind.plural} expired and was restarted"
-        self._listing = Listing(notes=[Note(code="list-restarted", text=text)], namespace=self._namespace)
+        note_text = f"the list of {self._kind.plural} expired and was restarted"
+        self._listing = Listing(
+            notes=[Note(code="list-restarted", text=note_text)], namespace=self._namespace
+        )
         return ""
 
     def _decode_error(self, path: FieldPath, reason: str) -> ClusterError:
@@ -191,36 +200,36 @@ class _Lister:
             f"{self._reader.connection} sent a {self._kind.kind} that cannot be read: {location}{reason}"
         )
 
-    def _decode_auxiliary_object(self, raw: msgspec.Raw) -> TopLevel | None:
+    def _decode_auxiliary_object(self, raw_json: msgspec.Raw) -> TopLevel | None:
         """Like `_decode_object`, but skip a malformed object with a note."""
         try:
-            data = msgspec.json.decode(raw)
+            raw_object = msgspec.json.decode(raw_json)
         except DECODE_ERRORS as error:
             raise self._decode_error((), str(error)) from None
         try:
-            obj = decode_auxiliary(data, self._kind)
+            obj = decode_auxiliary(raw_object, self._kind)
         except SchemaMismatchError as error:
-            self._listing.notes.append(malformed_note(data, self._kind, error))
+            self._listing.notes.append(malformed_note(raw_object, self._kind, error))
             return None
         return reduce_object(
             replace(obj, api_version=self._api_version, kind=self._kind.kind), self._annotation_filter
         )
 
-    def _decode_object(self, raw: msgspec.Raw) -> TopLevel:
+    def _decode_object(self, raw_json: msgspec.Raw) -> TopLevel:
         """Decode and reduce a list item, filling in the apiVersion and kind that lists omit."""
         try:
-            obj = OBJECT_DECODERS[self._kind.type].decode(raw)
+            obj = OBJECT_DECODERS[self._kind.type].decode(raw_json)
         except DECODE_ERRORS:  # usually explicit nulls
             try:
-                obj = decode_slowly(msgspec.json.decode(raw), self._kind.type)
+                obj = decode_slowly(msgspec.json.decode(raw_json), self._kind.type)
             except SchemaMismatchError as error:
-                (first, *_) = error.mismatches
-                raise self._decode_error(first.path, first.message) from None
+                (first_mismatch, *_) = error.mismatches
+                raise self._decode_error(first_mismatch.path, first_mismatch.message) from None
             except DECODE_ERRORS as error:
                 raise self._decode_error((), str(error)) from None
-        obj = with_autoscaler_command(with_digest(obj, raw), raw)
-        for path, amount in self._quantities.find_invalid(obj):
-            raise self._decode_error(path, quantity_message(path, amount))
+        obj = with_autoscaler_command(with_digest(obj, raw_json), raw_json)
+        for path, raw_quantity in self._quantity_check.find_invalid(obj):
+            raise self._decode_error(path, quantity_message(path, raw_quantity))
         return reduce_object(
             replace(obj, api_version=self._api_version, kind=self._kind.kind), self._annotation_filter
         )

@@ -25,19 +25,19 @@ class SecretMask:
 
     def add(self, *secrets: str) -> None:
         """Register secrets, line by line, in plain and JSON-escaped form."""
-        lines = {line.strip() for secret in secrets for line in secret.splitlines()} - {""}
-        self._secrets |= lines | {json.dumps(line)[1:-1] for line in lines}
+        secret_lines = {line.strip() for secret in secrets for line in secret.splitlines()} - {""}
+        self._secrets |= secret_lines | {json.dumps(line)[1:-1] for line in secret_lines}
 
     def add_named(self, name: str, value: str) -> None:
         """Register the value of a flag, variable or key if its name suggests a secret."""
-        if any(word in name.lower() for word in _SECRET_WORDS):
+        if any(secret_keyword in name.lower() for secret_keyword in _SECRET_WORDS):
             self.add(value)
 
     def basic_header(self, username: str, password: str) -> str:
         """Return a basic authentication header value, and register it."""
-        encoded = base64.b64encode(f"{username}:{password}".encode(errors="replace")).decode()
-        self.add(password or username, encoded)
-        return f"Basic {encoded}"
+        encoded_credentials = base64.b64encode(f"{username}:{password}".encode(errors="replace")).decode()
+        self.add(password or username, encoded_credentials)
+        return f"Basic {encoded_credentials}"
 
     def apply(self, text: str) -> str:
         """Return the text with all secrets masked."""

@@ -18,40 +18,42 @@ def run_all(jobs: Sequence[Callable[[], _T]], workers: int, stop: Callable[[], N
 
     On the first error or interrupt, call `stop` and raise without waiting for the running jobs.
     """
-    waiting: queue.SimpleQueue[tuple[int, Callable[[], _T]]] = queue.SimpleQueue()
-    finished: queue.SimpleQueue[tuple[int, _T] | BaseException] = queue.SimpleQueue()
-    for entry in enumerate(jobs):
-        waiting.put(entry)
+    pending_jobs: queue.SimpleQueue[tuple[int, Callable[[], _T]]] = queue.SimpleQueue()
+    finished_jobs: queue.SimpleQueue[tuple[int, _T] | BaseException] = queue.SimpleQueue()
+    for indexed_job in enumerate(jobs):
+        pending_jobs.put(indexed_job)
 
-    def work() -> None:
+    def run_pending_jobs() -> None:
         while True:
             try:
-                index, job = waiting.get_nowait()
+                index, job = pending_jobs.get_nowait()
             except queue.Empty:
                 return
             try:
-                finished.put((index, job()))
+                finished_jobs.put((index, job()))
             except BaseException as error:  # pass it to the waiting thread
-                finished.put(error)
+                finished_jobs.put(error)
                 return
 
     for _ in range(min(workers, len(jobs))):
-        threading.Thread(target=work, name=READER_THREAD_NAME, daemon=True).start()
+        threading.Thread(target=run_pending_jobs, name=READER_THREAD_NAME, daemon=True).start()
     try:
-        return _collect(finished, len(jobs))
+        return _collect_results(finished_jobs, len(jobs))
     except BaseException:
         stop()
         raise
 
 
-def _collect(finished: queue.SimpleQueue[tuple[int, _T] | BaseException], count: int) -> list[_T]:
-    results: dict[int, _T] = {}
-    while len(results) < count:
+def _collect_results(
+    finished_jobs: queue.SimpleQueue[tuple[int, _T] | BaseException], job_count: int
+) -> list[_T]:
+    result_by_job_index: dict[int, _T] = {}
+    while len(result_by_job_index) < job_count:
         try:
-            outcome = finished.get(timeout=_POLL_SECONDS)  # poll so interrupts get through
+            job_outcome = finished_jobs.get(timeout=_POLL_SECONDS)  # poll so interrupts get through
         except queue.Empty:
             continue
-        if isinstance(outcome, BaseException):
-            raise outcome
-        results[outcome[0]] = outcome[1]
-    return [results[i] for i in range(count)]
+        if isinstance(job_outcome, BaseException):
+            raise job_outcome
+        result_by_job_index[job_outcome[0]] = job_outcome[1]
+    return [result_by_job_index[i] for i in range(job_count)]

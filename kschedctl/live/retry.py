@@ -41,7 +41,7 @@ class RetryingReader:
 
     Args:
         connection: The API server.
-        seconds: The time limit for all requests together.
+        timeout_seconds: The time limit for all requests together.
         request_seconds: The time limit for one request.
         clock: Returns monotonic seconds.
         observer: Receives a warning for each distinct failure that is retried.
@@ -50,25 +50,25 @@ class RetryingReader:
     def __init__(
         self,
         connection: Connection,
-        seconds: float,
+        timeout_seconds: float,
         request_seconds: float = 30.0,
         clock: Callable[[], float] = time.monotonic,
         observer: Observer = SILENT,
     ) -> None:
         self.connection = connection
-        self._timeout = seconds
+        self._timeout = timeout_seconds
         self._request_seconds = request_seconds
         self._clock = clock
         self._observer = observer
-        self._deadline = clock() + seconds
-        self._stop = threading.Event()
+        self._deadline = clock() + timeout_seconds
+        self._stop_event = threading.Event()
         self._has_connected = False
-        self._warned: set[str] = set()
+        self._warned_failures: set[str] = set()
         self._failing_groups: set[str] = set()
 
     def stop(self) -> None:
         """Cancel all reads at their next request or pause."""
-        self._stop.set()
+        self._stop_event.set()
 
     def get(self, path: str, query: Mapping[str, str] | None = None, *, optional: bool = False) -> Response:
         """Return the first response that is not retryable. Optional requests give up sooner.
@@ -78,29 +78,29 @@ class RetryingReader:
             ClusterError: The server is unreachable, rejects the credentials, or misses the deadline.
             Stopped: `stop` was called.
         """
-        backoff, started = _INITIAL_BACKOFF, self._clock()
+        backoff, start_time = _INITIAL_BACKOFF, self._clock()
         while True:
             retry_after = 0.0
             try:
                 response = self._get_once(path, query or {})
             except NoConnection as error:
-                failure, retry_seconds = str(error), inf
+                failure_reason, retry_seconds = str(error), inf
             except IncompleteResponse as error:
-                failure, retry_seconds = str(error), _OPTIONAL_RETRY_SECONDS if optional else inf
+                failure_reason, retry_seconds = str(error), _OPTIONAL_RETRY_SECONDS if optional else inf
             else:
                 if response.status != _TOO_MANY_REQUESTS and response.status not in _SERVER_ERRORS:
                     return response
-                failure = f"{response.status} {error_message(response.body)}".rstrip()
+                failure_reason = f"{response.status} {error_message(response.body)}".rstrip()
                 retry_after = _retry_after(response.headers)
                 retry_seconds = _OPTIONAL_RETRY_SECONDS if optional else _REQUIRED_RETRY_SECONDS
                 retry_seconds = inf if response.status == _TOO_MANY_REQUESTS else retry_seconds
-            wait = max(backoff, retry_after)
-            if self._clock() + wait >= started + (
+            wait_seconds = max(backoff, retry_after)
+            if self._clock() + wait_seconds >= start_time + (
                 0 if optional and self._is_failing(path) else retry_seconds
             ):
                 self._failing_groups.add(_api_group_path(path))
-                raise Unavailable(f"{self.connection}: GET {path} keeps failing: {failure}")
-            self._wait(wait, path, failure)
+                raise Unavailable(f"{self.connection}: GET {path} keeps failing: {failure_reason}")
+            self._wait(wait_seconds, path, failure_reason)
             backoff = min(2 * backoff, _MAX_BACKOFF)
 
     def _get_once(self, path: str, query: Mapping[str, str]) -> Response:
@@ -124,27 +124,29 @@ class RetryingReader:
         return _api_group_path(path) in self._failing_groups
 
     def _request_timeout(self, path: str) -> float:
-        if self._stop.is_set():
+        if self._stop_event.is_set():
             raise Stopped
-        remaining = self._deadline - self._clock()
-        if remaining <= 0:
+        remaining_seconds = self._deadline - self._clock()
+        if remaining_seconds <= 0:
             raise self._timeout_error(path, "request not sent")
-        return min(remaining, self._request_seconds)
+        return min(remaining_seconds, self._request_seconds)
 
-    def _wait(self, backoff: float, path: str, failure: str) -> None:
-        remaining = self._deadline - self._clock()
-        if backoff >= remaining:
-            raise self._timeout_error(path, failure)
-        if failure not in self._warned:
-            self._warned.add(failure)
-            limit = "" if remaining == inf else f" for up to {remaining:.0f}s"
-            self._observer.warning(f"{self.connection}: GET {path}: {failure}; retrying{limit}")
-        if self._stop.wait(backoff):
+    def _wait(self, backoff: float, path: str, failure_reason: str) -> None:
+        remaining_seconds = self._deadline - self._clock()
+        if backoff >= remaining_seconds:
+            raise self._timeout_error(path, failure_reason)
+        if failure_reason not in self._warned_failures:
+            self._warned_failures.add(failure_reason)
+            time_limit_text = "" if remaining_seconds == inf else f" for up to {remaining_seconds:.0f}s"
+            self._observer.warning(
+                f"{self.connection}: GET {path}: {failure_reason}; retrying{time_limit_text}"
+            )
+        if self._stop_event.wait(backoff):
             raise Stopped
 
-    def _timeout_error(self, path: str, failure: str) -> ClusterError:
+    def _timeout_error(self, path: str, failure_reason: str) -> ClusterError:
         return ClusterError(
-            f"{self.connection}: GET {path} timed out after {self._timeout:g}s: {failure}",
+            f"{self.connection}: GET {path} timed out after {self._timeout:g}s: {failure_reason}",
             hint="check that the cluster is reachable, or increase --timeout",
         )
 
@@ -156,5 +158,5 @@ def _api_group_path(path: str) -> str:
 
 def _retry_after(headers: Mapping[str, str]) -> float:
     """Return the Retry-After delay in seconds. The date form is ignored."""
-    text = headers.get("Retry-After", "")
-    return min(float(text), 4 * _MAX_BACKOFF) if text.isdecimal() else 0.0
+    header_value = headers.get("Retry-After", "")
+    return min(float(header_value), 4 * _MAX_BACKOFF) if header_value.isdecimal() else 0.0

@@ -73,40 +73,44 @@ def take_snapshot(
     with paused_gc():
         version = server_version(reader)
         kinds = [kind for kind in _kinds_pods_first() if kind.type not in options.given]
-        jobs = [partial(_list_or_record_missing, reader, kind, options, observer) for kind in kinds]
-        results = run_all(jobs, options.workers, reader.stop)
-        listings = {kind.type: listing for kind, listing in results if isinstance(listing, Listing)}
+        list_jobs = [partial(_list_or_record_missing, reader, kind, options, observer) for kind in kinds]
+        list_results = run_all(list_jobs, options.workers, reader.stop)
+        listings = {kind.type: listing for kind, listing in list_results if isinstance(listing, Listing)}
         relist_notes = _relist_new_nodes(
             listings, partial(_list_or_record_missing, reader, KIND_BY_TYPE[Node], options, observer)
         )
-    missing = {
-        kind.type: entry
-        for kind, entry in results
-        if isinstance(entry, MissingKind) and (entry.weakens or not kind.is_add_on)
+    missing_by_type = {
+        kind.type: missing_kind
+        for kind, missing_kind in list_results
+        if isinstance(missing_kind, MissingKind) and (missing_kind.weakens or not kind.is_add_on)
     }
-    for kind, listing in results:
+    for kind, listing in list_results:
         if kind.auxiliary and isinstance(listing, Listing) and listing.namespace:
-            missing[kind.type] = missing_kinds.forbidden(
+            missing_by_type[kind.type] = missing_kinds.forbidden(
                 kind, f"only namespace {listing.namespace} could be read"
             )
     if (config_maps := AUTOSCALER_CONFIG_MAPS.type) not in options.given:
         listings[config_maps], missing_config_map = get_config_maps(
             reader, listings.get(Deployment, Listing()).objects
         )
-        missing |= {config_maps: missing_config_map} if missing_config_map else {}
+        missing_by_type |= {config_maps: missing_config_map} if missing_config_map else {}
     listed_kinds = [kind for kind in STORED_KINDS if kind.type in listings]
     header = Header(
         taken_at=now.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
         taken_by=f"kschedctl {__version__}",
         origin=RecordedOrigin(server=connection.server, context=connection.context),
         kubernetes_version=version,
-        missing=tuple(missing[kind.type] for kind in STORED_KINDS if kind.type in missing),
+        missing=tuple(missing_by_type[kind.type] for kind in STORED_KINDS if kind.type in missing_by_type),
         notes=(
             *(note for kind in listed_kinds for note in listings[kind.type].notes),
             *_namespace_only_notes(listings),
             *relist_notes,
         ),
-        resource_versions={k.resource: listings[k.type].resource_version for k in listed_kinds if k in KINDS},
+        resource_versions={
+            listed_kind.resource: listings[listed_kind.type].resource_version
+            for listed_kind in listed_kinds
+            if listed_kind in KINDS
+        },
         kept_annotations=options.keep_annotations,
     )
     return Snapshot(header, [obj for kind in listed_kinds for obj in listings[kind.type].objects])
@@ -118,10 +122,12 @@ def _namespace_only_notes(listings: dict[type[TopLevel], Listing]) -> list[Note]
     restricted_kinds = [kind for kind in restricted_kinds if not kind.auxiliary]
     if not restricted_kinds:
         return []
-    names = format_names([kind.plural for kind in restricted_kinds], _MAX_NAMES)
+    names_text = format_names([kind.plural for kind in restricted_kinds], _MAX_NAMES)
     namespace = listings[restricted_kinds[0].type].namespace
-    text = f"only namespace {namespace} could be read for {names}; usage by other namespaces is not counted"
-    return [Note(code=NAMESPACE_ONLY, text=text)]
+    note_text = (
+        f"only namespace {namespace} could be read for {names_text}; usage by other namespaces is not counted"
+    )
+    return [Note(code=NAMESPACE_ONLY, text=note_text)]
 
 
 def _kinds_pods_first() -> list[Kind]:
@@ -132,7 +138,7 @@ def _kinds_pods_first() -> list[Kind]:
 def _list_or_record_missing(
     reader: RetryingReader, kind: Kind, options: TakeOptions, observer: Observer
 ) -> tuple[Kind, Listing | MissingKind]:
-    optional = kind.type not in _REQUIRED_KINDS
+    is_optional = kind.type not in _REQUIRED_KINDS
     progress = partial(observer.progress, kind.plural)
     list_objects = partial(
         list_kind,
@@ -140,7 +146,7 @@ def _list_or_record_missing(
         kind,
         options.chunk_size,
         progress,
-        optional=optional,
+        optional=is_optional,
         keep_annotations=options.keep_annotations,
     )
     try:
@@ -151,7 +157,7 @@ def _list_or_record_missing(
                 raise
             return kind, list_objects(namespace=options.namespace)
     except Forbidden as error:
-        if not optional:
+        if not is_optional:
             raise forbidden_error(str(reader.connection), kind, str(error)) from None
         if kind.is_add_on and is_group_missing(
             reader, kind
@@ -159,12 +165,12 @@ def _list_or_record_missing(
             return kind, missing_kinds.not_served(kind)
         return kind, missing_kinds.forbidden(kind, str(error))
     except NotServed:
-        if not optional:
+        if not is_optional:
             message = f"{reader.connection} does not serve {kind.plural}: is it an API server?"
             raise ClusterError(message) from None
         return kind, _unserved_kind(reader, kind)
     except Unavailable as error:
-        if not optional:
+        if not is_optional:
             raise
         return kind, missing_kinds.unavailable(kind, str(error))
 
@@ -185,32 +191,34 @@ def _relist_new_nodes(
 
     Lists are not atomic: a node can join and receive pods after the nodes were listed.
     """
-    unknown = _unknown_nodes(listings) if Node in listings else set()
-    if not unknown:
+    unknown_node_names = _unknown_nodes(listings) if Node in listings else set()
+    if not unknown_node_names:
         return []
-    _, relisted = list_nodes()
-    if not isinstance(relisted, Listing):
+    _, relisted_nodes = list_nodes()
+    if not isinstance(relisted_nodes, Listing):
         return []
-    listings[Node] = relisted
-    still_unknown = _unknown_nodes(listings)
-    appeared = sorted(unknown - still_unknown)
+    listings[Node] = relisted_nodes
+    still_unknown_nodes = _unknown_nodes(listings)
+    joined_node_names = sorted(unknown_node_names - still_unknown_nodes)
     notes = []
-    if appeared:
-        names = format_names(appeared, _MAX_NAMES)
-        text = f"listed nodes again because pods were bound to nodes that had just joined: {names}"
-        notes.append(Note(code="nodes-listed-again", text=text))
-    if still_unknown:
-        text = f"pods are on nodes that no longer exist: {format_names(sorted(still_unknown), _MAX_NAMES)}"
-        notes.append(Note(code="nodes-gone", text=text))
+    if joined_node_names:
+        names_text = format_names(joined_node_names, _MAX_NAMES)
+        note_text = f"listed nodes again because pods were bound to nodes that had just joined: {names_text}"
+        notes.append(Note(code="nodes-listed-again", text=note_text))
+    if still_unknown_nodes:
+        note_text = (
+            f"pods are on nodes that no longer exist: {format_names(sorted(still_unknown_nodes), _MAX_NAMES)}"
+        )
+        notes.append(Note(code="nodes-gone", text=note_text))
     return notes
 
 
 def _unknown_nodes(listings: dict[type[TopLevel], Listing]) -> set[str]:
-    known = {node.name for node in listings[Node].objects}
-    used = {
+    known_node_names = {node.name for node in listings[Node].objects}
+    bound_node_names = {
         pod.spec.node_name for pod in listings[Pod].objects if isinstance(pod, Pod) and not pod.is_terminal
     }
-    return used - known - {""}
+    return bound_node_names - known_node_names - {""}
 
 
 class _LockedObserver:

@@ -20,18 +20,20 @@ if TYPE_CHECKING:
 _MAX_IDLE_CONNECTIONS: Final = 16
 
 
-def read_field(name: str, path: str, data: str = "") -> bytes:
+def read_field(field_name: str, path: str, base64_data: str = "") -> bytes:
     """Read a kubeconfig field that is a file path or, as `NAME-data`, base64.
 
     Errors omit the path, because users sometimes paste the secret itself into the path field.
     """
     try:
-        return Path(path).read_bytes() if path and not data else base64.b64decode(data)
+        return Path(path).read_bytes() if path and not base64_data else base64.b64decode(base64_data)
     except OSError as error:
-        reason = f"cannot read the kubeconfig's {name}: {error.strerror}"
+        reason = f"cannot read the kubeconfig's {field_name}: {error.strerror}"
         raise ClusterError(reason, hint="check the path, which is relative to the kubeconfig file") from None
     except ValueError:
-        reason = f"{name}-data is not valid base64" if data else f"{name} is not a valid path"
+        reason = (
+            f"{field_name}-data is not valid base64" if base64_data else f"{field_name} is not a valid path"
+        )
         raise ClusterError(reason, hint="correct the kubeconfig") from None
 
 
@@ -77,31 +79,31 @@ def _load_key_pair(context: ssl.SSLContext, key_pair: bytes) -> None:
 
 
 def connection_pool(
-    cluster: ClusterEntry, tls: ssl.SSLContext | None, proxy: SplitResult | None, mask: SecretMask
+    cluster: ClusterEntry, tls: ssl.SSLContext | None, proxy: SplitResult | None, secret_mask: SecretMask
 ) -> PoolManager:
     """Return a pool that connects directly or through an HTTP, HTTPS or SOCKS5 proxy."""
     import urllib3
 
-    settings: dict[str, Any] = {"maxsize": _MAX_IDLE_CONNECTIONS}
+    pool_settings: dict[str, Any] = {"maxsize": _MAX_IDLE_CONNECTIONS}
     if tls is not None:
-        settings.update(
+        pool_settings.update(
             ssl_context=tls, cert_reqs=tls.verify_mode, server_hostname=cluster.tls_server_name or None
         )
     if cluster.insecure_skip_tls_verify:  # requested by the kubeconfig; kubectl does not warn either
         urllib3.disable_warnings(urllib3.exceptions.InsecureRequestWarning)
     if proxy is None:
-        return urllib3.PoolManager(**settings)
+        return urllib3.PoolManager(**pool_settings)
     username, password = unquote(proxy.username or ""), unquote(proxy.password or "")
-    mask.add(password)
+    secret_mask.add(password)
     if proxy.scheme.startswith("socks"):
         from urllib3.contrib.socks import SOCKSProxyManager
 
         # Go always lets the proxy resolve host names, which urllib3 calls socks5h.
         url = without_credentials(proxy._replace(scheme="socks5h"))
-        return SOCKSProxyManager(url, username or None, password or None, **settings)
+        return SOCKSProxyManager(url, username or None, password or None, **pool_settings)
     if username or password:
-        settings["proxy_headers"] = {"Proxy-Authorization": mask.basic_header(username, password)}
+        pool_settings["proxy_headers"] = {"Proxy-Authorization": secret_mask.basic_header(username, password)}
     if proxy.scheme == "https":
-        settings["proxy_ssl_context"] = proxy_tls = tls_context(cluster)
+        pool_settings["proxy_ssl_context"] = proxy_tls = tls_context(cluster)
         proxy_tls.load_default_certs()
-    return urllib3.ProxyManager(without_credentials(proxy), **settings)
+    return urllib3.ProxyManager(without_credentials(proxy), **pool_settings)

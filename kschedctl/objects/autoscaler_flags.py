@@ -56,39 +56,43 @@ class AutoscalerFlags(Struct, frozen=True, rename="kebab"):
     min_replica_count: int = 0
     blocking_system_pod_distruption_timeout: str = "1h"  # upstream's spelling
 
-    def with_flag(self, name: str, text: str) -> AutoscalerFlags:
+    def with_flag(self, flag_name: str, flag_text: str) -> AutoscalerFlags:
         """Return a copy with one of `FLAG_FIELDS` applied.
 
         Raises:
             ValueError: The value is invalid. The message does not repeat it.
         """
-        old = getattr(self, FLAG_FIELDS[name])
-        pattern, expected = _VALUE_FORMATS.get(name) or _VALUE_FORMATS[type(old)]
-        if not re.fullmatch(pattern, text):
-            raise ValueError(f"--{name} expects {expected}")
-        value: Any
-        if isinstance(old, tuple):
-            value = (*old, *filter(None, text.split(",")))
+        current_value = getattr(self, FLAG_FIELDS[flag_name])
+        pattern, expected_format = _VALUE_FORMATS.get(flag_name) or _VALUE_FORMATS[type(current_value)]
+        if not re.fullmatch(pattern, flag_text):
+            raise ValueError(f"--{flag_name} expects {expected_format}")
+        flag_value: Any
+        if isinstance(current_value, tuple):
+            flag_value = (*current_value, *filter(None, flag_text.split(",")))
         else:
-            value = text[0] in "1tT" if isinstance(old, bool) else type(old)(text)
-        return replace(self, **{FLAG_FIELDS[name]: value})
+            flag_value = (
+                flag_text[0] in "1tT" if isinstance(current_value, bool) else type(current_value)(flag_text)
+            )
+        return replace(self, **{FLAG_FIELDS[flag_name]: flag_value})
 
     def with_flags(self, args: Sequence[str]) -> tuple[AutoscalerFlags, list[str]]:
         """Apply a command line. Also return the names of the flags whose values are invalid."""
-        flags, invalid = self, []
-        for name, text in split_flags(args):
+        flags, invalid_flag_names = self, []
+        for flag_name, flag_text in split_flags(args):
             try:
-                flags = flags.with_flag(name, text) if name in FLAG_FIELDS else flags
+                flags = flags.with_flag(flag_name, flag_text) if flag_name in FLAG_FIELDS else flags
             except ValueError:
-                invalid.append(name)
-        return flags, invalid
+                invalid_flag_names.append(flag_name)
+        return flags, invalid_flag_names
 
 
 FLAG_FIELDS: Final = dict(
     zip(AutoscalerFlags.__struct_encode_fields__, AutoscalerFlags.__struct_fields__, strict=True)
 )
 _BOOLEAN_FLAGS: Final = frozenset(
-    name for name, field in FLAG_FIELDS.items() if isinstance(getattr(AutoscalerFlags(), field), bool)
+    flag_name
+    for flag_name, field in FLAG_FIELDS.items()
+    if isinstance(getattr(AutoscalerFlags(), field), bool)
 )
 _EXPANDER: Final = "(?:random|least-waste|least-nodes|most-pods|priority|price|grpc)"
 _RANGE: Final = "[0-9]{1,12}:[0-9]{1,12}"
@@ -115,9 +119,14 @@ _VALUE_FORMATS: Final[dict[object, tuple[str, str]]] = {
 def split_flags(args: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Yield the name and value of each `--name=value`, `--name value` or `--switch` in a command line."""
     # Splitting again also finds the flags in the argument of `sh -c`.
-    args = [part for arg in args for part in arg.split()]
+    args = [arg_word for arg in args for arg_word in arg.split()]
     for arg, next_word in zip(args, [*args[1:], ""], strict=False):
         if arg.startswith("--"):
-            name, equals, value = arg[2:].partition("=")
-            name = name.replace("_", "-")
-            yield name, (value if equals else "true" if name in _BOOLEAN_FLAGS else next_word).strip("'\"")
+            flag_name, equals_sign, flag_value = arg[2:].partition("=")
+            flag_name = flag_name.replace("_", "-")
+            yield (
+                flag_name,
+                (flag_value if equals_sign else "true" if flag_name in _BOOLEAN_FLAGS else next_word).strip(
+                    "'\""
+                ),
+            )

@@ -79,12 +79,16 @@ def resolve_priorities(rules: Sequence[GroupPriority], groups: Sequence[str]) ->
         message = "the priority expander's patterns require the CEL library, which is not installed"
         raise UnsupportedError(message, hint="pip install cel-expr-python") from error
 
-    def matching(patterns: Sequence[str]) -> tuple[str, ...]:
-        return tuple(group for group in groups if any(find(p, group) is not None for p in patterns))
+    def matching_groups(patterns: Sequence[str]) -> tuple[str, ...]:
+        return tuple(
+            group
+            for group in groups
+            if any(find(group_pattern, group) is not None for group_pattern in patterns)
+        )
 
     if any(pattern_error(pattern) for rule in rules for pattern in rule.patterns):
         return ()
     try:
-        return tuple(GroupPriority(rule.priority, (), matching(rule.patterns)) for rule in rules)
+        return tuple(GroupPriority(rule.priority, (), matching_groups(rule.patterns)) for rule in rules)
     except RegexError:
         return ()

@@ -135,8 +135,8 @@ class PodDisruptionBudgetStatus(KubeObject, frozen=True):
     @property
     def is_reported(self) -> bool:
         """Whether the input has a status. The disruption controller may report one that is all zeros."""
-        counts = (self.current_healthy, self.desired_healthy, self.expected_pods)
-        return self.disruptions_allowed is not _UnreportedZero.ZERO or any(counts)
+        pod_counts = (self.current_healthy, self.desired_healthy, self.expected_pods)
+        return self.disruptions_allowed is not _UnreportedZero.ZERO or any(pod_counts)
 
 
 class PodDisruptionBudget(TopLevel, frozen=True):

@@ -12,29 +12,29 @@ _GO_JSON_ESCAPES = str.maketrans({"<": r"\u003c", ">": r"\u003e", "&": r"\u0026"
 """The extra characters that Go's JSON encoder escapes."""
 
 
-def invalid_value(value: object, detail: str) -> str:
+def invalid_value(field_value: object, detail: str) -> str:
     """Format an `Invalid value` error. Strings are quoted, other values are JSON, and () is `null`."""
-    if isinstance(value, str):
-        formatted = quote(value)
-    elif value == ():
-        formatted = "null"
+    if isinstance(field_value, str):
+        formatted_value = quote(field_value)
+    elif field_value == ():
+        formatted_value = "null"
     else:
-        formatted = _go_json(value)
-    return f"Invalid value: {formatted}: {detail}"
+        formatted_value = _go_json(field_value)
+    return f"Invalid value: {formatted_value}: {detail}"
 
 
-def invalid_pointer(value: str, detail: str) -> str:
+def invalid_pointer(field_value: str, detail: str) -> str:
     """Format an `Invalid value` error for a `*string` field, which the API server prints as JSON."""
-    return f"Invalid value: {_go_json(value)}: {detail}"
+    return f"Invalid value: {_go_json(field_value)}: {detail}"
 
 
-def _go_json(value: object) -> str:
-    return msgspec.json.encode(value).decode().translate(_GO_JSON_ESCAPES)
+def _go_json(field_value: object) -> str:
+    return msgspec.json.encode(field_value).decode().translate(_GO_JSON_ESCAPES)
 
 
-def unsupported_value(value: str, supported: Sequence[str]) -> str:
-    """Format an `Unsupported value` error, listing `supported` in the order given."""
-    return f"Unsupported value: {quote(value)}: supported values: {', '.join(map(quote, supported))}"
+def unsupported_value(field_value: str, supported_values: Sequence[str]) -> str:
+    """Format an `Unsupported value` error, listing `supported_values` in the order given."""
+    return f"Unsupported value: {quote(field_value)}: supported values: {', '.join(map(quote, supported_values))}"
 
 
 def required_value(detail: str = "") -> str:
@@ -47,14 +47,14 @@ def forbidden(detail: str) -> str:
     return f"Forbidden: {detail}"
 
 
-def duplicate_value(value: str) -> str:
+def duplicate_value(field_value: str) -> str:
     """Format a `Duplicate value` error."""
-    return f"Duplicate value: {quote(value)}"
+    return f"Duplicate value: {quote(field_value)}"
 
 
-def not_found(value: str, detail: str = "") -> str:
+def not_found(field_value: str, detail: str = "") -> str:
     """Format a `Not found` error."""
-    return f"Not found: {quote(value)}: {detail}" if detail else f"Not found: {quote(value)}"
+    return f"Not found: {quote(field_value)}: {detail}" if detail else f"Not found: {quote(field_value)}"
 
 
 def too_long(limit: int) -> str:
@@ -62,6 +62,6 @@ def too_long(limit: int) -> str:
     return f"Too long: may not be more than {limit} bytes"
 
 
-def too_many(count: int, limit: int) -> str:
+def too_many(item_count: int, limit: int) -> str:
     """Format a `Too many` error for a list."""
-    return f"Too many: {count}: must have at most {limit} items"
+    return f"Too many: {item_count}: must have at most {limit} items"

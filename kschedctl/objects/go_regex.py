@@ -44,8 +44,8 @@ def pattern_error(pattern: str) -> str:
     r"""Return why RE2 rejects a pattern, or an empty string. Like Go, also reject `\C`."""
     if any(token == r"\C" for token in _GROUP_TOKENS.findall(pattern)):
         return r"invalid escape sequence: `\C`"
-    result = _MATCHES.eval(data={"text": "", "pattern": pattern})
-    return str(result.value()) if result.type().name().lower() == "error" else ""
+    cel_result = _MATCHES.eval(data={"text": "", "pattern": pattern})
+    return str(cel_result.value()) if cel_result.type().name().lower() == "error" else ""
 
 
 def find(pattern: str, text: str) -> str | None:
@@ -62,33 +62,36 @@ def find_all(pattern: str, text: str) -> Iterator[str]:
     if error := pattern_error(pattern):
         raise RegexError(error)
     bare_pattern = _without_groups(pattern)
-    start, previous_end = 0, -1
-    while start <= len(text):
-        skipped_text = _capture_group(rf"(?s:(.*?))(?:{bare_pattern})", text, start)
+    search_start, previous_end = 0, -1
+    while search_start <= len(text):
+        skipped_text = _capture_group(rf"(?s:(.*?))(?:{bare_pattern})", text, search_start)
         if skipped_text is None:
             return
-        begin = start + len(skipped_text)
-        match = _capture_group(f"({bare_pattern})", text, begin)
+        match_start = search_start + len(skipped_text)
+        match = _capture_group(f"({bare_pattern})", text, match_start)
         if match is None:
             raise RegexError(f"the regular expression {pattern} is not searched for")
-        end = begin + len(match)
-        if end > begin or begin != previous_end:
+        match_end = match_start + len(match)
+        if match_end > match_start or match_start != previous_end:
             yield match
-        previous_end = end
-        start = end if end > begin else end + 1
+        previous_end = match_end
+        search_start = match_end if match_end > match_start else match_end + 1
 
 
-def _capture_group(pattern: str, text: str, start: int) -> str | None:
-    """Return what the pattern's only group captures from `start` on, or None if it does not match.
+def _capture_group(pattern: str, text: str, search_start: int) -> str | None:
+    """Return what the pattern's only group captures from `search_start` on, or None if it does not match.
 
     One preceding character is included, which is the most that a pattern can look behind.
     """
-    lookbehind = min(start, 1)
-    data = {"text": text[start - lookbehind :], "pattern": rf"\A(?s:.{{{lookbehind}}}){pattern}"}
-    result = _EXTRACT_GROUP.eval(data=data)
-    if result.type().name().lower() == "error":
-        raise RegexError(f"cannot evaluate a regular expression: {result.value()}")
-    captures: list[str] = result.plain_value()
+    lookbehind = min(search_start, 1)
+    cel_variables = {
+        "text": text[search_start - lookbehind :],
+        "pattern": rf"\A(?s:.{{{lookbehind}}}){pattern}",
+    }
+    cel_result = _EXTRACT_GROUP.eval(data=cel_variables)
+    if cel_result.type().name().lower() == "error":
+        raise RegexError(f"cannot evaluate a regular expression: {cel_result.value()}")
+    captures: list[str] = cel_result.plain_value()
     return captures[0] if captures else None
 
 

@@ -35,10 +35,10 @@ def truncating_div(a: int, b: int) -> int:
 
 def round_half_away(x: float) -> int:
     """Return the nearest integer; a half goes away from zero (`math.Round`)."""
-    whole = math.trunc(x)
-    if abs(x - whole) >= 0.5:
-        whole += 1 if x > 0 else -1
-    return whole
+    integer_part = math.trunc(x)
+    if abs(x - integer_part) >= 0.5:
+        integer_part += 1 if x > 0 else -1
+    return integer_part
 
 
 def wrap_int64(x: int) -> int:
@@ -53,8 +53,8 @@ def clamp_int64(x: int) -> int:
 
 def float_to_int64(x: float) -> int:
     """Return a float as int64, truncated; one that does not fit gives the smallest int64, as on amd64."""
-    whole = math.trunc(x)
-    return whole if INT64_MIN <= whole <= INT64_MAX else INT64_MIN
+    integer_part = math.trunc(x)
+    return integer_part if INT64_MIN <= integer_part <= INT64_MAX else INT64_MIN
 
 
 def parse_int(text: str, bits: int = 64) -> int | None:
@@ -67,8 +67,8 @@ def parse_int(text: str, bits: int = 64) -> int | None:
     digits = text.lstrip("+-").lstrip("0")
     if len(digits) > _MAX_DIGITS:
         return None
-    number = int(digits or "0") * (-1 if text[0] == "-" else 1)
-    return number if -(1 << bits - 1) <= number < 1 << bits - 1 else None
+    parsed_integer = int(digits or "0") * (-1 if text[0] == "-" else 1)
+    return parsed_integer if -(1 << bits - 1) <= parsed_integer < 1 << bits - 1 else None
 
 
 def quote(text: str) -> str:
@@ -77,7 +77,7 @@ def quote(text: str) -> str:
 
 
 def _escaped(char: str) -> str:
-    code = ord(char)
-    if code < 0x80:
-        return f"\\x{code:02x}"
-    return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
+    code_point = ord(char)
+    if code_point < 0x80:
+        return f"\\x{code_point:02x}"
+    return f"\\u{code_point:04x}" if code_point < 0x10000 else f"\\U{code_point:08x}"

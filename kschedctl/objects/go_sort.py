@@ -42,154 +42,154 @@ class _PdqSorter(Generic[T]):
         items = self._items
         items[i], items[j] = items[j], items[i]
 
-    def sort(self, a: int, b: int, limit: int) -> None:
-        """Sort [a, b), falling back to heapsort after `limit` unbalanced partitions."""
-        balanced = partitioned = True
-        while (length := b - a) > INSERTION_LIMIT:
-            if limit == 0:
-                self._heap_sort(a, b)
+    def sort(self, range_start: int, range_end: int, bad_pivots_left: int) -> None:
+        """Sort [a, b), falling back to heapsort after `bad_pivots_left` unbalanced partitions."""
+        was_balanced = was_partitioned = True
+        while (length := range_end - range_start) > INSERTION_LIMIT:
+            if bad_pivots_left == 0:
+                self._heap_sort(range_start, range_end)
                 return
-            if not balanced:
-                self._break_patterns(a, length)
-                limit -= 1
-            pivot, hint = self._choose_pivot(a, b)
-            if hint is _SortedHint.DECREASING:
-                self._items[a:b] = self._items[a:b][::-1]
-                pivot = (b - 1) - (pivot - a)
-                hint = _SortedHint.INCREASING
+            if not was_balanced:
+                self._break_patterns(range_start, length)
+                bad_pivots_left -= 1
+            pivot, sorted_hint = self._choose_pivot(range_start, range_end)
+            if sorted_hint is _SortedHint.DECREASING:
+                self._items[range_start:range_end] = self._items[range_start:range_end][::-1]
+                pivot = (range_end - 1) - (pivot - range_start)
+                sorted_hint = _SortedHint.INCREASING
             if (
-                balanced
-                and partitioned
-                and hint is _SortedHint.INCREASING
-                and self._partial_insertion_sort(a, b)
+                was_balanced
+                and was_partitioned
+                and sorted_hint is _SortedHint.INCREASING
+                and self._partial_insertion_sort(range_start, range_end)
             ):
                 return
-            if a > 0 and not self._less(a - 1, pivot):
-                a = self._partition_equal(a, b, pivot)
+            if range_start > 0 and not self._less(range_start - 1, pivot):
+                range_start = self._partition_equal(range_start, range_end, pivot)
                 continue
-            middle, partitioned = self._partition(a, b, pivot)
-            left, right = middle - a, b - middle
-            balanced = min(left, right) >= length // 8
-            if left < right:
-                self.sort(a, middle, limit)
-                a = middle + 1
+            pivot_index, was_partitioned = self._partition(range_start, range_end, pivot)
+            left_length, right_length = pivot_index - range_start, range_end - pivot_index
+            was_balanced = min(left_length, right_length) >= length // 8
+            if left_length < right_length:
+                self.sort(range_start, pivot_index, bad_pivots_left)
+                range_start = pivot_index + 1
             else:
-                self.sort(middle + 1, b, limit)
-                b = middle
-        self._insertion_sort(a, b)
+                self.sort(pivot_index + 1, range_end, bad_pivots_left)
+                range_end = pivot_index
+        self._insertion_sort(range_start, range_end)
 
-    def _insertion_sort(self, a: int, b: int) -> None:
-        for i in range(a + 1, b):
+    def _insertion_sort(self, range_start: int, range_end: int) -> None:
+        for i in range(range_start + 1, range_end):
             j = i
-            while j > a and self._less(j, j - 1):
+            while j > range_start and self._less(j, j - 1):
                 self._swap(j, j - 1)
                 j -= 1
 
-    def _heap_sort(self, a: int, b: int) -> None:
-        length = b - a
+    def _heap_sort(self, range_start: int, range_end: int) -> None:
+        length = range_end - range_start
         for root in range((length - 1) // 2, -1, -1):
-            self._sift_down(root, length, a)
+            self._sift_down(root, length, range_start)
         for end in range(length - 1, -1, -1):
-            self._swap(a, a + end)
-            self._sift_down(0, end, a)
+            self._swap(range_start, range_start + end)
+            self._sift_down(0, end, range_start)
 
-    def _sift_down(self, root: int, length: int, first: int) -> None:
+    def _sift_down(self, root: int, length: int, heap_start: int) -> None:
         while (child := 2 * root + 1) < length:
-            if child + 1 < length and self._less(first + child, first + child + 1):
+            if child + 1 < length and self._less(heap_start + child, heap_start + child + 1):
                 child += 1
-            if not self._less(first + root, first + child):
+            if not self._less(heap_start + root, heap_start + child):
                 return
-            self._swap(first + root, first + child)
+            self._swap(heap_start + root, heap_start + child)
             root = child
 
-    def _break_patterns(self, a: int, length: int) -> None:
-        random, mask = length, (1 << length.bit_length()) - 1
-        start = a + 2 * (length // 4) - 1
+    def _break_patterns(self, range_start: int, length: int) -> None:
+        xorshift_state, mask = length, (1 << length.bit_length()) - 1
+        start = range_start + 2 * (length // 4) - 1
         for position in range(start, start + 3):
-            random ^= (random << 13) & _MASK64
-            random ^= random >> 7
-            random ^= (random << 17) & _MASK64
-            other = random & mask
-            if other >= length:
-                other -= length
-            self._swap(position, a + other)
+            xorshift_state ^= (xorshift_state << 13) & _MASK64
+            xorshift_state ^= xorshift_state >> 7
+            xorshift_state ^= (xorshift_state << 17) & _MASK64
+            swap_offset = xorshift_state & mask
+            if swap_offset >= length:
+                swap_offset -= length
+            self._swap(position, range_start + swap_offset)
 
-    def _choose_pivot(self, a: int, b: int) -> tuple[int, _SortedHint]:
-        length = b - a
-        i, j, k = (a + length // 4 * quarter for quarter in (1, 2, 3))
-        swaps = [0]
+    def _choose_pivot(self, range_start: int, range_end: int) -> tuple[int, _SortedHint]:
+        length = range_end - range_start
+        i, j, k = (range_start + length // 4 * quarter for quarter in (1, 2, 3))
+        swap_counter = [0]
         if length >= 50:
-            i = self._median(i - 1, i, i + 1, swaps)
-            j = self._median(j - 1, j, j + 1, swaps)
-            k = self._median(k - 1, k, k + 1, swaps)
-        j = self._median(i, j, k, swaps)
+            i = self._median(i - 1, i, i + 1, swap_counter)
+            j = self._median(j - 1, j, j + 1, swap_counter)
+            k = self._median(k - 1, k, k + 1, swap_counter)
+        j = self._median(i, j, k, swap_counter)
         max_swaps = 12
-        hint = {0: _SortedHint.INCREASING, max_swaps: _SortedHint.DECREASING}.get(
-            swaps[0], _SortedHint.UNKNOWN
+        sorted_hint = {0: _SortedHint.INCREASING, max_swaps: _SortedHint.DECREASING}.get(
+            swap_counter[0], _SortedHint.UNKNOWN
         )
-        return j, hint
+        return j, sorted_hint
 
-    def _median(self, x: int, y: int, z: int, swaps: list[int]) -> int:
+    def _median(self, x: int, y: int, z: int, swap_counter: list[int]) -> int:
         if self._less(y, x):
-            swaps[0] += 1
+            swap_counter[0] += 1
             x, y = y, x
         if self._less(z, y):
-            swaps[0] += 1
+            swap_counter[0] += 1
             y, z = z, y
         if self._less(y, x):
-            swaps[0] += 1
+            swap_counter[0] += 1
             x, y = y, x
         return y
 
-    def _partial_insertion_sort(self, a: int, b: int) -> bool:
+    def _partial_insertion_sort(self, range_start: int, range_end: int) -> bool:
         """Return whether the range is sorted after at most five repairs."""
-        i = a + 1
+        i = range_start + 1
         for _ in range(5):
-            while i < b and not self._less(i, i - 1):
+            while i < range_end and not self._less(i, i - 1):
                 i += 1
-            if i == b:
+            if i == range_end:
                 return True
-            if b - a < 50:
+            if range_end - range_start < 50:
                 return False
             self._swap(i, i - 1)
-            if i - a >= 2:
+            if i - range_start >= 2:
                 for j in range(i - 1, 0, -1):
                     if not self._less(j, j - 1):
                         break
                     self._swap(j, j - 1)
-            if b - i >= 2:
-                for j in range(i + 1, b):
+            if range_end - i >= 2:
+                for j in range(i + 1, range_end):
                     if not self._less(j, j - 1):
                         break
                     self._swap(j, j - 1)
         return False
 
-    def _partition_equal(self, a: int, b: int, pivot: int) -> int:
+    def _partition_equal(self, range_start: int, range_end: int, pivot: int) -> int:
         """Move the items that equal the pivot to the front, and return the index where the rest begin."""
-        self._swap(a, pivot)
-        i, j = a + 1, b - 1
+        self._swap(range_start, pivot)
+        i, j = range_start + 1, range_end - 1
         while True:
-            while i <= j and not self._less(a, i):
+            while i <= j and not self._less(range_start, i):
                 i += 1
-            while i <= j and self._less(a, j):
+            while i <= j and self._less(range_start, j):
                 j -= 1
             if i > j:
                 return i
             self._swap(i, j)
             i, j = i + 1, j - 1
 
-    def _partition(self, a: int, b: int, pivot: int) -> tuple[int, bool]:
+    def _partition(self, range_start: int, range_end: int, pivot: int) -> tuple[int, bool]:
         """Partition around the pivot. Return its index and whether the range was already partitioned."""
-        self._swap(a, pivot)
-        i, j = a + 1, b - 1
+        self._swap(range_start, pivot)
+        i, j = range_start + 1, range_end - 1
         already_partitioned = True
         while True:
-            while i <= j and self._less(i, a):
+            while i <= j and self._less(i, range_start):
                 i += 1
-            while i <= j and not self._less(j, a):
+            while i <= j and not self._less(j, range_start):
                 j -= 1
             if i > j:
-                self._swap(j, a)
+                self._swap(j, range_start)
                 return j, already_partitioned
             self._swap(i, j)
             i, j = i + 1, j - 1

@@ -12,9 +12,9 @@ IntOrPercent: TypeAlias = (
 """The values that the API server accepts: a non-negative integer or percentage."""
 
 
-def scaled_value(value: int | str, total: int, *, round_up: bool) -> int:
+def scaled_value(int_or_percent: int | str, total: int, *, round_up: bool) -> int:
     """Return an integer unchanged, or resolve a percentage of `total`, rounding up or down."""
-    if isinstance(value, int):
-        return value
-    share = int(value.rstrip("%")) * total
-    return -(-share // 100) if round_up else share // 100
+    if isinstance(int_or_percent, int):
+        return int_or_percent
+    share_times_100 = int(int_or_percent.rstrip("%")) * total
+    return -(-share_times_100 // 100) if round_up else share_times_100 // 100

@@ -83,7 +83,8 @@ class NodeClaim(TopLevel, frozen=True):
     def is_deleting(self) -> bool:
         """Whether the NodeClaim or its instance is being deleted."""
         return self.metadata.deletion_timestamp is not None or any(
-            c.type == "InstanceTerminating" and c.status == "True" for c in self.status.conditions
+            condition.type == "InstanceTerminating" and condition.status == "True"
+            for condition in self.status.conditions
         )
 
 
@@ -137,7 +138,9 @@ class NodePool(TopLevel, frozen=True):
     def is_ready(self) -> bool:
         """Whether its Ready condition is true. A manifest has no conditions and is assumed to become ready."""
         conditions = self.status.conditions
-        return not conditions or any(c.type == "Ready" and c.status == "True" for c in conditions)
+        return not conditions or any(
+            condition.type == "Ready" and condition.status == "True" for condition in conditions
+        )
 
 
 class NodeOverlay(TopLevel, frozen=True):

@@ -51,34 +51,34 @@ WELL_KNOWN_LABELS: Final = frozenset(
 """The labels that the AWS provider sets. A pod can select any other label only if a NodePool defines it."""
 
 
-def is_well_known(key: str) -> bool:
+def is_well_known(label_key: str) -> bool:
     """Return whether a new node gets a label from the AWS provider, EKS Auto Mode or the Azure provider."""
-    return key in WELL_KNOWN_LABELS or key.startswith(
+    return label_key in WELL_KNOWN_LABELS or label_key.startswith(
         ("eks.amazonaws.com/instance-", "karpenter.azure.com/sku-")
     )
 
 
-def is_restricted(key: str) -> bool:
+def is_restricted(label_key: str) -> bool:
     """Return whether neither NodePools nor pods may constrain a label."""
-    domain = f".{key.rpartition('/')[0]}"
-    return key == HOSTNAME or (
-        key not in WELL_KNOWN_LABELS and domain.endswith((f".{GROUP}", f".{AWS_GROUP}"))
+    domain = f".{label_key.rpartition('/')[0]}"
+    return label_key == HOSTNAME or (
+        label_key not in WELL_KNOWN_LABELS and domain.endswith((f".{GROUP}", f".{AWS_GROUP}"))
     )
 
 
-def requirement_problem(key: str, operator: str, values: Sequence[str]) -> tuple[str, str] | None:
+def requirement_problem(label_key: str, operator: str, values: Sequence[str]) -> tuple[str, str] | None:
     """Return the invalid field of a requirement and a message, or None (upstream `ValidateRequirement`)."""
     if operator not in _OPERATORS:
         return "operator", f"unsupported value; use one of {', '.join(_OPERATORS)}"
-    if problems := label_key_problems(key):
-        return "key", problems[0]
-    if invalid := [problem for value in values for problem in label_value_problems(value)]:
-        return "values", invalid[0]
+    if key_problems := label_key_problems(label_key):
+        return "key", key_problems[0]
+    if value_problems := [problem for value in values for problem in label_value_problems(value)]:
+        return "values", value_problems[0]
     if operator == "In" and not values:
         return "values", "operator In requires at least one value"
-    if operator == "In" and key == CAPACITY_TYPE and set(values).isdisjoint(CAPACITY_TYPES):
+    if operator == "In" and label_key == CAPACITY_TYPE and set(values).isdisjoint(CAPACITY_TYPES):
         return "values", f"unsupported value; use one of {', '.join(CAPACITY_TYPES)}"
-    bound = parse_int(values[0]) if len(values) == 1 else None
-    if operator in BOUND_OPERATORS and (bound is None or bound < 0):
+    integer_bound = parse_int(values[0]) if len(values) == 1 else None
+    if operator in BOUND_OPERATORS and (integer_bound is None or integer_bound < 0):
         return "values", f"operator {operator} requires one non-negative integer"
     return None

@@ -15,13 +15,13 @@ _BY_NAME_AND_GROUP: Final = {
 }
 
 
-def find_kind(word: str) -> Kind | None:
+def find_kind(kind_argument: str) -> Kind | None:
     """Look up a kind by a case-insensitive name with an optional `.group` or `.version.group` suffix.
 
     Returns:
         None if the kind is unsupported or belongs to another group.
     """
-    name, _, group = word.lower().partition(".")
+    name, _, group = kind_argument.lower().partition(".")
     if not group:
         return _BY_NAME.get(name)
     if (kind := _BY_NAME_AND_GROUP.get((name, group))) is not None:
@@ -43,12 +43,20 @@ def suggest_kind(api_version: str, kind: str) -> str | None:
         None if the kind is spelled correctly, is unrelated, or is an unknown custom resource.
     """
     if not is_upstream_group(api_version):  # an add-on may have similar kinds, so only correct the case
-        kinds = (supported.kind for supported in KINDS if api_version.startswith(f"{supported.group}/"))
-        return next((name for name in kinds if name != kind and name.lower() == kind.lower()), None)
+        group_kind_names = (
+            supported_kind.kind
+            for supported_kind in KINDS
+            if api_version.startswith(f"{supported_kind.group}/")
+        )
+        return next(
+            (name for name in group_kind_names if name != kind and name.lower() == kind.lower()), None
+        )
     from difflib import get_close_matches
 
     kinds_by_lowercase = {
-        supported.kind.lower(): supported.kind for supported in KINDS if not supported.is_add_on
+        supported_kind.kind.lower(): supported_kind.kind
+        for supported_kind in KINDS
+        if not supported_kind.is_add_on
     } | {"list": "List"}
     alias_match = _BY_NAME.get(kind.lower())
     if kind in kinds_by_lowercase.values() or (alias_match is not None and alias_match.kind == kind):

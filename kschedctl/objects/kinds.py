@@ -66,7 +66,7 @@ class Kind(Struct, frozen=True):
     @property
     def api_versions(self) -> tuple[str, ...]:
         """`group/version` for each version, plain `version` for the core group."""
-        return tuple(f"{self.group}/{v}" if self.group else v for v in self.versions)
+        return tuple(f"{self.group}/{version}" if self.group else version for version in self.versions)
 
 
 DRA_VERSIONS = ("v1", "v1beta2")
@@ -466,7 +466,7 @@ BY_GROUP_KIND: dict[tuple[str, str], Kind] = {(k.group, k.kind): k for k in KIND
 
 _FIRST_BY_KIND: dict[str, Kind] = {k.kind: k for k in reversed(KINDS)}
 
-KIND_BY_GVK: dict[tuple[str, str], Kind] = {(v, k.kind): k for k in KINDS for v in k.api_versions}
+KIND_BY_GVK: dict[tuple[str, str], Kind] = {(version, k.kind): k for k in KINDS for version in k.api_versions}
 """`(apiVersion, kind)` -> Kind."""
 
 AUTOSCALER_CONFIG_MAPS = Kind(
@@ -492,8 +492,8 @@ def kind_of(api_version: str, kind: str) -> Kind | None:
 
     Built-in kinds have changed groups, so any built-in group matches if the object's own has no such kind.
     """
-    known = BY_GROUP_KIND.get((api_version.rpartition("/")[0], kind))
-    return _FIRST_BY_KIND.get(kind) if known is None and is_upstream_group(api_version) else known
+    known_kind = BY_GROUP_KIND.get((api_version.rpartition("/")[0], kind))
+    return _FIRST_BY_KIND.get(kind) if known_kind is None and is_upstream_group(api_version) else known_kind
 
 
 def object_key(obj: TopLevel) -> tuple[str, str]:
@@ -528,7 +528,7 @@ def is_upstream_group(api_version: str) -> bool:
 
 def may_create_pods(api_version: str, kind: str) -> bool:
     """Return whether an ignored kind might create pods: a custom resource, or unknown in a built-in group."""
-    podless = _KINDS_WITHOUT_PODS.get(api_version.rpartition("/")[0])
-    if podless is None:
+    podless_kinds = _KINDS_WITHOUT_PODS.get(api_version.rpartition("/")[0])
+    if podless_kinds is None:
         return not is_upstream_group(api_version)
-    return kind not in podless and kind_of(api_version, kind) is None
+    return kind not in podless_kinds and kind_of(api_version, kind) is None

@@ -40,33 +40,35 @@ def without_manifest(spec: PodSpec) -> PodSpec:
     return PodSpec(*astuple(spec)[:-1])
 
 
-def with_manifest(obj: _T, data: Mapping[str, Any]) -> _T:
+def with_manifest(obj: _T, raw_manifest: Mapping[str, Any]) -> _T:
     """Attach the source document to an object's pod spec or pod template, if it has one."""
     match obj:
         case Pod():
-            return replace(obj, spec=_spec_with_manifest(obj.spec, data))
+            return replace(obj, spec=_spec_with_manifest(obj.spec, raw_manifest))
         case Deployment() | StatefulSet() | DaemonSet() | ReplicaSet() | ReplicationController() | Job() if (
             obj.spec.template is not None
         ):
-            template = _template_with_manifest(obj.spec.template, (data.get("spec") or {}).get("template"))
+            template = _template_with_manifest(
+                obj.spec.template, (raw_manifest.get("spec") or {}).get("template")
+            )
             return replace(obj, spec=replace(obj.spec, template=template))
         case CronJob():
-            job = obj.spec.job_template
-            spec = ((data.get("spec") or {}).get("jobTemplate") or {}).get("spec") or {}
-            template = _template_with_manifest(job.spec.template, spec.get("template"))
-            job = replace(job, spec=replace(job.spec, template=template))
-            return replace(obj, spec=replace(obj.spec, job_template=job))
+            job_template = obj.spec.job_template
+            spec = ((raw_manifest.get("spec") or {}).get("jobTemplate") or {}).get("spec") or {}
+            template = _template_with_manifest(job_template.spec.template, spec.get("template"))
+            job_template = replace(job_template, spec=replace(job_template.spec, template=template))
+            return replace(obj, spec=replace(obj.spec, job_template=job_template))
     return obj
 
 
-def _template_with_manifest(template: PodTemplateSpec, data: object) -> PodTemplateSpec:
+def _template_with_manifest(template: PodTemplateSpec, raw_manifest: object) -> PodTemplateSpec:
     return (
-        replace(template, spec=_spec_with_manifest(template.spec, data))
-        if isinstance(data, Mapping)
+        replace(template, spec=_spec_with_manifest(template.spec, raw_manifest))
+        if isinstance(raw_manifest, Mapping)
         else template
     )
 
 
-def _spec_with_manifest(spec: PodSpec, data: Mapping[str, Any]) -> ManifestPodSpec:
-    values: tuple[Any, ...] = (*astuple(without_manifest(spec)), dict(data))
-    return ManifestPodSpec(*values)
+def _spec_with_manifest(spec: PodSpec, raw_manifest: Mapping[str, Any]) -> ManifestPodSpec:
+    field_values: tuple[Any, ...] = (*astuple(without_manifest(spec)), dict(raw_manifest))
+    return ManifestPodSpec(*field_values)

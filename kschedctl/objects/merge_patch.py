@@ -9,10 +9,10 @@ def merge_patch(target: Any, patch: Any) -> Any:
     """Apply a JSON merge patch: objects are merged, null deletes, and other values replace."""
     if not isinstance(patch, dict):
         return patch
-    merged = dict(target) if isinstance(target, dict) else {}
-    for key, value in patch.items():
-        if value is None:
-            merged.pop(key, None)
+    patched_object = dict(target) if isinstance(target, dict) else {}
+    for field_name, patch_value in patch.items():
+        if patch_value is None:
+            patched_object.pop(field_name, None)
         else:
-            merged[key] = merge_patch(merged.get(key), value)
-    return merged
+            patched_object[field_name] = merge_patch(patched_object.get(field_name), patch_value)
+    return patched_object

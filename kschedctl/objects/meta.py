@@ -72,14 +72,14 @@ class ObjectMeta(KubeObject, frozen=True):
     @property
     def controller(self) -> OwnerReference | None:
         """The controlling owner: the first reference with `controller: true`."""
-        for reference in self.owner_references:
-            if reference.controller:
-                return reference
+        for owner_reference in self.owner_references:
+            if owner_reference.controller:
+                return owner_reference
         return None
 
-    def first_label(self, keys: Sequence[str]) -> str | None:
-        """Return the value of the first of `keys` that is present in the labels."""
-        return next((self.labels[key] for key in keys if key in self.labels), None)
+    def first_label(self, label_keys: Sequence[str]) -> str | None:
+        """Return the value of the first of `label_keys` that is present in the labels."""
+        return next((self.labels[key] for key in label_keys if key in self.labels), None)
 
 
 class LabelSelectorRequirement(KubeObject, frozen=True):

@@ -38,9 +38,9 @@ _DNS_SUBDOMAIN_TEXT: Final = (
 )
 
 
-def too_long_message(limit: int, unit: str = "characters") -> str:
+def too_long_message(max_length: int, length_unit: str = "characters") -> str:
     """Return the API server's length error. The unit that it names depends on the field."""
-    return f"must be no more than {limit} {unit}"
+    return f"must be no more than {max_length} {length_unit}"
 
 
 def byte_length(text: str) -> int:
@@ -48,17 +48,17 @@ def byte_length(text: str) -> int:
     return len(text.encode(errors="surrogatepass"))
 
 
-def dns_label_problems(name: str, unit: str = "characters") -> tuple[str, ...]:
+def dns_label_problems(name: str, length_unit: str = "characters") -> tuple[str, ...]:
     """Return the API server's errors for an RFC 1123 label."""
-    problems = [too_long_message(63, unit)] if byte_length(name) > 63 else []
+    problems = [too_long_message(63, length_unit)] if byte_length(name) > 63 else []
     if not _dns_label_regex.fullmatch(name):
         problems.append("must not contain dots" if _dns_subdomain_regex.fullmatch(name) else _DNS_LABEL_TEXT)
     return tuple(problems)
 
 
-def dns_subdomain_problems(name: str, unit: str = "characters") -> tuple[str, ...]:
+def dns_subdomain_problems(name: str, length_unit: str = "characters") -> tuple[str, ...]:
     """Return the API server's errors for an RFC 1123 subdomain."""
-    problems = [too_long_message(253, unit)] if byte_length(name) > 253 else []
+    problems = [too_long_message(253, length_unit)] if byte_length(name) > 253 else []
     if not _dns_subdomain_regex.fullmatch(name):
         problems.append(_DNS_SUBDOMAIN_TEXT)
     return tuple(problems)
@@ -72,9 +72,12 @@ def label_key_problems(key: str, *, in_bytes: bool = True) -> tuple[str, ...]:
     """
     prefix, slash, name = key.rpartition("/")
     if "/" in prefix:
-        subject = "a valid label key" if in_bytes else "a qualified name"
+        message_subject = "a valid label key" if in_bytes else "a qualified name"
         return (
-            f"{subject} {_QUALIFIED_TEXT} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')",
+            (
+                f"{message_subject} {_QUALIFIED_TEXT} with an optional DNS subdomain "
+                "prefix and '/' (e.g. 'example.com/MyName')"
+            ),
         )
     problems = []
     if slash:

@@ -45,8 +45,8 @@ class NodeSpec(KubeObject, frozen=True):
     @property
     def forbids_resize_preemption(self) -> bool:
         """Whether preemption for in-place resizes is disabled on the node."""
-        policy = self.pod_preemption_policy
-        return policy is not None and bool(policy.disable_resize_preemption)
+        preemption_policy = self.pod_preemption_policy
+        return preemption_policy is not None and bool(preemption_policy.disable_resize_preemption)
 
 
 class ContainerImage(KubeObject, frozen=True):
@@ -84,5 +84,9 @@ def changed_rows(old_nodes: Sequence[Node], new_nodes: Sequence[Node]) -> list[i
     """Return the indices at which the Node object changed, or None if the lists name different nodes."""
     if len(old_nodes) != len(new_nodes):
         return None
-    rows = [row for row, (old, new) in enumerate(zip(old_nodes, new_nodes, strict=True)) if old is not new]
+    rows = [
+        row
+        for row, (old_node, new_node) in enumerate(zip(old_nodes, new_nodes, strict=True))
+        if old_node is not new_node
+    ]
     return rows if all(old_nodes[row].name == new_nodes[row].name for row in rows) else None

@@ -49,13 +49,13 @@ class GroupMatcher:
     """Finds the group of a node among some group names."""
 
     def __init__(self, groups: Iterable[str]) -> None:
-        self._groups: dict[tuple[str | None, ...], set[str]] = {}
+        self._groups_by_lookup_key: dict[tuple[str | None, ...], set[str]] = {}
         for group in groups:
             name = short_group_name(group)
-            self._groups["annotation", name] = {group}
-            for scheme, pattern in _GROUP_NAME_PATTERNS if len(name) <= _MAX_NAME_LENGTH else ():
+            self._groups_by_lookup_key["annotation", name] = {group}
+            for naming_scheme, pattern in _GROUP_NAME_PATTERNS if len(name) <= _MAX_NAME_LENGTH else ():
                 if match := re.fullmatch(pattern, name):
-                    self._groups.setdefault((scheme, *match.groups()), set()).add(group)
+                    self._groups_by_lookup_key.setdefault((naming_scheme, *match.groups()), set()).add(group)
 
     def group_for_node(self, node: Node) -> str | None:
         """Return a node's group, or None if no group or more than one matches."""
@@ -63,12 +63,14 @@ class GroupMatcher:
 
     def group_by_name(self, name: str) -> str | None:
         """Return the only group that has a name, or that belongs to the pool with that name."""
-        schemes = ("annotation", *(scheme for scheme, _ in _GROUP_NAME_PATTERNS))
-        return self._first_unique_match((scheme, short_group_name(name)) for scheme in schemes)
+        naming_schemes = ("annotation", *(naming_scheme for naming_scheme, _ in _GROUP_NAME_PATTERNS))
+        return self._first_unique_match(
+            (naming_scheme, short_group_name(name)) for naming_scheme in naming_schemes
+        )
 
-    def _first_unique_match(self, keys: Iterable[tuple[str | None, ...]]) -> str | None:
-        for key in keys:
-            if len(groups := self._groups.get(key, ())) == 1:
+    def _first_unique_match(self, lookup_keys: Iterable[tuple[str | None, ...]]) -> str | None:
+        for lookup_key in lookup_keys:
+            if len(groups := self._groups_by_lookup_key.get(lookup_key, ())) == 1:
                 return next(iter(groups))
         return None
 
@@ -85,17 +87,19 @@ def _node_lookup_keys(node: Node) -> Iterator[tuple[str | None, ...]]:
         case ["azure:", *_, scale_set, "virtualMachines", _]:
             yield "scale-set", scale_set
     # Without a provider ID, rely on nodes being named after their instances.
-    base, zone = node.name, metadata.first_label((ZONE, BETA_ZONE))
-    while base := _without_suffix(base):
-        yield "gce", zone, base
+    name_prefix, zone = node.name, metadata.first_label((ZONE, BETA_ZONE))
+    while name_prefix := _without_suffix(name_prefix):
+        yield "gce", zone, name_prefix
     if re.fullmatch("0[0-9a-z]{5}", node.name[-6:]):
         yield "scale-set", node.name[:-6]
     yield "aks", metadata.first_label(AKS_POOL)
     yield "aks-vms", metadata.first_label(AKS_POOL), labels.get("node.kubernetes.io/instance-type")
-    machine = annotations.get(_CAPI_MACHINE) or annotations.get(_OPENSHIFT_MACHINE, "").rpartition("/")[2]
-    owner = annotations.get(_CAPI_OWNER) or _without_suffix(machine)
-    yield "machines", owner
-    yield "machine-deployment", _without_suffix(owner)
+    machine_name = (
+        annotations.get(_CAPI_MACHINE) or annotations.get(_OPENSHIFT_MACHINE, "").rpartition("/")[2]
+    )
+    machine_owner_name = annotations.get(_CAPI_OWNER) or _without_suffix(machine_name)
+    yield "machines", machine_owner_name
+    yield "machine-deployment", _without_suffix(machine_owner_name)
 
 
 def _without_suffix(name: str) -> str:

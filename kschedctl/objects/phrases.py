@@ -18,15 +18,15 @@ def format_names(names: Sequence[str], max_names: int = _MAX_NAMES) -> str:
     return join_with_remainder(names[:max_names], len(names))
 
 
-def join_with_remainder(names: Sequence[str], total: int) -> str:
-    """Join `names` names, and append how many of `total` were omitted."""
-    suffix = f" and {total - len(names)} more" if total > len(names) else ""
-    return ", ".join(names) + suffix
+def join_with_remainder(names: Sequence[str], total_count: int) -> str:
+    """Join `names` names, and append how many of `total_count` were omitted."""
+    remainder_suffix = f" and {total_count - len(names)} more" if total_count > len(names) else ""
+    return ", ".join(names) + remainder_suffix
 
 
 def join_with_or(options: Sequence[str]) -> str:
     """Join alternatives: `a`, `a or b`, `a, b or c`."""
-    return " or ".join(part for part in (", ".join(options[:-1]), options[-1]) if part)
+    return " or ".join(phrase_part for phrase_part in (", ".join(options[:-1]), options[-1]) if phrase_part)
 
 
 def missing_object_hint(kind: str, name: str) -> str:
@@ -36,8 +36,8 @@ def missing_object_hint(kind: str, name: str) -> str:
 
 def format_devices(devices: Sequence[str], nodes: Collection[str]) -> str:
     """Name DRA devices given as `pool/name`: `device "full" on n1`. Most pools are named after their node."""
-    pool, location = devices[0].rpartition("/")[0] if devices else "", ""
+    pool, location_suffix = devices[0].rpartition("/")[0] if devices else "", ""
     if pool in nodes and all(device.rpartition("/")[0] == pool for device in devices):
-        devices, location = [device.rpartition("/")[2] for device in devices], f" on {pool}"
-    names = format_names([f'"{device}"' for device in devices], 4)
-    return f"{'devices' if devices[1:] else 'device'} {names}{location}"
+        devices, location_suffix = [device.rpartition("/")[2] for device in devices], f" on {pool}"
+    device_names = format_names([f'"{device}"' for device in devices], 4)
+    return f"{'devices' if devices[1:] else 'device'} {device_names}{location_suffix}"

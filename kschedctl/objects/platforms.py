@@ -94,5 +94,5 @@ class AksScheduler(TopLevel, frozen=True):
 
 def selector_labels(selector: str) -> dict[str, str]:
     """Parse a namespace's node selector, such as `a=b,c=d`."""
-    pairs = (term.partition("=") for term in selector.split(",") if term.strip())
-    return {key.strip(): value.strip() for key, _, value in pairs}
+    label_pairs = (term.partition("=") for term in selector.split(",") if term.strip())
+    return {key.strip(): value.strip() for key, _, value in label_pairs}

@@ -99,8 +99,8 @@ class PodGroupSpec(GroupSpec, frozen=True):
     @property
     def min_count(self) -> int | None:
         """How many members must be scheduled together, or None without a gang policy."""
-        gang = self.scheduling_policy.gang
-        return None if gang is None else gang.min_count
+        gang_policy = self.scheduling_policy.gang
+        return None if gang_policy is None else gang_policy.min_count
 
 
 class PodGroupStatus(KubeObject, frozen=True):
@@ -138,8 +138,8 @@ class CompositePodGroupSpec(GroupSpec, frozen=True):
     @property
     def min_group_count(self) -> int | None:
         """How many child groups must be scheduled together, or None without a gang policy."""
-        gang = self.scheduling_policy.gang
-        return None if gang is None else gang.min_group_count
+        gang_policy = self.scheduling_policy.gang
+        return None if gang_policy is None else gang_policy.min_group_count
 
 
 class CompositePodGroup(TopLevel, frozen=True):

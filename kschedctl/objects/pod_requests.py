@@ -43,7 +43,9 @@ def parse_quantities(resources: ResourceList) -> Resources:
     Raises:
         QuantityError: An entry is not a valid quantity.
     """
-    return {name: parse_quantity(raw).rounded_up_to_milli() for name, raw in resources.items()}
+    return {
+        name: parse_quantity(raw_quantity).rounded_up_to_milli() for name, raw_quantity in resources.items()
+    }
 
 
 def pod_requests(spec: PodSpec) -> Resources:
@@ -90,9 +92,9 @@ def status_matches_spec(spec: PodSpec, status: PodStatus) -> bool:
     containers = (*spec.containers, *spec.init_containers)
     requests = {container.name: container.resources.requests for container in containers}
     for container_status in (*status.container_statuses, *status.init_container_statuses):
-        unchanged: tuple[object, ...] = (requests.get(container_status.name), {})
-        if container_status.allocated_resources not in unchanged or (
-            container_status.resources and container_status.resources.requests not in unchanged
+        unchanged_requests: tuple[object, ...] = (requests.get(container_status.name), {})
+        if container_status.allocated_resources not in unchanged_requests or (
+            container_status.resources and container_status.resources.requests not in unchanged_requests
         ):
             return False
     return len(requests) == len(containers) and not _is_resize_infeasible(status)
@@ -100,25 +102,27 @@ def status_matches_spec(spec: PodSpec, status: PodStatus) -> bool:
 
 def pod_non_zero_requests(spec: PodSpec, status: PodStatus, rules: ResizeRules) -> tuple[int, int]:
     """Return millicores and memory bytes for scoring, using `DEFAULT_REQUESTS` for missing requests."""
-    defaults: Mapping[str, Quantity] = DEFAULT_REQUESTS
+    default_requests: Mapping[str, Quantity] = DEFAULT_REQUESTS
     if not rules.always_defaults and _resized_pod_level(spec, status, rules):
-        requested = _effective_requests(spec, status, rules, {})
-        defaults = {name: default for name, default in DEFAULT_REQUESTS.items() if name not in requested}
-    total = _effective_requests(spec, status, rules, defaults)
-    units = to_saturated_units if rules.saturates else to_resource_units
-    return units(CPU, total.get(CPU, ZERO)), units(MEMORY, total.get(MEMORY, ZERO))
+        effective_requests = _effective_requests(spec, status, rules, {})
+        default_requests = {
+            name: default for name, default in DEFAULT_REQUESTS.items() if name not in effective_requests
+        }
+    resource_totals = _effective_requests(spec, status, rules, default_requests)
+    to_units = to_saturated_units if rules.saturates else to_resource_units
+    return to_units(CPU, resource_totals.get(CPU, ZERO)), to_units(MEMORY, resource_totals.get(MEMORY, ZERO))
 
 
 def spec_before_resize(spec: PodSpec, status: PodStatus) -> PodSpec:
     """Return the spec with the requests that the kubelet has allocated (upstream `podInfoWithAllocatedResources`)."""
-    allocated = {
+    allocated_requests = {
         container.name: container.allocated_resources
         for container in (*status.init_container_statuses, *status.container_statuses)
         if container.allocated_resources or container.is_running
     }
 
     def with_allocated(container: Container) -> Container:
-        requests = allocated.get(container.name, container.resources.requests)
+        requests = allocated_requests.get(container.name, container.resources.requests)
         return replace(container, resources=replace(container.resources, requests=requests))
 
     pod_resources = spec.resources
@@ -137,20 +141,24 @@ def spec_before_resize(spec: PodSpec, status: PodStatus) -> PodSpec:
 
 
 def _effective_requests(
-    spec: PodSpec, status: PodStatus, rules: ResizeRules, defaults: Mapping[str, Quantity]
+    spec: PodSpec, status: PodStatus, resize_rules: ResizeRules, default_requests: Mapping[str, Quantity]
 ) -> Resources:
-    """Return a bound pod's effective requests, with `defaults` as the per-container defaults."""
+    """Return a bound pod's effective requests, with `default_requests` as the per-container defaults."""
     if status_matches_spec(spec, status):
-        return _pod_total(spec, _with_default_requests(_spec_requests, defaults), _pod_level_requests(spec))
-    if rules.max_after_summing:
-        total = _max_of_pod_totals(spec, status, rules, defaults)
+        return _pod_total(
+            spec, _with_default_requests(_spec_requests, default_requests), _pod_level_requests(spec)
+        )
+    if resize_rules.max_after_summing:
+        resource_totals = _max_of_pod_totals(spec, status, resize_rules, default_requests)
     else:
-        total = container_totals(spec, _with_default_requests(_resized_requests(spec, status), defaults))
-        if rules.counts_devices:
-            add_resources(total, device_node_resources(status))
-    total.update(_resized_pod_level(spec, status, rules))
-    add_resources(total, parse_quantities(spec.overhead))
-    return total
+        resource_totals = container_totals(
+            spec, _with_default_requests(_resized_requests(spec, status), default_requests)
+        )
+        if resize_rules.counts_devices:
+            add_resources(resource_totals, device_node_resources(status))
+    resource_totals.update(_resized_pod_level(spec, status, resize_rules))
+    add_resources(resource_totals, parse_quantities(spec.overhead))
+    return resource_totals
 
 
 def fit_score_requests(spec: PodSpec) -> Resources:
@@ -160,55 +168,61 @@ def fit_score_requests(spec: PodSpec) -> Resources:
 
 def device_node_resources(status: PodStatus) -> Resources:
     """Return the node resources that a pod consumes through DRA devices, according to its status."""
-    for entry in status.extra_node_allocatable_resources:
-        if not entry.container_name:
-            return parse_quantities(entry.requests)
-    total: Resources = {}
+    for extra_resources in status.extra_node_allocatable_resources:
+        if not extra_resources.container_name:
+            return parse_quantities(extra_resources.requests)
+    resource_totals: Resources = {}
     for claim in status.node_allocatable_resource_claim_statuses:
-        add_resources(total, {name: parse_quantity(amount) for name, amount in claim.resources.items()})
-        for mapped in claim.mapping:
-            if mapped.quantity is not None:
-                add_resources(total, {mapped.name: parse_quantity(mapped.quantity)})
+        add_resources(
+            resource_totals, {name: parse_quantity(amount) for name, amount in claim.resources.items()}
+        )
+        for mapped_resource in claim.mapping:
+            if mapped_resource.quantity is not None:
+                add_resources(
+                    resource_totals, {mapped_resource.name: parse_quantity(mapped_resource.quantity)}
+                )
         for overhead in claim.overhead:
             amounts = [overhead.per_pod, *[overhead.per_container] * len(claim.containers)]
             for amount in amounts:
-                add_resources(total, {overhead.name: ZERO if amount is None else parse_quantity(amount)})
-    return total
+                add_resources(
+                    resource_totals, {overhead.name: ZERO if amount is None else parse_quantity(amount)}
+                )
+    return resource_totals
 
 
 def requests_with_devices(spec: PodSpec, status: PodStatus) -> Resources:
     """Return the requests in the spec plus the node resources of the devices in the status."""
-    total = container_totals(spec, _spec_requests)
-    add_resources(total, device_node_resources(status))
-    total.update(_pod_level_requests(spec))
-    add_resources(total, parse_quantities(spec.overhead))
-    return total
+    resource_totals = container_totals(spec, _spec_requests)
+    add_resources(resource_totals, device_node_resources(status))
+    resource_totals.update(_pod_level_requests(spec))
+    add_resources(resource_totals, parse_quantities(spec.overhead))
+    return resource_totals
 
 
-def add_resources(total: Resources, entries: Mapping[str, Quantity]) -> None:
+def add_resources(resource_totals: Resources, resource_amounts: Mapping[str, Quantity]) -> None:
     """Add quantities to a total, in place."""
-    for name, quantity in entries.items():
-        total[name] = total[name] + quantity if name in total else quantity
+    for name, quantity in resource_amounts.items():
+        resource_totals[name] = resource_totals[name] + quantity if name in resource_totals else quantity
 
 
 def container_totals(spec: PodSpec, resources_for: Callable[[Container], Resources]) -> Resources:
     """Total `resources_for` over a pod: the larger of the app containers plus sidecars, and the peak during init."""
-    total: Resources = {}
+    resource_totals: Resources = {}
     for container in spec.containers:
-        add_resources(total, resources_for(container))
-    sidecars: Resources = {}
+        add_resources(resource_totals, resources_for(container))
+    sidecar_totals: Resources = {}
     init_peak: Resources = {}
     for container in spec.init_containers:
-        usage = dict(resources_for(container))
+        init_usage = dict(resources_for(container))
         if container.is_sidecar:
-            add_resources(total, usage)
-            add_resources(sidecars, usage)
-            usage = sidecars
+            add_resources(resource_totals, init_usage)
+            add_resources(sidecar_totals, init_usage)
+            init_usage = sidecar_totals
         else:
-            add_resources(usage, sidecars)
-        _max_in_place(init_peak, usage)
-    _max_in_place(total, init_peak)
-    return total
+            add_resources(init_usage, sidecar_totals)
+        _max_in_place(init_peak, init_usage)
+    _max_in_place(resource_totals, init_peak)
+    return resource_totals
 
 
 def to_resource_units(name: str, quantity: Quantity) -> int:
@@ -244,20 +258,22 @@ def is_pod_level_resource(name: str) -> bool:
 
 def host_ports(spec: PodSpec) -> tuple[tuple[str, str, int], ...]:
     """Return `(ip, protocol, port)` for each host port, sidecars first. Other init containers are ignored."""
-    sidecars = (container for container in spec.init_containers if container.is_sidecar)
+    sidecar_containers = (container for container in spec.init_containers if container.is_sidecar)
     return tuple(
         (port.host_ip or "0.0.0.0", port.protocol or "TCP", port.host_port)
-        for container in (*sidecars, *spec.containers)
+        for container in (*sidecar_containers, *spec.containers)
         for port in container.ports
         if port.host_port > 0
     )
 
 
-def _pod_total(spec: PodSpec, requests: Callable[[Container], Resources], pod_level: Resources) -> Resources:
-    total = container_totals(spec, requests)
-    total.update(pod_level)
-    add_resources(total, parse_quantities(spec.overhead))
-    return total
+def _pod_total(
+    spec: PodSpec, requests: Callable[[Container], Resources], pod_level_requests: Resources
+) -> Resources:
+    resource_totals = container_totals(spec, requests)
+    resource_totals.update(pod_level_requests)
+    add_resources(resource_totals, parse_quantities(spec.overhead))
+    return resource_totals
 
 
 def _spec_requests(container: Container) -> Resources:
@@ -265,7 +281,7 @@ def _spec_requests(container: Container) -> Resources:
 
 
 def _max_of_pod_totals(
-    spec: PodSpec, status: PodStatus, rules: ResizeRules, defaults: Mapping[str, Quantity]
+    spec: PodSpec, status: PodStatus, resize_rules: ResizeRules, default_requests: Mapping[str, Quantity]
 ) -> Resources:
     """Return the per-resource maximum of the pod's desired, allocated and actuated totals."""
     statuses = (*status.init_container_statuses, *status.container_statuses)
@@ -274,79 +290,96 @@ def _max_of_pod_totals(
         container_status.name: container_status
         for container_status in reversed((*status.container_statuses, *status.init_container_statuses))
     }
-    infeasible = _is_resize_infeasible(status)
+    is_infeasible = _is_resize_infeasible(status)
 
-    def desired(container: Container) -> Resources:
-        return {} if infeasible else _spec_requests(container)
+    def desired_requests(container: Container) -> Resources:
+        return {} if is_infeasible else _spec_requests(container)
 
-    def allocated(container: Container) -> Resources:
+    def allocated_requests(container: Container) -> Resources:
         container_status = status_by_name.get(container.name)
         if container_status is None or not container_status.allocated_resources:
-            return desired(container)
+            return desired_requests(container)
         return parse_quantities(container_status.allocated_resources)
 
-    def actuated(container: Container) -> Resources:
+    def actuated_requests(container: Container) -> Resources:
         container_status = status_by_name.get(container.name)
         if (
             container_status is None
             or container_status.resources is None
             or not container_status.resources.requests
         ):
-            return allocated(container)
+            return allocated_requests(container)
         return parse_quantities(container_status.resources.requests)
 
-    by_devices = device_node_resources(status) if rules.counts_devices else {}
-    sums = [] if infeasible else [container_totals(spec, _with_default_requests(_spec_requests, defaults))]
-    if not infeasible:
-        add_resources(sums[0], by_devices)
+    device_resources = device_node_resources(status) if resize_rules.counts_devices else {}
+    candidate_totals = (
+        []
+        if is_infeasible
+        else [container_totals(spec, _with_default_requests(_spec_requests, default_requests))]
+    )
+    if not is_infeasible:
+        add_resources(candidate_totals[0], device_resources)
     pod_resources = status.resources
     if (
-        rules.resizes_pod_level
+        resize_rules.resizes_pod_level
         and status.allocated_resources
         and pod_resources is not None
         and pod_resources.requests
     ):
-        sums += _status_totals(spec, status, rules)
-    elif statuses or infeasible:
-        running_spec = _with_removed_containers(spec, status) if rules.counts_removed_containers else spec
+        candidate_totals += _status_totals(spec, status, resize_rules)
+    elif statuses or is_infeasible:
+        running_spec = (
+            _with_removed_containers(spec, status) if resize_rules.counts_removed_containers else spec
+        )
         spec_names = (
             None if running_spec is spec else {c.name for c in (*spec.containers, *spec.init_containers)}
         )
-        sums += [
-            container_totals(running_spec, _with_default_requests(entries, defaults, spec_names))
-            for entries in (allocated, actuated)
+        candidate_totals += [
+            container_totals(running_spec, _with_default_requests(requests_for, default_requests, spec_names))
+            for requests_for in (allocated_requests, actuated_requests)
         ]
-        add_resources(sums[-2], by_devices)
-    return _max_resources(sums, ())
+        add_resources(candidate_totals[-2], device_resources)
+    return _max_resources(candidate_totals, ())
 
 
 def _with_removed_containers(spec: PodSpec, status: PodStatus) -> PodSpec:
     """Append an empty container for each running one that only the status lists."""
 
-    def removed(containers: Iterable[Container], statuses: Iterable[ContainerStatus]) -> list[Container]:
-        names = {container.name for container in containers}
-        return [Container(name=s.name) for s in statuses if s.name not in names and s.is_running]
+    def removed_from(containers: Iterable[Container], statuses: Iterable[ContainerStatus]) -> list[Container]:
+        container_names = {container.name for container in containers}
+        return [
+            Container(name=container_status.name)
+            for container_status in statuses
+            if container_status.name not in container_names and container_status.is_running
+        ]
 
-    main = removed(spec.containers, status.container_statuses)
-    init = removed(spec.init_containers, status.init_container_statuses)
-    if not main and not init:
+    removed_containers = removed_from(spec.containers, status.container_statuses)
+    removed_init_containers = removed_from(spec.init_containers, status.init_container_statuses)
+    if not removed_containers and not removed_init_containers:
         return spec
-    return replace(spec, containers=(*spec.containers, *main), init_containers=(*spec.init_containers, *init))
+    return replace(
+        spec,
+        containers=(*spec.containers, *removed_containers),
+        init_containers=(*spec.init_containers, *removed_init_containers),
+    )
 
 
-def _status_totals(spec: PodSpec, status: PodStatus, rules: ResizeRules) -> list[Resources]:
+def _status_totals(spec: PodSpec, status: PodStatus, resize_rules: ResizeRules) -> list[Resources]:
     """Return the pod's actuated and allocated totals from its status."""
-    overhead = spec.overhead if rules.status_includes_overhead else {}
-    actuated = {} if status.resources is None else status.resources.requests
-    return [_subtract_overhead(actuated, overhead), _subtract_overhead(status.allocated_resources, overhead)]
+    overhead = spec.overhead if resize_rules.status_includes_overhead else {}
+    actuated_requests = {} if status.resources is None else status.resources.requests
+    return [
+        _subtract_overhead(actuated_requests, overhead),
+        _subtract_overhead(status.allocated_resources, overhead),
+    ]
 
 
 def _subtract_overhead(totals: ResourceList, overhead: ResourceList) -> Resources:
-    remaining = parse_quantities(totals)
+    remaining_totals = parse_quantities(totals)
     for name, amount in parse_quantities(overhead).items():
-        if name in remaining:
-            remaining[name] = max(remaining[name] - amount, ZERO)
-    return remaining
+        if name in remaining_totals:
+            remaining_totals[name] = max(remaining_totals[name] - amount, ZERO)
+    return remaining_totals
 
 
 def _resized_requests(spec: PodSpec, status: PodStatus) -> Callable[[Container], Resources]:
@@ -357,13 +390,13 @@ def _resized_requests(spec: PodSpec, status: PodStatus) -> Callable[[Container],
         for container in (*status.container_statuses, *status.init_container_statuses)
         if container.resources is not None and container.name not in plain_init_names
     }
-    infeasible = _is_resize_infeasible(status)
+    is_infeasible = _is_resize_infeasible(status)
 
     def requests(container: Container) -> Resources:
-        desired = _spec_requests(container)
+        desired_requests = _spec_requests(container)
         if container.name not in status_requests:
-            return desired
-        return _max_resources([] if infeasible else [desired], status_requests[container.name])
+            return desired_requests
+        return _max_resources([] if is_infeasible else [desired_requests], status_requests[container.name])
 
     return requests
 
@@ -375,39 +408,47 @@ def _pod_level_requests(spec: PodSpec) -> Resources:
     return {name: quantity for name, quantity in requests.items() if is_pod_level_resource(name)}
 
 
-def _resized_pod_level(spec: PodSpec, status: PodStatus, rules: ResizeRules) -> Resources:
+def _resized_pod_level(spec: PodSpec, status: PodStatus, resize_rules: ResizeRules) -> Resources:
     """Return the effective pod-level requests, which override the container totals."""
     spec_requests = _pod_level_requests(spec)
-    reported = status.resources is not None or (rules.reads_allocated_alone and status.allocated_resources)
-    if not (spec_requests and rules.resizes_pod_level and reported):
+    is_reported = status.resources is not None or (
+        resize_rules.reads_allocated_alone and status.allocated_resources
+    )
+    if not (spec_requests and resize_rules.resizes_pod_level and is_reported):
         return spec_requests
-    desired = [] if _is_resize_infeasible(status) else [spec_requests]
-    effective = _max_resources([*desired, *_status_totals(spec, status, rules)], ())
-    if rules.max_after_summing:
-        return {name: effective[name] for name in effective if is_pod_level_resource(name)}
-    return {name: effective.get(name, ZERO) for name in spec_requests}
+    desired_requests = [] if _is_resize_infeasible(status) else [spec_requests]
+    effective_requests = _max_resources([*desired_requests, *_status_totals(spec, status, resize_rules)], ())
+    if resize_rules.max_after_summing:
+        return {name: effective_requests[name] for name in effective_requests if is_pod_level_resource(name)}
+    return {name: effective_requests.get(name, ZERO) for name in spec_requests}
 
 
 def _is_resize_infeasible(status: PodStatus) -> bool:
-    pending = next((c for c in status.conditions if c.type == RESIZE_PENDING), None)
-    return pending is not None and pending.reason == "Infeasible"
+    pending_condition = next((c for c in status.conditions if c.type == RESIZE_PENDING), None)
+    return pending_condition is not None and pending_condition.reason == "Infeasible"
 
 
 def _with_default_requests(
-    requests: Callable[[Container], Resources], defaults: Mapping[str, Quantity], only: set[str] | None = None
+    requests: Callable[[Container], Resources],
+    default_requests: Mapping[str, Quantity],
+    only_containers: set[str] | None = None,
 ) -> Callable[[Container], Resources]:
-    """Add the `defaults` defaults to each container, or `only` to the containers with these names."""
-    return lambda c: {**defaults, **requests(c)} if only is None or c.name in only else requests(c)
+    """Add the `default_requests` defaults to each container, or `only_containers` to the containers with these names."""
+    return lambda c: (
+        {**default_requests, **requests(c)}
+        if only_containers is None or c.name in only_containers
+        else requests(c)
+    )
 
 
-def _max_resources(parsed: Iterable[Resources], raw: Iterable[ResourceList]) -> Resources:
-    result: Resources = {}
-    for entries in (*parsed, *map(parse_quantities, raw)):
-        _max_in_place(result, entries)
-    return result
+def _max_resources(parsed_lists: Iterable[Resources], raw_lists: Iterable[ResourceList]) -> Resources:
+    max_resources: Resources = {}
+    for resource_amounts in (*parsed_lists, *map(parse_quantities, raw_lists)):
+        _max_in_place(max_resources, resource_amounts)
+    return max_resources
 
 
-def _max_in_place(total: Resources, entries: Resources) -> None:
-    for name, quantity in entries.items():
-        if name not in total or quantity > total[name]:
-            total[name] = quantity
+def _max_in_place(resource_totals: Resources, resource_amounts: Resources) -> None:
+    for name, quantity in resource_amounts.items():
+        if name not in resource_totals or quantity > resource_totals[name]:
+            resource_totals[name] = quantity

@@ -89,14 +89,14 @@ class Quantity(Struct, frozen=True, eq=False):
         """Return the value in units of 10^exponent, rounded away from zero and limited to the int64 range."""
         return clamp_int64(_divide_away_from_zero(self.nano, 10 ** (exponent - _NANO)))
 
-    def _scaled_value(self, target: int) -> int:
-        shift = self.exponent - target
+    def _scaled_value(self, target_exponent: int) -> int:
+        exponent_shift = self.exponent - target_exponent
         if self.is_big_decimal:
-            return _scale_big(self.mantissa, shift)
-        if shift >= 0:
-            scaled = _scale_up(self.mantissa, shift)
-            return wrap_int64(scaled if scaled is not None else 0)
-        return _divide_away_from_zero(self.mantissa, 10**-shift)
+            return _scale_big(self.mantissa, exponent_shift)
+        if exponent_shift >= 0:
+            scaled_mantissa = _scale_up(self.mantissa, exponent_shift)
+            return wrap_int64(scaled_mantissa if scaled_mantissa is not None else 0)
+        return _divide_away_from_zero(self.mantissa, 10**-exponent_shift)
 
     def rounded_up_to_milli(self) -> Quantity:
         """Return the value rounded away from zero to a whole milli, as the API server stores it."""
@@ -106,21 +106,25 @@ class Quantity(Struct, frozen=True, eq=False):
         return Quantity(mantissa, -3, self.family, self.is_big_decimal)
 
     def __add__(self, other: Quantity) -> Quantity:
-        family = other.family if self.is_zero else self.family
+        quantity_format = other.family if self.is_zero else self.family
         if not self.is_big_decimal and not other.is_big_decimal:
             if other.is_zero:
-                return Quantity(self.mantissa, self.exponent, family)
+                return Quantity(self.mantissa, self.exponent, quantity_format)
             if self.is_zero:
-                return Quantity(other.mantissa, other.exponent, family)
+                return Quantity(other.mantissa, other.exponent, quantity_format)
             exponent = min(self.exponent, other.exponent)
-            left = _scale_up_checked(self.mantissa, self.exponent - exponent)
-            right = _scale_up_checked(other.mantissa, other.exponent - exponent)
-            if left is not None and right is not None and INT64_MIN <= left + right <= INT64_MAX:
-                return Quantity(left + right, exponent, family)
+            left_mantissa = _scale_up_checked(self.mantissa, self.exponent - exponent)
+            right_mantissa = _scale_up_checked(other.mantissa, other.exponent - exponent)
+            if (
+                left_mantissa is not None
+                and right_mantissa is not None
+                and INT64_MIN <= left_mantissa + right_mantissa <= INT64_MAX
+            ):
+                return Quantity(left_mantissa + right_mantissa, exponent, quantity_format)
         exponent = min(self.exponent, other.exponent)
         mantissa = self.mantissa * 10 ** (self.exponent - exponent)
         mantissa += other.mantissa * 10 ** (other.exponent - exponent)
-        return Quantity(mantissa, exponent, family, is_big_decimal=True)
+        return Quantity(mantissa, exponent, quantity_format, is_big_decimal=True)
 
     def __neg__(self) -> Quantity:
         return Quantity(-self.mantissa, self.exponent, self.family, self.is_big_decimal)
@@ -152,15 +156,15 @@ class Quantity(Struct, frozen=True, eq=False):
 
 def _scale_up(mantissa: int, digits: int) -> int | None:
     """Return `mantissa * 10^digits` before wrapping, or None if apimachinery returns 0 on this overflow."""
-    product: int = mantissa * 10**digits
-    if digits in (0, 1, 2, 3, 6, 9) or INT64_MIN <= product <= INT64_MAX:
-        return product
+    scaled_mantissa: int = mantissa * 10**digits
+    if digits in (0, 1, 2, 3, 6, 9) or INT64_MIN <= scaled_mantissa <= INT64_MAX:
+        return scaled_mantissa
     return None
 
 
 def _scale_up_checked(mantissa: int, digits: int) -> int | None:
-    product: int = mantissa * 10**digits
-    return product if INT64_MIN <= product <= INT64_MAX else None
+    scaled_mantissa: int = mantissa * 10**digits
+    return scaled_mantissa if INT64_MIN <= scaled_mantissa <= INT64_MAX else None
 
 
 def _divide_away_from_zero(mantissa: int, divisor: int) -> int:
@@ -169,11 +173,11 @@ def _divide_away_from_zero(mantissa: int, divisor: int) -> int:
     return quotient if mantissa >= 0 else -quotient
 
 
-def _scale_big(mantissa: int, shift: int) -> int:
-    if shift >= 0:
-        return wrap_int64(mantissa * 10**shift)
-    divisor = 10**-shift
-    if INT64_MIN <= mantissa < INT64_MAX and -shift < 19:
+def _scale_big(mantissa: int, exponent_shift: int) -> int:
+    if exponent_shift >= 0:
+        return wrap_int64(mantissa * 10**exponent_shift)
+    divisor = 10**-exponent_shift
+    if INT64_MIN <= mantissa < INT64_MAX and -exponent_shift < 19:
         # The 64-bit path truncates and then adds one, which is off by one for negative numbers.
         quotient = truncating_div(mantissa, divisor)
         return quotient + 1 if mantissa != quotient * divisor else quotient
@@ -185,42 +189,51 @@ ZERO: Final = Quantity(0, 0, text="0")
 
 
 @lru_cache(maxsize=65536, typed=True)
-def parse_quantity(raw: str | int | float, max_length: int = MAX_DIGITS) -> Quantity:
+def parse_quantity(raw_quantity: str | int | float, max_length: int = MAX_DIGITS) -> Quantity:
     """Parse a quantity from a JSON string or number.
 
     Raises:
         QuantityError: The value is malformed or longer than `max_length` characters.
     """
-    text = raw.strip() if isinstance(raw, str) else _number_text(raw)
-    if len(text) > max_length:
+    quantity_text = raw_quantity.strip() if isinstance(raw_quantity, str) else _number_text(raw_quantity)
+    if len(quantity_text) > max_length:
         raise QuantityError(f"quantities of more than {max_length:,} digits are not supported")
-    match = _QUANTITY_PATTERN.fullmatch(text)
-    if not text or match is None:
+    match = _QUANTITY_PATTERN.fullmatch(quantity_text)
+    if not quantity_text or match is None:
         raise QuantityError(FORMAT_ERROR)
-    sign, integer, fraction, suffix = match.groups(default="")
-    base, exponent, family = _interpret_suffix(suffix)
-    digits = integer.lstrip("0") or "0"
-    negative = sign == "-"
+    sign, integer_digits, fraction_digits, suffix = match.groups(default="")
+    base, exponent, quantity_format = _interpret_suffix(suffix)
+    digits = integer_digits.lstrip("0") or "0"
+    is_negative = sign == "-"
     if base == 10:
-        exponent10, mantissa10 = exponent - len(fraction), digits + fraction
+        exponent10, mantissa10 = exponent - len(fraction_digits), digits + fraction_digits
         if len(mantissa10) <= _MAX_INT64_DIGITS and exponent10 >= _NANO:
-            canonical = exponent10 % 3 == 0 and not mantissa10.endswith("000") and mantissa10[0] != "0"
+            is_canonical = exponent10 % 3 == 0 and not mantissa10.endswith("000") and mantissa10[0] != "0"
             magnitude = int(mantissa10)
-            return _int64_quantity(magnitude, exponent10, family, negative, text if canonical else None)
-    elif not fraction and 15 - len(digits) - exponent * 3 // 10 - 1 >= 0:
-        canonical = int(digits) % 8 != 0
-        return _int64_quantity(int(digits) << exponent, 0, family, negative, text if canonical else None)
-    if not integer and not fraction:
+            return _int64_quantity(
+                magnitude, exponent10, quantity_format, is_negative, quantity_text if is_canonical else None
+            )
+    elif not fraction_digits and 15 - len(digits) - exponent * 3 // 10 - 1 >= 0:
+        is_canonical = int(digits) % 8 != 0
+        return _int64_quantity(
+            int(digits) << exponent, 0, quantity_format, is_negative, quantity_text if is_canonical else None
+        )
+    if not integer_digits and not fraction_digits:
         raise QuantityError(NUMERIC_ERROR)
     return _big_decimal_quantity(
-        int(Decimal(digits + fraction)), len(fraction), base, exponent, family, negative
+        int(Decimal(digits + fraction_digits)),
+        len(fraction_digits),
+        base,
+        exponent,
+        quantity_format,
+        is_negative,
     )
 
 
-def is_quantity(text: str) -> bool:
+def is_quantity(quantity_text: str) -> bool:
     """Return whether `parse_quantity` accepts a text."""
     try:
-        parse_quantity(text)
+        parse_quantity(quantity_text)
     except QuantityError:
         return False
     return True
@@ -249,33 +262,42 @@ def _interpret_suffix(suffix: str) -> tuple[int, int, QuantityFormat]:
 
 
 def _int64_quantity(
-    magnitude: int, exponent: int, family: QuantityFormat, negative: bool, text: str | None
+    magnitude: int,
+    exponent: int,
+    quantity_format: QuantityFormat,
+    is_negative: bool,
+    quantity_text: str | None,
 ) -> Quantity:
-    mantissa = -magnitude if negative else magnitude
-    return Quantity(mantissa, min(exponent, _MAX_EXPONENT), family, text=text)
+    mantissa = -magnitude if is_negative else magnitude
+    return Quantity(mantissa, min(exponent, _MAX_EXPONENT), quantity_format, text=quantity_text)
 
 
 def _big_decimal_quantity(
-    magnitude: int, decimal_places: int, base: int, exponent: int, family: QuantityFormat, negative: bool
+    magnitude: int,
+    decimal_places: int,
+    base: int,
+    exponent: int,
+    quantity_format: QuantityFormat,
+    is_negative: bool,
 ) -> Quantity:
     if not magnitude:
-        return Quantity(0, 0, family, is_big_decimal=True)
+        return Quantity(0, 0, quantity_format, is_big_decimal=True)
     if base == 2:
         magnitude <<= exponent
         exponent = 0
-    shift = min(exponent, _MAX_EXPONENT) - decimal_places - _NANO
-    if shift >= 0:
-        nano = magnitude * 10**shift
-    elif -shift > len(str(Decimal(magnitude))) + 1:
+    exponent_shift = min(exponent, _MAX_EXPONENT) - decimal_places - _NANO
+    if exponent_shift >= 0:
+        nano = magnitude * 10**exponent_shift
+    elif -exponent_shift > len(str(Decimal(magnitude))) + 1:
         nano = 1
     else:
-        nano = _divide_away_from_zero(magnitude, 10**-shift)
+        nano = _divide_away_from_zero(magnitude, 10**-exponent_shift)
     nanos_per_unit = 10**9
-    if family is QuantityFormat.BINARY and nano > INT64_MAX * nanos_per_unit:
-        return Quantity(-INT64_MAX if negative else INT64_MAX, 0, family, is_big_decimal=True)
-    if family is QuantityFormat.BINARY and nano < nanos_per_unit:
-        family = QuantityFormat.DECIMAL
-    return Quantity(-nano if negative else nano, _NANO, family, is_big_decimal=True)
+    if quantity_format is QuantityFormat.BINARY and nano > INT64_MAX * nanos_per_unit:
+        return Quantity(-INT64_MAX if is_negative else INT64_MAX, 0, quantity_format, is_big_decimal=True)
+    if quantity_format is QuantityFormat.BINARY and nano < nanos_per_unit:
+        quantity_format = QuantityFormat.DECIMAL
+    return Quantity(-nano if is_negative else nano, _NANO, quantity_format, is_big_decimal=True)
 
 
 def _canonical_string(quantity: Quantity) -> str:
@@ -299,11 +321,11 @@ def _canonical_string(quantity: Quantity) -> str:
 
 
 def _canonical_binary(value: int) -> str:
-    power = 0
-    while value % 1024 == 0 and power < len(_BINARY_NAMES) - 1:
+    suffix_index = 0
+    while value % 1024 == 0 and suffix_index < len(_BINARY_NAMES) - 1:
         value //= 1024
-        power += 1
-    return f"{_format_integer(value)}{_BINARY_NAMES[power]}"
+        suffix_index += 1
+    return f"{_format_integer(value)}{_BINARY_NAMES[suffix_index]}"
 
 
 def _format_integer(number: int) -> str:

@@ -37,8 +37,8 @@ class SelectorError(ValueError):
 
 def aggregate_errors(problems: Iterable[str]) -> str:
     """Join error messages like apimachinery's `Aggregate`: deduplicated, in brackets if there are several."""
-    unique = list(dict.fromkeys(problems))
-    return unique[0] if len(unique) == 1 else f"[{', '.join(unique)}]"
+    unique_problems = list(dict.fromkeys(problems))
+    return unique_problems[0] if len(unique_problems) == 1 else f"[{', '.join(unique_problems)}]"
 
 
 class Requirement(Struct, frozen=True):
@@ -59,11 +59,11 @@ class Requirement(Struct, frozen=True):
                 return value is not None
             case "DoesNotExist":
                 return value is None
-        left = None if value is None else parse_int(value)
-        right = parse_int(self.values[0]) if self.values else None
-        if left is None or right is None:
+        label_number = None if value is None else parse_int(value)
+        bound_number = parse_int(self.values[0]) if self.values else None
+        if label_number is None or bound_number is None:
             return False
-        return left > right if self.operator == "Gt" else left < right
+        return label_number > bound_number if self.operator == "Gt" else label_number < bound_number
 
 
 class Selector(Struct, frozen=True, cache_hash=True):
@@ -97,9 +97,12 @@ class NodeTerm(Struct, frozen=True):
 
     def matches(self, labels: Mapping[str, str], name: str) -> bool:
         """Return whether a node with these labels and this name is selected. A field we do not know reads as ""."""
-        if not all(r.accepts(labels.get(r.key)) for r in self.expressions):
+        if not all(requirement.accepts(labels.get(requirement.key)) for requirement in self.expressions):
             return False
-        return not name or all(r.accepts(name if r.key == NODE_NAME_FIELD else "") for r in self.fields)
+        return not name or all(
+            requirement.accepts(name if requirement.key == NODE_NAME_FIELD else "")
+            for requirement in self.fields
+        )
 
 
 def parse_label_selector(selector: LabelSelector | None) -> Selector:
@@ -122,21 +125,23 @@ def parse_label_selector(selector: LabelSelector | None) -> Selector:
     return Selector(tuple(requirements))
 
 
-def parse_node_selector_term(term: NodeSelectorTerm, path: str = "") -> NodeTerm:
-    """Parse a node selector term. `path` is the field path to use in errors.
+def parse_node_selector_term(term: NodeSelectorTerm, field_path: str = "") -> NodeTerm:
+    """Parse a node selector term. `field_path` is the field path to use in errors.
 
     Raises:
         SelectorError: Lists every invalid requirement.
     """
     problems: list[str] = []
-    expressions = _parse_expressions(term.match_expressions, _child_path(path, "matchExpressions"), problems)
-    fields = _parse_fields(term.match_fields, _child_path(path, "matchFields"), problems)
+    expressions = _parse_expressions(
+        term.match_expressions, _child_path(field_path, "matchExpressions"), problems
+    )
+    fields = _parse_fields(term.match_fields, _child_path(field_path, "matchFields"), problems)
     if problems:
         raise SelectorError(problems)
     return NodeTerm(expressions, fields)
 
 
-def parse_node_selector(selector: NodeSelector, path: str = "") -> tuple[NodeTerm, ...]:
+def parse_node_selector(selector: NodeSelector, field_path: str = "") -> tuple[NodeTerm, ...]:
     """Parse a node selector, dropping empty terms because they match nothing.
 
     Raises:
@@ -144,9 +149,9 @@ def parse_node_selector(selector: NodeSelector, path: str = "") -> tuple[NodeTer
     """
     terms: list[NodeTerm] = []
     problems: list[str] = []
-    base = _child_path(path, "nodeSelectorTerms")
+    terms_path = _child_path(field_path, "nodeSelectorTerms")
     for i, term in enumerate(selector.node_selector_terms):
-        _parse_into(terms, problems, term, f"{base}[{i}]")
+        _parse_into(terms, problems, term, f"{terms_path}[{i}]")
     if problems:
         raise SelectorError(problems)
     return tuple(terms)
@@ -161,53 +166,53 @@ def lenient_node_terms(selector: NodeSelector) -> tuple[NodeTerm, ...]:
 
 
 def parse_preferred_terms(
-    preferred: Sequence[PreferredSchedulingTerm], path: str = ""
+    preferred_terms: Sequence[PreferredSchedulingTerm], field_path: str = ""
 ) -> tuple[tuple[int, NodeTerm], ...]:
     """Parse preferred terms into `(weight, term)` pairs, skipping empty and zero-weight terms.
 
     Raises:
         SelectorError: Lists every invalid requirement in the remaining terms.
     """
-    weighted: list[tuple[int, NodeTerm]] = []
+    weighted_terms: list[tuple[int, NodeTerm]] = []
     problems: list[str] = []
-    for i, preference in enumerate(preferred):
+    for i, preference in enumerate(preferred_terms):
         terms: list[NodeTerm] = []
         if preference.weight:
-            _parse_into(terms, problems, preference.preference, f"{path}[{i}]")
-        weighted += [(preference.weight, term) for term in terms]
+            _parse_into(terms, problems, preference.preference, f"{field_path}[{i}]")
+        weighted_terms += [(preference.weight, term) for term in terms]
     if problems:
         raise SelectorError(problems)
-    return tuple(weighted)
+    return tuple(weighted_terms)
 
 
-def _child_path(path: str, child: str) -> str:
-    return f"{path}.{child}" if path else child
+def _child_path(field_path: str, child_name: str) -> str:
+    return f"{field_path}.{child_name}" if field_path else child_name
 
 
-def _invalid_error(path: str, value: object, detail: str) -> str:
-    return f"{path}: {invalid_value(value, detail)}"
+def _invalid_error(field_path: str, value: object, error_detail: str) -> str:
+    return f"{field_path}: {invalid_value(value, error_detail)}"
 
 
-def _unsupported_error(path: str, value: str, supported: Sequence[str]) -> str:
-    return f"{path}: {unsupported_value(value, supported)}"
+def _unsupported_error(field_path: str, value: str, supported_values: Sequence[str]) -> str:
+    return f"{field_path}: {unsupported_value(value, supported_values)}"
 
 
-def _parse_into(terms: list[NodeTerm], problems: list[str], term: NodeSelectorTerm, path: str) -> None:
+def _parse_into(terms: list[NodeTerm], problems: list[str], term: NodeSelectorTerm, field_path: str) -> None:
     """Append the parsed term, or its problems; an empty term is dropped."""
     if not term.match_expressions and not term.match_fields:
         return
     try:
-        terms.append(parse_node_selector_term(term, path))
+        terms.append(parse_node_selector_term(term, field_path))
     except SelectorError as error:
         problems += error.problems
 
 
 def _parse_expressions(
-    expressions: Sequence[NodeSelectorRequirement], path: str, problems: list[str]
+    expressions: Sequence[NodeSelectorRequirement], field_path: str, problems: list[str]
 ) -> tuple[Requirement, ...]:
-    parsed = []
+    parsed_requirements = []
     for i, expression in enumerate(expressions):
-        item_path = f"{path}[{i}]"
+        item_path = f"{field_path}[{i}]"
         if expression.operator not in _NODE_OPERATORS:
             problems.append(
                 _unsupported_error(_child_path(item_path, "operator"), expression.operator, _NODE_OPERATORS)
@@ -215,16 +220,16 @@ def _parse_expressions(
             continue
         requirement = Requirement(expression.key, expression.operator, expression.values)
         problems += _requirement_problems(requirement, item_path)
-        parsed.append(requirement)
-    return tuple(parsed)
+        parsed_requirements.append(requirement)
+    return tuple(parsed_requirements)
 
 
 def _parse_fields(
-    fields: Sequence[NodeSelectorRequirement], path: str, problems: list[str]
+    fields: Sequence[NodeSelectorRequirement], field_path: str, problems: list[str]
 ) -> tuple[Requirement, ...]:
-    parsed = []
+    parsed_requirements = []
     for i, field in enumerate(fields):
-        item_path = f"{path}[{i}]"
+        item_path = f"{field_path}[{i}]"
         if field.operator not in _FIELD_OPERATORS:
             problems.append(
                 _unsupported_error(_child_path(item_path, "operator"), field.operator, _FIELD_OPERATORS)
@@ -233,17 +238,19 @@ def _parse_fields(
             problems.append(
                 _invalid_error(_child_path(item_path, "values"), field.values, "must have one element")
             )
-        parsed.append(Requirement(field.key, field.operator, field.values))
-    return tuple(parsed)
+        parsed_requirements.append(Requirement(field.key, field.operator, field.values))
+    return tuple(parsed_requirements)
 
 
-def _requirement_problems(requirement: Requirement, path: str) -> list[str]:
+def _requirement_problems(requirement: Requirement, field_path: str) -> list[str]:
     """Return the errors, with field paths, for a requirement whose operator is valid."""
     values, operator = requirement.values, requirement.operator
     problems = []
     if key_problems := label_key_problems(requirement.key):
-        problems.append(_invalid_error(_child_path(path, "key"), requirement.key, "; ".join(key_problems)))
-    values_path = _child_path(path, "values")
+        problems.append(
+            _invalid_error(_child_path(field_path, "key"), requirement.key, "; ".join(key_problems))
+        )
+    values_path = _child_path(field_path, "values")
     if operator in ("In", "NotIn") and not values:
         problems.append(
             _invalid_error(values_path, values, "for 'in', 'notin' operators, values set can't be empty")
@@ -261,15 +268,15 @@ def _requirement_problems(requirement: Requirement, path: str) -> list[str]:
     return problems
 
 
-def _integer_problems(values: Sequence[str], path: str) -> list[str]:
+def _integer_problems(values: Sequence[str], field_path: str) -> list[str]:
     problems = []
     if len(values) != 1:
-        detail = "for 'Gt', 'Lt' operators, exactly one value is required"
-        problems.append(_invalid_error(path, tuple(values), detail))
+        error_detail = "for 'Gt', 'Lt' operators, exactly one value is required"
+        problems.append(_invalid_error(field_path, tuple(values), error_detail))
     for i, value in enumerate(values):
         if parse_int(value) is None:
-            detail = "for 'Gt', 'Lt' operators, the value must be an integer"
-            problems.append(_invalid_error(f"{path}[{i}]", value, detail))
+            error_detail = "for 'Gt', 'Lt' operators, the value must be an integer"
+            problems.append(_invalid_error(f"{field_path}[{i}]", value, error_detail))
     return problems
 
 
@@ -278,7 +285,7 @@ def _equality_requirement(key: str, value: str) -> Requirement:
     return _validated(Requirement(key, "In", (value,)), "")
 
 
-def _validated(requirement: Requirement, path: str) -> Requirement:
-    if problems := _requirement_problems(requirement, path):
+def _validated(requirement: Requirement, field_path: str) -> Requirement:
+    if problems := _requirement_problems(requirement, field_path):
         raise SelectorError(problems)
     return requirement

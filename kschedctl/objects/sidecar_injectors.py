@@ -36,9 +36,13 @@ class Injector(Struct, frozen=True, eq=False):
     request_annotations: Mapping[str, str]
 
 
-def _parse_toggle(values: Mapping[str, str], key: str) -> bool | None:
-    value = values.get(key)
-    return value.lower() in ("true", "t", "1", "y", "yes", "on", "enabled", "ingress") if value else None
+def _parse_toggle(settings: Mapping[str, str], toggle_key: str) -> bool | None:
+    toggle_text = settings.get(toggle_key)
+    return (
+        toggle_text.lower() in ("true", "t", "1", "y", "yes", "on", "enabled", "ingress")
+        if toggle_text
+        else None
+    )
 
 
 def _istio_applies(pod: Pod, namespace: ObjectMeta) -> bool | None:
@@ -103,5 +107,5 @@ INJECTION_LABELS: Final = (_ISTIO, _ISTIO_NAMESPACE)
 """The labels whose values matter."""
 INJECTION_ANNOTATIONS: Final = (
     *(_ISTIO, _LINKERD, _VAULT, _VAULT_INIT, _VAULT_INIT_ONLY, _DAPR),
-    *(key for injector in INJECTORS for key in injector.request_annotations.values()),
+    *(toggle_key for injector in INJECTORS for toggle_key in injector.request_annotations.values()),
 )

@@ -68,15 +68,17 @@ class _Workload(msgspec.Struct):
     spec: _WorkloadSpec
 
 
-def with_digest(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview | None) -> _T:
+def with_digest(obj: _T, raw_workload: Mapping[str, Any] | msgspec.Raw | memoryview | None) -> _T:
     """Return a workload with the digest of the template in its source data, and any other object unchanged."""
     if not isinstance(obj, ROLLOUT_KINDS) or obj.spec.template.kschedctl_digest:
         return obj
     try:
-        if source is None or isinstance(source, Mapping):
-            digest = UNKNOWN_DIGEST if source is None else compute_digest(source["spec"]["template"])
+        if raw_workload is None or isinstance(raw_workload, Mapping):
+            digest = (
+                UNKNOWN_DIGEST if raw_workload is None else compute_digest(raw_workload["spec"]["template"])
+            )
         else:
-            digest = compute_digest(msgspec.json.decode(source, type=_Workload).spec.template)
+            digest = compute_digest(msgspec.json.decode(raw_workload, type=_Workload).spec.template)
     except (KeyError, TypeError, ValueError, RecursionError):
         return obj
     return replace(obj, spec=replace(obj.spec, template=replace(obj.spec.template, kschedctl_digest=digest)))
@@ -92,15 +94,19 @@ def compute_digest(template: Mapping[str, Any]) -> str:
 def ignored_fields(template: Mapping[str, Any]) -> object:
     """Return the fields of a template that the digest covers, without default values."""
     spec, metadata = template.get("spec") or {}, template.get("metadata") or {}
-    fields = {name: value for name, value in spec.items() if name not in _TYPED_POD_FIELDS}
-    fields["serviceAccountName"] = spec.get("serviceAccountName") or spec.get("serviceAccount")
-    fields["annotations"] = {k: v for k, v in (metadata.get("annotations") or {}).items() if k != _RESTARTED}
+    digest_fields = {name: value for name, value in spec.items() if name not in _TYPED_POD_FIELDS}
+    digest_fields["serviceAccountName"] = spec.get("serviceAccountName") or spec.get("serviceAccount")
+    digest_fields["annotations"] = {
+        annotation_key: annotation_value
+        for annotation_key, annotation_value in (metadata.get("annotations") or {}).items()
+        if annotation_key != _RESTARTED
+    }
     for name in _CONTAINER_LISTS:
-        fields[name] = {
+        digest_fields[name] = {
             index: _ignored_container_fields(container or {})
             for index, container in enumerate(spec.get(name) or ())
         }
-    return _normalized(fields)
+    return _normalized(digest_fields)
 
 
 def canonical_spec(spec: PodSpec) -> object:
@@ -115,28 +121,35 @@ def canonical_spec(spec: PodSpec) -> object:
 
 
 def _ignored_container_fields(container: Mapping[str, Any]) -> dict[str, Any]:
-    fields = {name: value for name, value in container.items() if name not in _TYPED_CONTAINER_FIELDS}
+    digest_fields = {name: value for name, value in container.items() if name not in _TYPED_CONTAINER_FIELDS}
     name, _, digest = (container.get("image") or "").rpartition("/")[2].partition("@")
     tag = name.partition(":")[2] or ("" if digest else "latest")
-    if fields.get("imagePullPolicy") == ("Always" if tag == "latest" else "IfNotPresent"):
-        del fields["imagePullPolicy"]
-    return fields
+    if digest_fields.get("imagePullPolicy") == ("Always" if tag == "latest" else "IfNotPresent"):
+        del digest_fields["imagePullPolicy"]
+    return digest_fields
 
 
 def _normalized(value: object, name: object = "") -> object:
     """Drop defaults and empty values. Return None if nothing remains."""
     if not isinstance(value, (str, int)):
         if isinstance(value, (dict, Mapping)):
-            fields: dict[str, object] = {}
+            digest_fields: dict[str, object] = {}
             has_quantities = name in _RESOURCE_LISTS
-            for key, item in value.items():
-                if item.__class__ is str and item and not has_quantities and key not in _NORMALIZED_FIELDS:
-                    fields[str(key)] = item
-                elif (normalized := _normalized(item, "quantity" if has_quantities else key)) is not None:
-                    fields[str(key)] = normalized
-            return fields or None
+            for key, nested_value in value.items():
+                if (
+                    nested_value.__class__ is str
+                    and nested_value
+                    and not has_quantities
+                    and key not in _NORMALIZED_FIELDS
+                ):
+                    digest_fields[str(key)] = nested_value
+                elif (
+                    normalized_value := _normalized(nested_value, "quantity" if has_quantities else key)
+                ) is not None:
+                    digest_fields[str(key)] = normalized_value
+            return digest_fields or None
         if isinstance(value, (list, tuple)):
-            return [_normalized(item) for item in value] or None
+            return [_normalized(nested_value) for nested_value in value] or None
     if value == "" or (name in _DEFAULTS and value in _DEFAULTS[name]):
         return None
     if name in _QUANTITY_FIELDS and value is not None:

@@ -34,7 +34,7 @@ def tolerates(toleration: Toleration, taint: Taint, *, allow_comparison: bool = 
 
 def is_tolerated(tolerations: Iterable[Toleration], taint: Taint, *, allow_comparison: bool = False) -> bool:
     """Return whether any of the tolerations tolerates the taint."""
-    return any(tolerates(t, taint, allow_comparison=allow_comparison) for t in tolerations)
+    return any(tolerates(toleration, taint, allow_comparison=allow_comparison) for toleration in tolerations)
 
 
 def _compare_numeric_values(toleration: Toleration, taint: Taint) -> bool:

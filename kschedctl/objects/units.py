@@ -30,26 +30,27 @@ def format_distinct_amounts(resource: str, amounts: Iterable[int]) -> list[str]:
     Amounts that would round to the same text use smaller units, down to bytes: `7168Mi` and `7167Mi` instead
     of `7Gi` twice. Equal amounts always get equal text.
     """
-    ordered = list(amounts)
-    default_texts = [_format_in_unit(resource, amount, 0) for amount in ordered]
-    if len(set(default_texts)) == len(set(ordered)):
+    amount_list = list(amounts)
+    default_texts = [_format_in_unit(resource, amount, 0) for amount in amount_list]
+    if len(set(default_texts)) == len(set(amount_list)):
         return default_texts
-    extra_precision = dict.fromkeys(ordered, 0)
+    extra_precision = dict.fromkeys(amount_list, 0)
     while True:
-        texts = {
-            amount: _format_in_unit(resource, amount, steps) for amount, steps in extra_precision.items()
+        text_by_amount = {
+            amount: _format_in_unit(resource, amount, precision_steps)
+            for amount, precision_steps in extra_precision.items()
         }
-        count = Counter(texts.values())
-        colliding = [amount for amount, text in texts.items() if count[text] > 1]
-        if not colliding:
-            return [texts[amount] for amount in ordered]
-        for amount in colliding:
+        text_counts = Counter(text_by_amount.values())
+        colliding_amounts = [amount for amount, text in text_by_amount.items() if text_counts[text] > 1]
+        if not colliding_amounts:
+            return [text_by_amount[amount] for amount in amount_list]
+        for amount in colliding_amounts:
             extra_precision[amount] += 1
 
 
-def format_subtraction(resource: str, larger: int, smaller: int) -> list[str]:
+def format_subtraction(resource: str, larger_amount: int, smaller_amount: int) -> list[str]:
     """Format two amounts so that their difference adds up: `2312Mi` and `2048Mi`, not `2.3Gi` and `2Gi`."""
-    amounts, unit = (larger, smaller), _default_unit_index(larger - smaller)
+    amounts, unit = (larger_amount, smaller_amount), _default_unit_index(larger_amount - smaller_amount)
     if all(
         amount * 10 % 1024 ** _default_unit_index(amount) == 0 for amount in amounts
     ):  # nothing is rounded
@@ -82,25 +83,25 @@ def _format_in_unit(resource: str, amount: int, extra_precision: int) -> str:
 
 
 def _format_milli(amount: int) -> str:
-    whole, rest = divmod(abs(amount), 1000)
-    return f"{_sign(amount)}{whole}{f'.{rest:03}'.rstrip('0').rstrip('.')}"
+    whole_cores, millicores = divmod(abs(amount), 1000)
+    return f"{_sign(amount)}{whole_cores}{f'.{millicores:03}'.rstrip('0').rstrip('.')}"
 
 
 def _format_bytes(amount: int, extra_precision: int) -> str:
     """Format bytes with a binary suffix and at most one decimal: `512Mi`, `3.5Gi`."""
-    step = max(0, _default_unit_index(abs(amount)) - extra_precision)
-    if not step:
+    unit_index = max(0, _default_unit_index(abs(amount)) - extra_precision)
+    if not unit_index:
         unit = "" if not amount else " byte" if abs(amount) == 1 else " bytes"
         return f"{amount}{unit}"
-    return f"{_sign(amount)}{f'{abs(amount) / 1024**step:.1f}'.removesuffix('.0')}{_BINARY_SUFFIXES[step]}"
+    return f"{_sign(amount)}{f'{abs(amount) / 1024**unit_index:.1f}'.removesuffix('.0')}{_BINARY_SUFFIXES[unit_index]}"
 
 
-def _default_unit_index(size: int) -> int:
+def _default_unit_index(byte_count: int) -> int:
     """Return the unit in which the number is at least 1, as rounded, and below 1024."""
-    step = 0
-    while step < len(_BINARY_SUFFIXES) - 1 and round(size / 1024**step, 1) >= 1024:
-        step += 1
-    return step
+    unit_index = 0
+    while unit_index < len(_BINARY_SUFFIXES) - 1 and round(byte_count / 1024**unit_index, 1) >= 1024:
+        unit_index += 1
+    return unit_index
 
 
 def _sign(amount: int) -> str:

@@ -45,35 +45,37 @@ def with_changes_applied(
     if not changes:
         return cluster
     options = SimulationOptions(changes=changes, change_texts=change_texts)
-    prepared = PreparedSimulation(cluster, options, ManifestSet())
-    requested_changes, texts = changes, tuple(prepared.change_texts)
-    priorities = (
+    prepared_simulation = PreparedSimulation(cluster, options, ManifestSet())
+    requested_changes, applied_change_texts = changes, tuple(prepared_simulation.change_texts)
+    priority_changes = (
         tuple(change for change in requested_changes if isinstance(change, Prioritize))
         if may_target_manifests
         else ()
     )
-    if priorities:
+    if priority_changes:
         original_state = ApiState(cluster.objects)
         changes = [
             change
             for change in requested_changes
-            if change not in priorities or object_exists(original_state, change.reference)
+            if change not in priority_changes or object_exists(original_state, change.reference)
         ]
-    plan = prepared.plan(changes=changes)
-    simulator = start_simulator(cluster.session, prepared.scheduling, plan, pending=False)
-    simulator.settle()
-    objects = simulator.objects()
-    settled = SettledCluster(
-        cluster.input, SimulationResult(simulator, plan, cluster.session), is_preparation=True
+    simulation_spec = prepared_simulation.plan(changes=changes)
+    simulator = start_simulator(
+        cluster.session, prepared_simulation.scheduling, simulation_spec, pending=False
     )
-    caveats = (*cluster.change_caveats, *cluster.caveats(settled))
+    simulator.settle()
+    settled_objects = simulator.objects()
+    settled_cluster = SettledCluster(
+        cluster.input, SimulationResult(simulator, simulation_spec, cluster.session), is_preparation=True
+    )
+    caveats = (*cluster.change_caveats, *cluster.caveats(settled_cluster))
     if new_nodes := simulator.api_state.scale_up.nodes:
-        texts += (f"{new_nodes[0].autoscaler} adds {plural(len(new_nodes), 'node')}",)
+        applied_change_texts += (f"{new_nodes[0].autoscaler} adds {plural(len(new_nodes), 'node')}",)
     changed_cluster: Cluster = replace(
         cluster,
-        objects=objects,
-        changes=texts,
-        priorities=priorities,
+        objects=settled_objects,
+        changes=applied_change_texts,
+        priorities=priority_changes,
         change_caveats=caveats,
         autoscaling=simulator.api_state.autoscaling,
     )

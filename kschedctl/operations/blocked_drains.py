@@ -31,65 +31,83 @@ _MAX_DRAINS_WITH_FIXES: Final = 3
 
 
 def with_drain_advice(
-    check: ExpectationResult,
-    upgradable: UpgradableExpectation | None,
-    result: SimulationResult,
+    check_result: ExpectationResult,
+    upgrade_expectation: UpgradableExpectation | None,
+    simulation_result: SimulationResult,
     cluster: Cluster,
     manifest_set: ManifestSet,
 ) -> ExpectationResult:
     """Add the pods' reasons and the next steps of `drain` to a check whose findings are about drains."""
-    findings, reports = check.findings, list[Drain]()
-    for nodes in dict.fromkeys(finding.drained for finding in findings if finding.drained):
-        with ExitStack() as forks:
-            drain_result = _repeat_drain(result, nodes, upgradable if check.upgrade else None, forks)
-            findings = tuple(
-                _with_explained_pod(f, drain_result) if f.drained == nodes else f for f in findings
+    violations, drain_reports = check_result.findings, list[Drain]()
+    for nodes in dict.fromkeys(violation.drained for violation in violations if violation.drained):
+        with ExitStack() as fork_stack:
+            drain_result = _repeat_drain(
+                simulation_result, nodes, upgrade_expectation if check_result.upgrade else None, fork_stack
+            )
+            violations = tuple(
+                _with_explained_pod(listed_violation, drain_result)
+                if listed_violation.drained == nodes
+                else listed_violation
+                for listed_violation in violations
             )
             # Pods without a controller always get the same advice, which must not crowd out other fixes.
             only_unmanaged = bool(drain_result.unmanaged_pods) and not (
                 drain_result.pdb_blocked_pods or drain_result.unscheduled or drain_result.returning_pods
             )
-            is_repeat = only_unmanaged and any(report.treated("refuse") for report in reports)
-            if check.smallest_surge is None and len(reports) < _MAX_DRAINS_WITH_FIXES and not is_repeat:
+            is_repeat = only_unmanaged and any(report.treated("refuse") for report in drain_reports)
+            if (
+                check_result.smallest_surge is None
+                and len(drain_reports) < _MAX_DRAINS_WITH_FIXES
+                and not is_repeat
+            ):
                 add_suggestions(drain_result, cluster, drain_result.nodes, manifest_set)
                 report = drain_report(
                     drain_result,
                     head_of(cluster),
                     after_removal=find_pending_until_node_removal(drain_result),
                 )
-                reports.append(
+                drain_reports.append(
                     replace(report, suggestions=pdb_fix_reports(pdb_fixes(drain_result, DrainOptions())))
                 )
-    steps = drain_steps(reports)
-    if check.upgrade is not None and check.smallest_surge is not None:
-        steps.append(surge_step(check.smallest_surge, check.upgrade.steps[-1].pool.strategy.name))
-    return replace(check, findings=findings, next_steps=tuple(steps))
+    next_steps = drain_steps(drain_reports)
+    if check_result.upgrade is not None and check_result.smallest_surge is not None:
+        next_steps.append(
+            surge_step(check_result.smallest_surge, check_result.upgrade.steps[-1].pool.strategy.name)
+        )
+    return replace(check_result, findings=violations, next_steps=tuple(next_steps))
 
 
 def _repeat_drain(
-    result: SimulationResult, nodes: tuple[str, ...], upgrade: UpgradableExpectation | None, forks: ExitStack
+    simulation_result: SimulationResult,
+    nodes: tuple[str, ...],
+    upgrade_expectation: UpgradableExpectation | None,
+    fork_stack: ExitStack,
 ) -> DrainSimulation:
-    """Drain or upgrade again. The fork that fails stays open in `forks`, because fixes are verified in it."""
+    """Drain or upgrade again. The fork that fails stays open in `fork_stack`, because fixes are verified in it."""
 
-    def start() -> AbstractContextManager[Simulator]:
-        forks.close()
-        fork = forks.enter_context(result.simulator.fork())
-        fork.reporting = ReportingOptions(result.simulator.reporting.inspect)
-        return nullcontext(fork)
+    def start_fork() -> AbstractContextManager[Simulator]:
+        fork_stack.close()
+        forked_simulator = fork_stack.enter_context(simulation_result.simulator.fork())
+        forked_simulator.reporting = ReportingOptions(simulation_result.simulator.reporting.inspect)
+        return nullcontext(forked_simulator)
 
-    if upgrade is None:
-        with start() as fork:
-            return DrainSimulation(fork, result.spec, result.session, nodes)
-    trials = UpgradeTrials(start, result.spec, result.session, [upgrade.nodes])
-    return trials.run(UpgradeSettings(upgrade.max_surge, upgrade.max_unavailable))
+    if upgrade_expectation is None:
+        with start_fork() as forked_simulator:
+            return DrainSimulation(forked_simulator, simulation_result.spec, simulation_result.session, nodes)
+    upgrade_trials = UpgradeTrials(
+        start_fork, simulation_result.spec, simulation_result.session, [upgrade_expectation.nodes]
+    )
+    return upgrade_trials.run(
+        UpgradeSettings(upgrade_expectation.max_surge, upgrade_expectation.max_unavailable)
+    )
 
 
-def _with_explained_pod(finding: Violation, drain_result: DrainSimulation) -> Violation:
-    if (original := finding.task) is None:
-        return finding
+def _with_explained_pod(violation: Violation, drain_result: DrainSimulation) -> Violation:
+    if (original_pod := violation.task) is None:
+        return violation
     matching_pods = (
         tracked_pod
         for tracked_pod in drain_result.unscheduled
-        if (tracked_pod.workload, tracked_pod.cause) == (original.workload, original.cause)
+        if (tracked_pod.workload, tracked_pod.cause) == (original_pod.workload, original_pod.cause)
     )
-    return replace(finding, task=next(matching_pods, original))
+    return replace(violation, task=next(matching_pods, original_pod))

@@ -98,99 +98,121 @@ def capacity(
             is below 1.
         InputError: The manifests are invalid.
     """
-    target, changes = question.target, question.changes
-    if target is not None and target < 1:
-        raise UsageError(f"the target must be at least 1, got {target}")
-    prepared = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
-    manifest_set, header = prepared.release, prepared.head
+    target_sets, changes = question.target, question.changes
+    if target_sets is not None and target_sets < 1:
+        raise UsageError(f"the target must be at least 1, got {target_sets}")
+    prepared_simulation = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
+    manifest_set, report_header = prepared_simulation.release, prepared_simulation.head
     ignored_hook_ids = ignored_hooks(manifest_set.objects, cluster.objects, finished=True)
-    long_running = replace(
-        manifest_set, objects=tuple(obj for obj in manifest_set.objects if id(obj) not in ignored_hook_ids)
+    long_running_manifests = replace(
+        manifest_set,
+        objects=tuple(
+            api_object for api_object in manifest_set.objects if id(api_object) not in ignored_hook_ids
+        ),
     )
-    replica_sources = _replica_sources(cluster, long_running, question)
+    replica_sources = _replica_sources(cluster, long_running_manifests, question)
     counted_ids = {id(replica_source.source) for replica_source in replica_sources}
     fill_request = FillRequest(
         wanted=replica_sources,
         max_sets=question.limit,
-        past_room=target is not None,
+        past_room=target_sets is not None,
         headroom=question.headroom,
         place_pending=question.place_pending,
         changes=changes,
-        other_objects=[obj for obj in long_running.objects if id(obj) not in counted_ids],
-        target_sets=target,
+        other_objects=[
+            api_object for api_object in long_running_manifests.objects if id(api_object) not in counted_ids
+        ],
+        target_sets=target_sets,
     )
-    explain, of_changes = make_explainer(header, every_failure=True), list[Caveat]()
+    explain_decision, change_caveats = make_explainer(report_header, every_failure=True), list[Caveat]()
 
     def check_changes(result: SimulationResult) -> None:
-        of_changes.extend(cluster.caveats(SettledCluster(cluster.input, result, is_preparation=True)))
+        change_caveats.extend(cluster.caveats(SettledCluster(cluster.input, result, is_preparation=True)))
 
-    counter = CapacityCounter(cluster.session, prepared.scheduling, lambda session: explain)
-    capacity_result = counter.count_capacity(fill_request, check_changes)
+    capacity_counter = CapacityCounter(
+        cluster.session, prepared_simulation.scheduling, lambda session: explain_decision
+    )
+    capacity_result = capacity_counter.count_capacity(fill_request, check_changes)
     node_additions = [node_type for _, node_type in question.shapes]
-    templates = [node_type.template for node_type in node_additions if node_type.template is not None]
-    check_resources(question.headroom, [*capacity_result.session.cluster.nodes.objects, *templates])
-    reaches = list(_autoscaler_reaches(replica_sources, capacity_result))
+    node_templates = [node_type.template for node_type in node_additions if node_type.template is not None]
+    check_resources(question.headroom, [*capacity_result.session.cluster.nodes.objects, *node_templates])
+    autoscaler_reaches = list(_autoscaler_reaches(replica_sources, capacity_result))
     if (
-        target is None
+        target_sets is None
         and len(replica_sources) == 1
-        and reaches
+        and autoscaler_reaches
         and any(map(_is_autoscaler, question.references))
     ):
-        target = max(
-            math.ceil((reaches[0].maximum - reaches[0].running) / replica_sources[0].pods_per_set), 0
+        target_sets = max(
+            math.ceil(
+                (autoscaler_reaches[0].maximum - autoscaler_reaches[0].running)
+                / replica_sources[0].pods_per_set
+            ),
+            0,
         )
     target_result = None
-    if target is not None:
+    if target_sets is not None:
         current_sets = capacity_result.fill_result.sets
         missing_nodes = None
-        if current_sets < target and node_additions:
-            missing_nodes = counter.find_missing_nodes(
-                fill_request, target, node_additions, current_sets, observer
+        if current_sets < target_sets and node_additions:
+            missing_nodes = capacity_counter.find_missing_nodes(
+                fill_request, target_sets, node_additions, current_sets, observer
             )
         for node_type in (
-            node_additions if current_sets >= target else ()
+            node_additions if current_sets >= target_sets else ()
         ):  # report an unknown node name even if no node is needed
             node_type.apply(ApiState(capacity_result.session.objects))
         target_result = target_report(
-            target, current_sets, [name for name, _ in question.shapes], missing_nodes
+            target_sets, current_sets, [name for name, _ in question.shapes], missing_nodes
         )
-    groups = _existing_pod_groups(replica_sources, cluster, manifest_set)
-    group = (
-        next(iter(groups)) if len(groups) == 1 and all(map(_references_pod_group, replica_sources)) else None
+    pod_groups = _existing_pod_groups(replica_sources, cluster, manifest_set)
+    pod_group = (
+        next(iter(pod_groups))
+        if len(pod_groups) == 1 and all(map(_references_pod_group, replica_sources))
+        else None
     )
-    copies = CreatedPods(
+    created_pods = CreatedPods(
         cluster.input,
         capacity_result.session,
         capacity_result.session.added_pods,
         Effects(new_nodes=adds_nodes([*changes, *node_additions])),
-        unevaluated=_unevaluated(cluster, fill_request, capacity_result),
-        manifests=long_running.objects,
-        with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, groups.values())),
+        unevaluated=_unevaluated_workloads(cluster, fill_request, capacity_result),
+        manifests=long_running_manifests.objects,
+        with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, pod_groups.values())),
     )
-    summary = cluster.checked(
-        with_caveats(header.cluster, *of_changes), AppliedRelease(cluster.input, manifest_set), copies
+    cluster_summary = cluster.checked(
+        with_caveats(report_header.cluster, *change_caveats),
+        AppliedRelease(cluster.input, manifest_set),
+        created_pods,
     )
     if cluster.autoscales and capacity_result.api_state is not None:
-        meets_target = capacity_result.fill_result.sets >= (1 if target is None else target)
-        outcome = ScaleUpOutcome(
+        meets_target = capacity_result.fill_result.sets >= (1 if target_sets is None else target_sets)
+        scale_up_outcome = ScaleUpOutcome(
             capacity_result.api_state.scale_up,
             unscheduled=capacity_result.pods_without_new_node,
             succeeds=meets_target,
         )
-        summary = checked_scale_up(cluster, summary, outcome, counted=True, session=capacity_result.session)
+        cluster_summary = checked_scale_up(
+            cluster, cluster_summary, scale_up_outcome, counts_new_nodes=True, session=capacity_result.session
+        )
     elif capacity_result.session.has_autoscaler:
-        skipped = "the cluster has a node autoscaler; use --autoscale to count the nodes that it can add"
-        summary = cluster.checked(summary, NodeAutoscaling(capacity_result.session, skipped=skipped))
-    header, texts = replace(header, cluster=summary), prepared.change_texts
+        skip_reason = "the cluster has a node autoscaler; use --autoscale to count the nodes that it can add"
+        cluster_summary = cluster.checked(
+            cluster_summary, NodeAutoscaling(capacity_result.session, skipped=skip_reason)
+        )
+    report_header, change_texts = (
+        replace(report_header, cluster=cluster_summary),
+        prepared_simulation.change_texts,
+    )
     result = capacity_report(
         fill_request,
         capacity_result,
-        header,
-        changes=texts,
+        report_header,
+        changes=change_texts,
         target=target_result,
-        group=None if group is None else "/".join(group),
+        group=None if pod_group is None else "/".join(pod_group),
     )
-    return replace(result, autoscalers=reaches)
+    return replace(result, autoscalers=autoscaler_reaches)
 
 
 def _is_autoscaler(reference: str) -> bool:
@@ -204,60 +226,71 @@ def _autoscaler_reaches(
     """Compare the count of each autoscaled workload with its maximum."""
     if (api_state := capacity_result.api_state) is None:
         return
-    targets = replica_bounds_by_workload(api_state)
+    bounds_by_workload = replica_bounds_by_workload(api_state)
     for replica_source in replica_sources:
-        if bounds := targets.get(workload_key(replica_source.source)) or targets.get(replica_source.key):
-            pods = api_state.descendant_pods(scale_target_key(bounds.source))
-            running = sum(bool(pod.spec.node_name) and not pod.is_terminating for pod in pods)
+        if replica_bounds := bounds_by_workload.get(
+            workload_key(replica_source.source)
+        ) or bounds_by_workload.get(replica_source.key):
+            pods = api_state.descendant_pods(scale_target_key(replica_bounds.source))
+            running_pod_count = sum(bool(pod.spec.node_name) and not pod.is_terminating for pod in pods)
             yield AutoscalerReach(
                 workload=str(replica_source.key),
-                autoscaler=str(workload_key(bounds.source)),
-                running=running,
-                reachable=running + capacity_result.fill_result.sets * replica_source.pods_per_set,
-                maximum=bounds.maximum,
-                default_maximum=bounds.has_default_maximum,
+                autoscaler=str(workload_key(replica_bounds.source)),
+                running=running_pod_count,
+                reachable=running_pod_count + capacity_result.fill_result.sets * replica_source.pods_per_set,
+                maximum=replica_bounds.maximum,
+                default_maximum=replica_bounds.has_default_maximum,
             )
 
 
 def _replica_sources(
-    cluster: Cluster, manifest_set: ManifestSet, question: CapacityQuestion
+    cluster: Cluster, manifest_set: ManifestSet, request: CapacityQuestion
 ) -> list[ReplicaSource]:
     """Return the pods and workloads to count, from the manifests and the cluster."""
-    sources: list[tuple[Pod | Workload, bool]] = [
-        (obj, False) for obj in manifest_set.objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))
+    counted_sources: list[tuple[Pod | Workload, bool]] = [
+        (api_object, False)
+        for api_object in manifest_set.objects
+        if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
     ]
     api_state = ApiState(cluster.objects)
-    for reference in question.references:
-        target = find_object(api_state, reference, question.namespace or "default")
-        if isinstance(target, Autoscaler):
-            if (scaled := scale_target(api_state, scale_target_key(target))) is None:
+    for reference in request.references:
+        referenced_object = find_object(api_state, reference, request.namespace or "default")
+        if isinstance(referenced_object, Autoscaler):
+            if (scaled_workload := scale_target(api_state, scale_target_key(referenced_object))) is None:
                 raise UsageError(
-                    f"the target of {reference}, {scale_target_key(target)}, is not in the input"
+                    f"the target of {reference}, {scale_target_key(referenced_object)}, is not in the input"
                 )
-            target = scaled
-        if not isinstance(target, (Pod, *WORKLOAD_TYPES)):
+            referenced_object = scaled_workload
+        if not isinstance(referenced_object, (Pod, *WORKLOAD_TYPES)):
             raise UsageError(f"{reference} is neither a pod nor a workload")
-        sources.append((target, isinstance(target, Pod)))
-    daemon_sets = [obj for obj, _ in sources if isinstance(obj, DaemonSet)]
+        counted_sources.append((referenced_object, isinstance(referenced_object, Pod)))
+    daemon_sets = [api_object for api_object, _ in counted_sources if isinstance(api_object, DaemonSet)]
     # DaemonSets are not counted. Their pods are placed on the nodes first.
-    sources = [source for source in sources if not isinstance(source[0], DaemonSet)]
-    if daemon_sets and not sources:
-        raise _daemon_set_error(daemon_sets[0], question)
-    if not sources:
+    counted_sources = [source for source in counted_sources if not isinstance(source[0], DaemonSet)]
+    if daemon_sets and not counted_sources:
+        raise _daemon_set_error(daemon_sets[0], request)
+    if not counted_sources:
         raise UsageError(
             "no pod or workload to count", hint="Pass a file with a pod or workload, or KIND/NAME."
         )
-    if question.by_replicas:
-        shares = [1 if isinstance(obj, Pod) else (replica_count(obj) or 0) for obj, _ in sources]
-    else:
-        shares = list(question.proportions) or [
-            _default_pods_per_set(obj, cluster, manifest_set) for obj, _ in sources
+    if request.by_replicas:
+        pods_per_set_shares = [
+            1 if isinstance(api_object, Pod) else (replica_count(api_object) or 0)
+            for api_object, _ in counted_sources
         ]
-    if len(shares) != len(sources):
-        raise UsageError(f"expected one proportion per pod or workload ({len(sources)}), got {len(shares)}")
-    sources_with_shares = zip(sources, shares, strict=True)
+    else:
+        pods_per_set_shares = list(request.proportions) or [
+            _default_pods_per_set(api_object, cluster, manifest_set) for api_object, _ in counted_sources
+        ]
+    if len(pods_per_set_shares) != len(counted_sources):
+        raise UsageError(
+            f"expected one proportion per pod or workload ({len(counted_sources)}), got {len(pods_per_set_shares)}"
+        )
+    sources_with_shares = zip(counted_sources, pods_per_set_shares, strict=True)
     replica_sources = [
-        ReplicaSource(obj, share, is_admitted) for (obj, is_admitted), share in sources_with_shares if share
+        ReplicaSource(api_object, pods_per_set, is_admitted)
+        for (api_object, is_admitted), pods_per_set in sources_with_shares
+        if pods_per_set
     ]
     if not replica_sources:
         raise UsageError(
@@ -266,11 +299,11 @@ def _replica_sources(
     return replica_sources
 
 
-def _daemon_set_error(daemon_set: DaemonSet, question: CapacityQuestion) -> UsageError:
+def _daemon_set_error(daemon_set: DaemonSet, request: CapacityQuestion) -> UsageError:
     """Return the error for counting a DaemonSet, whose pod count depends only on the nodes."""
-    if question.manifests:
-        files = " ".join(f"-f {path}" for path in question.manifests)
-        hint = f"Use kschedctl simulate {files} to see which nodes can run it."
+    if request.manifests:
+        filename_flags = " ".join(f"-f {path}" for path in request.manifests)
+        hint = f"Use kschedctl simulate {filename_flags} to see which nodes can run it."
     else:
         hint = "Name another workload. The count already accounts for DaemonSet pods."
     return UsageError(
@@ -282,8 +315,8 @@ def _default_pods_per_set(source: Pod | Workload, cluster: Cluster, manifest_set
     """Return the default number of pods per set: minCount for a gang workload, otherwise 1."""
     if isinstance(source, Pod):
         return 1
-    groups = _existing_pod_groups([ReplicaSource(source)], cluster, manifest_set)
-    return max((group.spec.min_count or 1 for group in groups.values()), default=1)
+    pod_groups = _existing_pod_groups([ReplicaSource(source)], cluster, manifest_set)
+    return max((pod_group.spec.min_count or 1 for pod_group in pod_groups.values()), default=1)
 
 
 def _existing_pod_groups(
@@ -292,27 +325,46 @@ def _existing_pod_groups(
     """Return the existing PodGroups of the pods, if group scheduling is enabled."""
     if not schedules_groups(cluster.session):
         return {}
-    existing = {
-        (o.namespace, o.name): o for o in (*cluster.objects, *manifest_set.objects) if isinstance(o, PodGroup)
+    pod_groups_by_key = {
+        (api_object.namespace, api_object.name): api_object
+        for api_object in (*cluster.objects, *manifest_set.objects)
+        if isinstance(api_object, PodGroup)
     }
-    referenced = [key for replica_source in replica_sources for key in groups_named_by(replica_source.source)]
-    return {key: existing[key] for key in referenced if key in existing}
+    referenced_group_keys = [
+        group_key
+        for replica_source in replica_sources
+        for group_key in groups_named_by(replica_source.source)
+    ]
+    return {
+        group_key: pod_groups_by_key[group_key]
+        for group_key in referenced_group_keys
+        if group_key in pod_groups_by_key
+    }
 
 
 def _references_pod_group(replica_source: ReplicaSource) -> bool:
     return any(True for _ in groups_named_by(replica_source.source))
 
 
-def _is_nested(group: PodGroup) -> bool:
+def _is_nested(pod_group: PodGroup) -> bool:
     """Return whether a group is part of a CompositePodGroup, which is not counted as a unit."""
-    return group.spec.parent_composite_pod_group_name is not None
+    return pod_group.spec.parent_composite_pod_group_name is not None
 
 
-def _unevaluated(cluster: Cluster, question: FillRequest, filled: Filled) -> dict[str, str]:
+def _unevaluated_workloads(
+    cluster: Cluster, fill_request: FillRequest, capacity_result: Filled
+) -> dict[str, str]:
     """Return the cause if the first unschedulable pod depends on kinds that could not be read."""
-    if filled.fill_result.blocking_supply is None:
+    if capacity_result.fill_result.blocking_supply is None:
         return {}
-    cause = why_inspected(
-        cluster.gaps, filled.session, filled.session.added_pods, filled.fill_result.inspected
+    unevaluated_reason = why_inspected(
+        cluster.gaps,
+        capacity_result.session,
+        capacity_result.session.added_pods,
+        capacity_result.fill_result.inspected,
     )
-    return {str(question.wanted[filled.fill_result.blocking_supply].key): cause} if cause else {}
+    return (
+        {str(fill_request.wanted[capacity_result.fill_result.blocking_supply].key): unevaluated_reason}
+        if unevaluated_reason
+        else {}
+    )

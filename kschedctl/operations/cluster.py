@@ -149,15 +149,15 @@ class Cluster(Struct, frozen=True, dict=True):
         """
         inferred_gates: Mapping[str, str] = {}
         given_settings: WrittenScheduler | None = None
-        kubelet: str | None = None
-        settings = scheduler if isinstance(scheduler, WrittenScheduler) else WrittenScheduler()
-        headers, platform = loaded.headers, get_platform(settings.platform)
+        newest_kubelet_version: str | None = None
+        scheduler_settings = scheduler if isinstance(scheduler, WrittenScheduler) else WrittenScheduler()
+        headers, platform = loaded.headers, get_platform(scheduler_settings.platform)
         if platform == UNDETECTED:
             platform = detect_platform(loaded.objects, running_version(loaded) or "")
         if not isinstance(scheduler, SchedulerConfiguration):
-            version = settings.version or running_version(loaded)
-            kubelet = None if version else kubelet_version(loaded.objects)
-            given_settings = replace(settings, version=version or kubelet)
+            version = scheduler_settings.version or running_version(loaded)
+            newest_kubelet_version = None if version else kubelet_version(loaded.objects)
+            given_settings = replace(scheduler_settings, version=version or newest_kubelet_version)
             inferred_gates = infer_gates(loaded.objects)
             scheduler = given_settings.configuration(shown=inferred_gates)
             if (
@@ -169,16 +169,16 @@ class Cluster(Struct, frozen=True, dict=True):
                         exposed_settings.configuration(shown=inferred_gates),
                     )
                 except KschedError as error:
-                    text = (
+                    warning_text = (
                         f"ignored {exposed_settings.path}: {error.message}; pass the "
                         "configuration with --scheduler-config"
                     )
-                    headers += (Header(notes=(Note(code=OBJECT_MALFORMED, text=text),)),)
+                    headers += (Header(notes=(Note(code=OBJECT_MALFORMED, text=warning_text),)),)
             changed_gates = scheduler.gates.changed
             inferred_gates = {
-                name: evidence
-                for name, evidence in inferred_gates.items()
-                if changed_gates.get(name) and name not in given_settings.gates
+                gate_name: evidence
+                for gate_name, evidence in inferred_gates.items()
+                if changed_gates.get(gate_name) and gate_name not in given_settings.gates
             }
         return cls(
             loaded.objects,
@@ -191,10 +191,10 @@ class Cluster(Struct, frozen=True, dict=True):
             shown=inferred_gates,
             written=given_settings,
             left_out=loaded.skipped_directories,
-            mutator=PodMutator(loaded.objects, platform, learn=settings.learn_mutations),
+            mutator=PodMutator(loaded.objects, platform, learn=scheduler_settings.learn_mutations),
             autoscaling=AutoscalingSettings(LoadedCluster(loaded.objects)),
             unstored=loaded.unstored,
-            kubelet_version=kubelet,
+            kubelet_version=newest_kubelet_version,
         )
 
     @cached_property
@@ -260,24 +260,30 @@ class Cluster(Struct, frozen=True, dict=True):
         current_settings = self.autoscaling or AutoscalingSettings(LoadedCluster(self.objects))
         if enabled == current_settings.enabled and instance_types is None and node_groups is None:
             return self
-        settings = replace(
+        autoscaling_settings = replace(
             current_settings,
             loaded=LoadedCluster(current_settings.loaded.objects),
             enabled=enabled,
             instance_types=read_instance_types(instance_types) or current_settings.instance_types,
             node_groups=read_node_groups(node_groups) or current_settings.node_groups,
         )
-        types = settings.instance_types
-        if types is not None and types.ec2_types and any(header.redacted for header in self.headers):
+        instance_type_file = autoscaling_settings.instance_types
+        if (
+            instance_type_file is not None
+            and instance_type_file.ec2_types
+            and any(header.redacted for header in self.headers)
+        ):
             raise UsageError(
-                f"{types.path}: EC2 instance types cannot match the labels of a redacted snapshot",
+                f"{instance_type_file.path}: EC2 instance types cannot match the labels of a redacted snapshot",
                 hint="Omit --instance-types to use the types of its nodes, or use the original snapshot.",
             )
         if node_groups is not None:
             from kschedctl.autoscaling.cluster_autoscaler.discovery import discover
 
-            discover(settings, self.scheduler.version)  # reject a bad file even if no pod needs a node
-        return replace(self, autoscaling=settings)
+            discover(
+                autoscaling_settings, self.scheduler.version
+            )  # reject a bad file even if no pod needs a node
+        return replace(self, autoscaling=autoscaling_settings)
 
     @property
     def autoscales(self) -> bool:
@@ -292,15 +298,15 @@ class Cluster(Struct, frozen=True, dict=True):
         """
         if self.written is None:
             return None
-        key = tuple(sorted(changed.items()))
-        if key not in self._copies_by_gates:
+        gates_cache_key = tuple(sorted(changed.items()))
+        if gates_cache_key not in self._copies_by_gates:
             gates = {**self.written.gates, **dict.fromkeys(self.shown, True), **changed}
             scheduler = replace(self.written, gates=gates).configuration()
             scheduler = with_platform_profiles(
                 scheduler, self.mutator.platform if self.mutator else UNDETECTED
             )
-            self._copies_by_gates[key] = replace(self, scheduler=scheduler)
-        return self._copies_by_gates[key]
+            self._copies_by_gates[gates_cache_key] = replace(self, scheduler=scheduler)
+        return self._copies_by_gates[gates_cache_key]
 
     @cached_property
     def _copies_by_gates(self) -> dict[tuple[tuple[str, bool], ...], Cluster]:
@@ -322,10 +328,10 @@ class Cluster(Struct, frozen=True, dict=True):
             return self
         for caveat_id in ids:
             check_caveat_id(caveat_id)
-        other = replace(self, allowed_caveats=self.allowed_caveats.union(ids))
+        cluster_copy = replace(self, allowed_caveats=self.allowed_caveats.union(ids))
         if "session" in self.__dict__:
-            other.__dict__["session"] = self.session
-        return other
+            cluster_copy.__dict__["session"] = self.session
+        return cluster_copy
 
     @cached_property
     def input(self) -> ClusterInput:
@@ -357,10 +363,12 @@ class Cluster(Struct, frozen=True, dict=True):
     @cached_property
     def summary(self) -> ClusterSummary:
         """The cluster section of reports, computed once before any new pod is added."""
-        of_changes = [
+        change_caveats = [
             replace(caveat, accepted=caveat.code in self.allowed_caveats) for caveat in self.change_caveats
         ]
-        summary = cluster_summary(self.session.cluster, self.source, of_changes, self.taken_at, self.changes)
+        summary = cluster_summary(
+            self.session.cluster, self.source, change_caveats, self.taken_at, self.changes
+        )
         return self.checked(replace(summary, live_context=self.live_context), self.input)
 
     @cached_property

@@ -74,35 +74,46 @@ def compare(
         UsageError: The target of a change was not found.
         InputError: The manifests or cluster objects are invalid.
     """
-    sides = [
+    comparison_sides = [
         _ComparisonSide(cluster, question, changes, stdin, observer)
         for cluster, changes in ((first, ()), (second, question.changes))
     ]
-    results, counting = _run_with_same_pods(sides)
-    names = [moved.pod for moved in moved_pods(results[0], results[1])][:_MAX_EXPLAINED]
-    if names:
-        results = [side.run(counting, frozenset(names)) for side in sides]
-    texts = sides[1].prepared.change_texts
+    side_results, pod_counting_spec = _run_with_same_pods(comparison_sides)
+    moved_pod_names = [moved_pod.pod for moved_pod in moved_pods(side_results[0], side_results[1])][
+        :_MAX_EXPLAINED
+    ]
+    if moved_pod_names:
+        side_results = [
+            comparison_side.run(pod_counting_spec, frozenset(moved_pod_names))
+            for comparison_side in comparison_sides
+        ]
+    change_texts = comparison_sides[1].prepared.change_texts
     return comparison_report(
-        results[0], results[1], changes=texts, reschedule_running=question.anew, labels=question.labels
+        side_results[0],
+        side_results[1],
+        changes=change_texts,
+        reschedule_running=question.anew,
+        side_labels=question.labels,
     )
 
 
-def _run_with_same_pods(sides: Sequence[_ComparisonSide]) -> tuple[list[ComparedSide], SimulationSpec]:
+def _run_with_same_pods(
+    comparison_sides: Sequence[_ComparisonSide],
+) -> tuple[list[ComparedSide], SimulationSpec]:
     """Run both sides with one plan under which they create the same pods. Return the results and that plan."""
     spec = SimulationSpec(count_excess_pods=True)
-    results = [side.run(spec) for side in sides]
-    if not any(result.result.api_state.extra_copies for result in results):
-        return results, spec
-    pod_limits = [result.max_equivalent_pods for result in results]
+    side_results = [comparison_side.run(spec) for comparison_side in comparison_sides]
+    if not any(side_result.result.api_state.extra_copies for side_result in side_results):
+        return side_results, spec
+    pod_limits = [side_result.max_equivalent_pods for side_result in side_results]
     if pod_limits[0] != pod_limits[1] and None not in pod_limits:
         spec = SimulationSpec(count_excess_pods=True, min_pods_per_workload=max(filter(None, pod_limits)))
-        results = [side.run(spec) for side in sides]
-    first, second = (result.counted_pod_outcomes for result in results)
-    if first != second or None in pod_limits:
+        side_results = [comparison_side.run(spec) for comparison_side in comparison_sides]
+    first_outcomes, second_outcomes = (side_result.counted_pod_outcomes for side_result in side_results)
+    if first_outcomes != second_outcomes or None in pod_limits:
         spec = SimulationSpec()
-        results = [side.run(spec) for side in sides]
-    return results, spec
+        side_results = [comparison_side.run(spec) for comparison_side in comparison_sides]
+    return side_results, spec
 
 
 class _ComparisonSide:
@@ -116,60 +127,68 @@ class _ComparisonSide:
         stdin: bytes,
         observer: Observer,
     ) -> None:
-        prepared = PreparedSimulation.read(
+        prepared_simulation = PreparedSimulation.read(
             cluster, replace(question, changes=changes), BytesIO(stdin), observer
         )
         if question.anew:
-            prepared = replace(prepared, cluster=cluster.with_objects(with_pods_unbound(cluster.objects)))
-        self.prepared, self._observer = prepared, observer
+            prepared_simulation = replace(
+                prepared_simulation, cluster=cluster.with_objects(with_pods_unbound(cluster.objects))
+            )
+        self.prepared, self._observer = prepared_simulation, observer
 
-    def run(self, counting: SimulationSpec, pods_to_explain: frozenset[str] = frozenset()) -> ComparedSide:
+    def run(
+        self, pod_counting_spec: SimulationSpec, pods_to_explain: frozenset[str] = frozenset()
+    ) -> ComparedSide:
         """Simulate this side, counting pods as that plan does, and explain the pods named in `pods_to_explain`."""
-        prepared = self.prepared
-        result = simulate(
-            prepared.cluster.session,
-            prepared.scheduling,
-            prepared.plan(
-                count_excess_pods=counting.count_excess_pods,
-                min_pods_per_workload=counting.min_pods_per_workload,
+        prepared_simulation = self.prepared
+        simulation_result = simulate(
+            prepared_simulation.cluster.session,
+            prepared_simulation.scheduling,
+            prepared_simulation.plan(
+                count_excess_pods=pod_counting_spec.count_excess_pods,
+                min_pods_per_workload=pod_counting_spec.min_pods_per_workload,
             ),
-            inspector=_inspector_for_pods(prepared.head, pods_to_explain) if pods_to_explain else None,
+            inspector=_inspector_for_pods(prepared_simulation.head, pods_to_explain)
+            if pods_to_explain
+            else None,
             inspect_all=bool(pods_to_explain),
             observer=self._observer,
         )
-        return ComparedSide(result, prepared.checked(prepared.settled(result)))
+        return ComparedSide(
+            simulation_result, prepared_simulation.checked(prepared_simulation.settled(simulation_result))
+        )
 
 
 def _inspector_for_pods(
-    header: ReportHeader, names: frozenset[str]
+    header: ReportHeader, moved_pod_names: frozenset[str]
 ) -> Callable[[Session], Callable[[Decision], Any]]:
     """Return an inspector that explains the named pods, with every plugin's score for every node."""
-    explain = make_explainer(header)
+    explain_decision = make_explainer(header)
 
-    def for_session(session: Session) -> Callable[[Decision], Explanation | None]:
+    def inspector_for_session(session: Session) -> Callable[[Decision], Explanation | None]:
         detailed_options = replace(
             session.scheduler.options, every_failure=True, score_single=True, reuse=False
         )
         scheduler = Scheduler(session.scheduler.configuration, detailed_options, session.scheduler.transport)
 
-        def inspect(decision: Decision) -> Explanation | None:
-            if decision.pod.full_name not in names:
+        def inspect_decision(decision: Decision) -> Explanation | None:
+            if decision.pod.full_name not in moved_pod_names:
                 return None
             cluster = session.cluster
-            mark = cluster.mark()
+            undo_mark = cluster.mark()
             try:
-                return explain(scheduler.decide(decision.pod, cluster))
+                return explain_decision(scheduler.decide(decision.pod, cluster))
             finally:
-                cluster.undo_to(mark)
+                cluster.undo_to(undo_mark)
 
-        return inspect
+        return inspect_decision
 
-    return for_session
+    return inspector_for_session
 
 
 def with_pods_unbound(objects: Sequence[TopLevel]) -> list[TopLevel]:
     """Return the objects with running pods made pending, except DaemonSet, static and terminating pods."""
-    return [_as_pending(obj) if isinstance(obj, Pod) else obj for obj in objects]
+    return [_as_pending(api_object) if isinstance(api_object, Pod) else api_object for api_object in objects]
 
 
 def _as_pending(pod: Pod) -> Pod:

@@ -79,13 +79,13 @@ def consolidate(
     )
     ignored_flag_caveat = []
     if cluster.autoscales:
-        reason = (
+        ignore_reason = (
             "--autoscale is ignored with --shrink: removing a node saves nothing if an autoscaler replaces it"
         )
         cluster = cluster.with_autoscaling(False)
-        ignored_flag_caveat.append(NodeAutoscaling(cluster.session, ignored=reason))
-    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    spec = prepared.plan()
+        ignored_flag_caveat.append(NodeAutoscaling(cluster.session, ignored=ignore_reason))
+    prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
+    spec = prepared_simulation.plan()
     catalog = (
         None
         if instance_types_file is None
@@ -100,21 +100,25 @@ def consolidate(
         FailureTolerance(question.survive_nodes, question.survive_zones, question.fail_mode),
         question.most_walks,
     )
-    explain = make_explainer(prepared.head, every_failure=True)
-    result = shrink(cluster.session, prepared.scheduling, requirements, explain, observer)
+    explain_decision = make_explainer(prepared_simulation.head, every_failure=True)
+    consolidation_result = shrink(
+        cluster.session, prepared_simulation.scheduling, requirements, explain_decision, observer
+    )
     # The drains come first if there are any, because the report's other figures are theirs.
-    settled = [
-        prepared.settled(simulation, Effects(drains=True, changes=True))
-        for simulation in (*result.drains[:1], result.simulation)
+    settled_clusters = [
+        prepared_simulation.settled(simulation, Effects(drains=True, changes=True))
+        for simulation in (*consolidation_result.drains[:1], consolidation_result.simulation)
     ]
-    header = prepared.checked(
-        *settled, Disruptions(cluster.input, result.simulation, requirements.survival), *ignored_flag_caveat
+    report_header = prepared_simulation.checked(
+        *settled_clusters,
+        Disruptions(cluster.input, consolidation_result.simulation, requirements.survival),
+        *ignored_flag_caveat,
     )
     return consolidation_report(
-        result,
+        consolidation_result,
         requirements,
-        header,
-        path=None if instance_types_file is None else instance_types_file.path,
+        report_header,
+        catalog_path=None if instance_types_file is None else instance_types_file.path,
         has_prices=catalog is not None and catalog.priced,
-        changes=prepared.change_texts,
+        changes=prepared_simulation.change_texts,
     )

@@ -75,8 +75,12 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         UsageError: A node was not found.
         InputError: The manifests are invalid.
     """
-    prepared = PreparedSimulation.read(cluster, question, observer=observer)
-    header, options, spec = prepared.head, prepared.scheduling, prepared.plan(record_events=question.timeline)
+    prepared_simulation = PreparedSimulation.read(cluster, question, observer=observer)
+    report_header, options, spec = (
+        prepared_simulation.head,
+        prepared_simulation.scheduling,
+        prepared_simulation.plan(record_events=question.timeline),
+    )
     drain_options = DrainOptions(
         question.force,
         Selector(parse_selector(question.pod_selector) if question.pod_selector else ()),
@@ -84,7 +88,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         None if question.grace_period < 0 else question.grace_period,
     )
 
-    def run(base_session: Session, *, find_surge: bool = False) -> tuple[DrainSimulation, int | None]:
+    def run_drain(base_session: Session, *, find_surge: bool = False) -> tuple[DrainSimulation, int | None]:
         if question.upgrade is None:
             drain_result = drain_nodes(
                 base_session,
@@ -92,7 +96,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
                 question.nodes,
                 drain_options=drain_options,
                 spec=spec,
-                make_inspector=inspector(cluster, header),
+                make_inspector=inspector(cluster, report_header),
                 observer=observer,
             )
             return drain_result, None
@@ -104,30 +108,34 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
             question.upgrade,
             find_surge=find_surge,
             drain_options=drain_options,
-            make_inspector=inspector(cluster, header),
+            make_inspector=inspector(cluster, report_header),
             observer=observer,
         )
 
-    drain_result, surge = run(cluster.session, find_surge=True)
-    if surge is None:  # a surge that works fixes the whole upgrade, and other fixes only one step
+    drain_result, smallest_surge = run_drain(cluster.session, find_surge=True)
+    if smallest_surge is None:  # a surge that works fixes the whole upgrade, and other fixes only one step
         add_suggestions(drain_result, cluster, drain_result.nodes)
-    evicts = not question.disable_eviction and any(drained.is_evictable for drained in drain_result.pods)
-    settled = prepared.settled(drain_result, Effects(drains=evicts, changes=True))
-    header = prepared.checked(
-        settled,
+    uses_eviction_api = not question.disable_eviction and any(
+        drained_pod.is_evictable for drained_pod in drain_result.pods
+    )
+    settled_cluster = prepared_simulation.settled(
+        drain_result, Effects(drains=uses_eviction_api, changes=True)
+    )
+    report_header = prepared_simulation.checked(
+        settled_cluster,
         DrainedNodes(drain_result, question.timeout, question.skip_wait_for_delete_timeout),
         *([UpgradedPools(drain_result)] if isinstance(drain_result, UpgradeSimulation) else []),
     )
     report = drain_report(
         drain_result,
-        header,
-        prepared.change_texts,
-        list(settled.unevaluated),
+        report_header,
+        prepared_simulation.change_texts,
+        list(settled_cluster.unevaluated),
         timeline=question.timeline,
         after_removal=find_pending_until_node_removal(drain_result),
     )
     if isinstance(drain_result, UpgradeSimulation):
-        report = with_upgrade(report, drain_result, surge)
+        report = with_upgrade(report, drain_result, smallest_surge)
     else:
         scale_down_results = check_scale_down(cluster.session, options, question.changes, drain_result.nodes)
         report = replace(report, scale_down=list(map(scale_down_report, scale_down_results)))
@@ -136,7 +144,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         from kschedctl.reports.suggest.pdb_fixes import pdb_fix_reports
 
         report = replace(report, suggestions=pdb_fix_reports(pdb_fixes(drain_result, drain_options)))
-    if not all(group.satisfied for group in report.groups):
+    if not all(pod_group.satisfied for pod_group in report.groups):
         report = replace(
             report, groups=with_group_fixes(report.groups, drain_result.tasks, drain_result.session, cluster)
         )
@@ -144,6 +152,6 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         from kschedctl.operations.scale_up import with_autoscaler_advice
 
         report = with_autoscaler_advice(
-            report, drain_result, cluster, lambda base_session: run(base_session)[0]
+            report, drain_result, cluster, lambda base_session: run_drain(base_session)[0]
         )
     return report

@@ -72,8 +72,10 @@ def explain(
         InputErrors: There are several such problems.
         UnsupportedError: The result depends on an unsupported feature.
     """
-    requests = requests_from_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
-    return [explain_request(request) for request in requests]
+    evaluation_requests = requests_from_manifests(
+        cluster, paths, namespace=namespace, stdin=stdin, observer=observer
+    )
+    return [explain_request(evaluation_request) for evaluation_request in evaluation_requests]
 
 
 def explain_existing(
@@ -96,30 +98,37 @@ def explain_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[
     memory use.
     """
     return (
-        explain_request(request, with_node_capacities=False)
-        for request in requests_for_pending_pods(cluster, namespace)
+        explain_request(evaluation_request, with_node_capacities=False)
+        for evaluation_request in requests_for_pending_pods(cluster, namespace)
     )
 
 
 def explain_not_started(cluster: Cluster, namespace: str | None = None) -> list[Explanation]:
     """Explain the pods that are bound to a node but still Pending, in one namespace or in all."""
-    records = cluster.session.cluster.pods.records
-    bound = [r for r in records if is_not_started(r.pod) and namespace in (None, r.namespace)]
-    return _explain_bound(cluster, bound) if bound else []
+    pod_records = cluster.session.cluster.pods.records
+    not_started_pods = [
+        pod_record
+        for pod_record in pod_records
+        if is_not_started(pod_record.pod) and namespace in (None, pod_record.namespace)
+    ]
+    return _explain_bound(cluster, not_started_pods) if not_started_pods else []
 
 
-def _explain_bound(cluster: Cluster, records: Sequence[PodRecord]) -> list[Explanation]:
-    state = cluster.session.cluster
-    header, claim_users = ReportHeader(cluster.scheduler_summary(None), cluster.summary), ClaimUsers(state)
+def _explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Explanation]:
+    cluster_state = cluster.session.cluster
+    report_header, claim_users = (
+        ReportHeader(cluster.scheduler_summary(None), cluster.summary),
+        ClaimUsers(cluster_state),
+    )
     return [
         bound_explanation(
-            not_started_report(record, state, claim_users),
-            header,
-            PodEvaluationRequest(cluster, record, cluster.place).pod_summary(
-                priority=record.priority, running_on=record.pod.node_name
+            not_started_report(pod_record, cluster_state, claim_users),
+            report_header,
+            PodEvaluationRequest(cluster, pod_record, cluster.place).pod_summary(
+                priority=pod_record.priority, running_on=pod_record.pod.node_name
             ),
         )
-        for record in records
+        for pod_record in pod_records
     ]
 
 
@@ -129,7 +138,7 @@ def explain_pod(cluster: Cluster, pod: Pod, place: Place | None = None) -> Expla
 
 
 def explain_request(
-    request: PodEvaluationRequest,
+    evaluation_request: PodEvaluationRequest,
     search_limits: SearchLimits | None = DEFAULT_LIMITS,
     fix_costs: Mapping[str, float] = COSTS,
     detail_nodes: NodeDetailSelection | None = None,
@@ -139,7 +148,7 @@ def explain_request(
     """Explain one pod.
 
     Args:
-        request: The pod and its cluster.
+        evaluation_request: The pod and its cluster.
         search_limits: Limits of the search for fixes, or None to skip it.
         fix_costs: The cost of each kind of fix.
         detail_nodes: Nodes to report in detail.
@@ -148,27 +157,39 @@ def explain_request(
     Raises:
         UsageError: A requested node was not found.
     """
-    if detail_nodes is None and isinstance(request.pod, PodRecord) and is_not_started(request.pod.pod):
-        return _explain_bound(request.cluster, [request.pod])[0]
-    if (scale_up := request.simulate_scale_up()) is None:
+    if (
+        detail_nodes is None
+        and isinstance(evaluation_request.pod, PodRecord)
+        and is_not_started(evaluation_request.pod.pod)
+    ):
+        return _explain_bound(evaluation_request.cluster, [evaluation_request.pod])[0]
+    if (scale_up := evaluation_request.simulate_scale_up()) is None:
         return _explain(
-            request, search_limits, fix_costs, detail_nodes, with_node_capacities=with_node_capacities
+            evaluation_request,
+            search_limits,
+            fix_costs,
+            detail_nodes,
+            with_node_capacities=with_node_capacities,
         )
     with scale_up.new_nodes_applied():
-        report = _explain(
-            request,
+        explanation = _explain(
+            evaluation_request,
             search_limits,
             fix_costs,
             detail_nodes,
             with_node_capacities=with_node_capacities,
             has_new_nodes=scale_up.adds_nodes,
         )
-    fixes = report.suggestions if search_limits is None else scale_up.merge_fixes(report.suggestions)
-    return msgspec.structs.replace(report, cluster=scale_up.summarize(report.cluster), suggestions=fixes)
+    suggested_fixes = (
+        explanation.suggestions if search_limits is None else scale_up.merge_fixes(explanation.suggestions)
+    )
+    return msgspec.structs.replace(
+        explanation, cluster=scale_up.summarize(explanation.cluster), suggestions=suggested_fixes
+    )
 
 
 def _explain(
-    request: PodEvaluationRequest,
+    evaluation_request: PodEvaluationRequest,
     search_limits: SearchLimits | None,
     fix_costs: Mapping[str, float],
     detail_nodes: NodeDetailSelection | None,
@@ -176,76 +197,103 @@ def _explain(
     with_node_capacities: bool,
     has_new_nodes: bool = False,
 ) -> Explanation:
-    cluster, summary = request.cluster, request.cluster_summary  # before the pod is added
-    current_node = current_node_name(cluster.session, request.pod)
-    with evaluate_pod(cluster.session, request.pod, request.gang_candidates) as decision:
-        summary = cluster.checked(summary, request.subject(decision))
+    cluster, cluster_summary = (
+        evaluation_request.cluster,
+        evaluation_request.cluster_summary,
+    )  # before the pod is added
+    current_node = current_node_name(cluster.session, evaluation_request.pod)
+    with evaluate_pod(
+        cluster.session, evaluation_request.pod, evaluation_request.gang_candidates
+    ) as decision:
+        cluster_summary = cluster.checked(cluster_summary, evaluation_request.subject(decision))
         if isinstance(decision, AdmissionRejection):
-            header = ReportHeader(cluster.scheduler_summary(None), summary)
+            report_header = ReportHeader(cluster.scheduler_summary(None), cluster_summary)
             invalid_report = invalid_pod_explanation(
-                decision, header, request.pod_summary(running_on=current_node)
+                decision, report_header, evaluation_request.pod_summary(running_on=current_node)
             )
-            fixes = (
-                [] if search_limits is None else _suggest_fixes(request, decision, search_limits, fix_costs)
+            suggested_fixes = (
+                []
+                if search_limits is None
+                else _suggest_fixes(evaluation_request, decision, search_limits, fix_costs)
             )
             return msgspec.structs.replace(
-                invalid_report, suggestions=fixes, surprises=feature_gate_notes(request, decision)
+                invalid_report,
+                suggestions=suggested_fixes,
+                surprises=feature_gate_notes(evaluation_request, decision),
             )
         profile = decision.framework.profile if decision.framework else None
-        header = ReportHeader(cluster.scheduler_summary(profile), summary)
-        report = build_explanation(
-            decision, header, request.pod_summary(priority=decision.pod.priority, running_on=current_node)
+        report_header = ReportHeader(cluster.scheduler_summary(profile), cluster_summary)
+        explanation = build_explanation(
+            decision,
+            report_header,
+            evaluation_request.pod_summary(priority=decision.pod.priority, running_on=current_node),
         )
         # These notes compare with copies of the cluster, which lack the new nodes.
         notes = (
             []
             if has_new_nodes
-            else [*spread_policy_notes(request, decision), *feature_gate_notes(request, decision)]
+            else [
+                *spread_policy_notes(evaluation_request, decision),
+                *feature_gate_notes(evaluation_request, decision),
+            ]
         )
-        if profile is not None and report.scored:
-            percentage = _percentage_to_score(cluster.scheduler, profile)
-            notes += filter(None, [unsampled_note(decision.cluster.nodes.count, percentage)])
+        if profile is not None and explanation.scored:
+            percentage_to_score = _percentage_to_score(cluster.scheduler, profile)
+            notes += filter(None, [unsampled_note(decision.cluster.nodes.count, percentage_to_score)])
         if notes:
-            report = msgspec.structs.replace(report, surprises=[*report.surprises, *notes])
+            explanation = msgspec.structs.replace(explanation, surprises=[*explanation.surprises, *notes])
         if search_limits is not None and decision.outcome in (Outcome.UNSCHEDULABLE, Outcome.GATED):
-            report = msgspec.structs.replace(
-                report,
-                suggestions=_suggest_fixes(request, decision, search_limits, fix_costs),
+            explanation = msgspec.structs.replace(
+                explanation,
+                suggestions=_suggest_fixes(evaluation_request, decision, search_limits, fix_costs),
                 searched="fully" if search_limits is FULL_LIMITS else "briefly",
             )
-        if with_node_capacities and report.nodes:
+        if with_node_capacities and explanation.nodes:
             from kschedctl.reports.free_capacity.build import current_node_capacities
 
-            report = msgspec.structs.replace(report, rooms=current_node_capacities(decision.cluster))
-        if detail_nodes is not None:
-            report = msgspec.structs.replace(
-                report, stories=selected_node_details(request, decision, detail_nodes, fix_costs)
+            explanation = msgspec.structs.replace(
+                explanation, rooms=current_node_capacities(decision.cluster)
             )
-        if current_node is None and isinstance(request.pod, PodRecord):
-            queue = queue_state(decision)
-            if report.scheduled and any(caveat.code == "scheduler-differs" for caveat in summary.caveats):
-                queue = under_other_configuration(queue)
-            report = msgspec.structs.replace(report, queue=queue)
-        if current_node is None and (comparison := request.compare_with_recorded(decision)) is not None:
-            report = msgspec.structs.replace(report, written=comparison)
-    if current_node is None and report.outcome == "Unschedulable":
+        if detail_nodes is not None:
+            explanation = msgspec.structs.replace(
+                explanation,
+                stories=selected_node_details(evaluation_request, decision, detail_nodes, fix_costs),
+            )
+        if current_node is None and isinstance(evaluation_request.pod, PodRecord):
+            queue_report = queue_state(decision)
+            if explanation.scheduled and any(
+                caveat.code == "scheduler-differs" for caveat in cluster_summary.caveats
+            ):
+                queue_report = under_other_configuration(queue_report)
+            explanation = msgspec.structs.replace(explanation, queue=queue_report)
+        if (
+            current_node is None
+            and (event_comparison := evaluation_request.compare_with_recorded(decision)) is not None
+        ):
+            explanation = msgspec.structs.replace(explanation, written=event_comparison)
+    if current_node is None and explanation.outcome == "Unschedulable":
         from kschedctl.advice.rollout_surge import BlockedPod, blocking_old_pods
 
-        blocked = BlockedPod(cluster.session, request.pod, request.gang_candidates, request.is_from_cluster)
-        if (old_pods := blocking_old_pods(blocked)) is not None:
-            report = msgspec.structs.replace(report, predecessors=predecessors_report(old_pods))
-    if search_limits is not None and report.group is not None and _is_first_of_group(request):
-        report = msgspec.structs.replace(
-            report, suggestions=_suggest_group_fixes(request, search_limits, fix_costs)
+        blocked_pod = BlockedPod(
+            cluster.session,
+            evaluation_request.pod,
+            evaluation_request.gang_candidates,
+            evaluation_request.is_from_cluster,
         )
-    return report
+        if (old_pods := blocking_old_pods(blocked_pod)) is not None:
+            explanation = msgspec.structs.replace(explanation, predecessors=predecessors_report(old_pods))
+    if search_limits is not None and explanation.group is not None and _is_first_of_group(evaluation_request):
+        explanation = msgspec.structs.replace(
+            explanation, suggestions=_suggest_group_fixes(evaluation_request, search_limits, fix_costs)
+        )
+    return explanation
 
 
 @best_effort
 def _suggest_fixes(
-    request: PodEvaluationRequest,
+    evaluation_request: PodEvaluationRequest,
     decision: Decision | AdmissionRejection,
-    limits: SearchLimits,
+    search_limits: SearchLimits,
     fix_costs: Mapping[str, float],
 ) -> list[SuggestionReport]:
     """Search for fixes for a single pod. Pod groups are searched separately."""
@@ -254,56 +302,68 @@ def _suggest_fixes(
     from kschedctl.operations.patch_target import patch_target_for_request
     from kschedctl.reports.suggest.build import suggestion_reports
 
-    session = request.cluster.session
-    is_extra_replica = request.is_from_cluster and isinstance(request.pod, Pod)
-    progress = WorkloadProgress(is_rolling_out=False if is_extra_replica else None)
+    session = evaluation_request.cluster.session
+    is_extra_replica = evaluation_request.is_from_cluster and isinstance(evaluation_request.pod, Pod)
+    workload_progress = WorkloadProgress(is_rolling_out=False if is_extra_replica else None)
     if isinstance(decision, AdmissionRejection):
-        fixes = (
-            suggestions_for_rejected(session, request.pod, progress) if isinstance(request.pod, Pod) else []
+        suggested_fixes = (
+            suggestions_for_rejected(session, evaluation_request.pod, workload_progress)
+            if isinstance(evaluation_request.pod, Pod)
+            else []
         )
     elif decision.group or not decision.pod.pod.source:
-        fixes = []
+        suggested_fixes = []
     else:
-        fixes = suggest_fixes(
+        suggested_fixes = suggest_fixes(
             session,
-            request.pod,
+            evaluation_request.pod,
             decision,
-            limits=limits,
+            limits=search_limits,
             costs=fix_costs,
-            closed_nodes=request.cluster.closed,
-            progress=progress,
+            closed_nodes=evaluation_request.cluster.closed,
+            workload_progress=workload_progress,
         )
-    return suggestion_reports(fixes, patch_target_for_request(request)) if fixes else []
+    return (
+        suggestion_reports(suggested_fixes, patch_target_for_request(evaluation_request))
+        if suggested_fixes
+        else []
+    )
 
 
-def _is_first_of_group(request: PodEvaluationRequest) -> bool:
+def _is_first_of_group(evaluation_request: PodEvaluationRequest) -> bool:
     """Check whether this is the first requested pod of its group, whose report carries the group's fixes."""
-    pod = request.pod
+    pod = evaluation_request.pod
     if isinstance(pod, PodRecord):
         return True
-    group_members = (other for other in request.gang_candidates if other.spec.pod_group == pod.spec.pod_group)
+    group_members = (
+        gang_member
+        for gang_member in evaluation_request.gang_candidates
+        if gang_member.spec.pod_group == pod.spec.pod_group
+    )
     return next(group_members, pod) == pod
 
 
 @best_effort
 def _suggest_group_fixes(
-    request: PodEvaluationRequest, limits: SearchLimits, fix_costs: Mapping[str, float]
+    evaluation_request: PodEvaluationRequest, search_limits: SearchLimits, fix_costs: Mapping[str, float]
 ) -> list[SuggestionReport]:
     from kschedctl.advice.group_search import group_suggestions
     from kschedctl.operations.patch_target import patch_target_for_members
     from kschedctl.reports.suggest.build import suggestion_reports
 
-    cluster = request.cluster
+    cluster = evaluation_request.cluster
     group_fixes = group_suggestions(
         cluster.session,
-        request.pod,
-        request.gang_candidates,
-        limits=limits,
+        evaluation_request.pod,
+        evaluation_request.gang_candidates,
+        search_limits=search_limits,
         costs=fix_costs,
         closed_nodes=cluster.closed,
     )
     return (
-        suggestion_reports(group_fixes.fixes, patch_target_for_members(request, group_fixes.equivalent_pods))
+        suggestion_reports(
+            group_fixes.fixes, patch_target_for_members(evaluation_request, group_fixes.equivalent_pods)
+        )
         if group_fixes.fixes
         else []
     )
@@ -314,8 +374,10 @@ def _percentage_to_score(scheduler: SchedulerConfiguration, profile: Profile) ->
     return scheduler.percentage_of_nodes_to_score if profile_percentage is None else profile_percentage
 
 
-def unsampled_note(nodes: int, percentage: int) -> str:
+def unsampled_note(node_count: int, percentage_to_score: int) -> str:
     """Return a note if percentageOfNodesToScore has no effect at this cluster size, or an empty string."""
-    if not percentage or num_feasible_nodes_to_find(nodes, 1) < nodes:
+    if not percentage_to_score or num_feasible_nodes_to_find(node_count, 1) < node_count:
         return ""
-    return f"percentageOfNodesToScore: {percentage} has no effect on clusters with fewer than 100 nodes"
+    return (
+        f"percentageOfNodesToScore: {percentage_to_score} has no effect on clusters with fewer than 100 nodes"
+    )

@@ -60,93 +60,111 @@ class _DecisionSummary(Struct, frozen=True):
                 return "is not scheduled"
 
 
-def feature_gate_notes(request: PodEvaluationRequest, decision: Decision | AdmissionRejection) -> list[str]:
+def feature_gate_notes(
+    evaluation_request: PodEvaluationRequest, decision: Decision | AdmissionRejection
+) -> list[str]:
     """Return a note for each feature gate that changes the result, or one note if the check was skipped.
 
     The cluster must not have changed since the decision `decision`.
     """
-    gates = list(_relevant_gates(request))
-    if len(gates) * len(request.cluster.objects) > _MAX_GATES_TIMES_OBJECTS:
+    gates = list(_relevant_gates(evaluation_request))
+    if len(gates) * len(evaluation_request.cluster.objects) > _MAX_GATES_TIMES_OBJECTS:
         return [_skipped_check_note(gates)]
-    baseline = _DecisionSummary.from_decision(decision)
-    return [text for gate in gates if (text := _toggle_note(request, gate, baseline)) is not None]
+    baseline_decision = _DecisionSummary.from_decision(decision)
+    return [
+        gate_note
+        for gate in gates
+        if (gate_note := _toggle_note(evaluation_request, gate, baseline_decision)) is not None
+    ]
 
 
 def _skipped_check_note(gates: Sequence[str]) -> str:
-    noun, them = ("gate", "it") if len(gates) == 1 else ("gates", "them")
+    noun, pronoun = ("gate", "it") if len(gates) == 1 else ("gates", "them")
     return (
         f"feature {noun} {format_names(gates)} may change the result; the cluster is too large to check this "
-        f"automatically, so try toggling {them} with --feature-gates"
+        f"automatically, so try toggling {pronoun} with --feature-gates"
     )
 
 
-def _relevant_gates(request: PodEvaluationRequest) -> Iterator[str]:
-    gates = request.cluster.scheduler.gates
-    pod = request.pod if isinstance(request.pod, Pod) else request.pod.pod.source
+def _relevant_gates(evaluation_request: PodEvaluationRequest) -> Iterator[str]:
+    gates = evaluation_request.cluster.scheduler.gates
+    pod = (
+        evaluation_request.pod
+        if isinstance(evaluation_request.pod, Pod)
+        else evaluation_request.pod.pod.source
+    )
     if pod is None:
         return
-    for name, gate in gates.version.gates.items():
-        affects_pod = _AFFECTS_POD_BY_GATE.get(name) or (
-            _has_resource_claims if name.startswith("DRA") else None
+    for gate_name, gate in gates.version.gates.items():
+        affects_pod = _AFFECTS_POD_BY_GATE.get(gate_name) or (
+            _has_resource_claims if gate_name.startswith("DRA") else None
         )
         if gate.locked or affects_pod is None:
             continue
-        is_off_in_some_version = any(not v.gates[name].default for v in SUPPORTED if name in v.gates)
+        is_off_in_some_version = any(
+            not supported_version.gates[gate_name].default
+            for supported_version in SUPPORTED
+            if gate_name in supported_version.gates
+        )
         # A cluster that uses DRA already has its basic gates on, so try only the DRA gates that are off.
-        if (not gates[name] or (is_off_in_some_version and name in _AFFECTS_POD_BY_GATE)) and affects_pod(
-            pod, request.cluster
-        ):
-            yield name
+        if (
+            not gates[gate_name] or (is_off_in_some_version and gate_name in _AFFECTS_POD_BY_GATE)
+        ) and affects_pod(pod, evaluation_request.cluster):
+            yield gate_name
 
 
-def _toggle_note(request: PodEvaluationRequest, gate: str, baseline: _DecisionSummary) -> str | None:
+def _toggle_note(
+    evaluation_request: PodEvaluationRequest, gate: str, baseline_decision: _DecisionSummary
+) -> str | None:
     """Describe the result with a gate toggled. Return None if it is the same or the gate cannot be toggled."""
-    cluster = request.cluster
+    cluster = evaluation_request.cluster
     gates = cluster.scheduler.gates
-    turn_on = not gates[gate]
+    should_enable = not gates[gate]
     changed_gates = (
-        _enable_with_dependencies(gate, gates) if turn_on else _disable_with_dependents(gate, gates)
+        _enable_with_dependencies(gate, gates) if should_enable else _disable_with_dependents(gate, gates)
     )
     try:
         toggled_cluster = cluster.with_gates(changed_gates)
-        pod: Pod | PodRecord | None = request.pod
+        pod: Pod | PodRecord | None = evaluation_request.pod
         if toggled_cluster is None:
             return None
         if isinstance(pod, PodRecord):
             pod = toggled_cluster.session.find(pod.namespace, pod.name)
         if pod is None:
             return None
-        with evaluate_pod(toggled_cluster.session, pod, request.gang_candidates) as decision:
-            toggled = _DecisionSummary.from_decision(decision)
+        with evaluate_pod(toggled_cluster.session, pod, evaluation_request.gang_candidates) as decision:
+            toggled_decision = _DecisionSummary.from_decision(decision)
     except KschedError:
         return None
-    if toggled == baseline:
+    if toggled_decision == baseline_decision:
         return None
     default_note = " by default" if gates.version.gates[gate].default == gates[gate] else ""
-    flag_value = ",".join(f"{name}={str(value).lower()}" for name, value in changed_gates.items())
+    flag_value = ",".join(
+        f"{gate_name}={str(is_enabled).lower()}" for gate_name, is_enabled in changed_gates.items()
+    )
     return (
-        f"feature gate {gate} changes the result: it is {'off' if turn_on else 'on'}{default_note} "
+        f"feature gate {gate} changes the result: it is {'off' if should_enable else 'on'}{default_note} "
         f"in {gates.version}; with it "
-        f"{'on' if turn_on else 'off'}, the pod {toggled} (--feature-gates {flag_value})"
+        f"{'on' if should_enable else 'off'}, the pod {toggled_decision} (--feature-gates {flag_value})"
     )
 
 
 def _enable_with_dependencies(gate: str, gates: FeatureGates) -> dict[str, bool]:
     """Return the settings that enable a gate and its dependencies."""
-    settings = {gate: True}
-    for name in gates.version.gates[gate].needs:
-        if not gates.get(name, True):
-            settings |= _enable_with_dependencies(name, gates)
-    return settings
+    gate_settings = {gate: True}
+    for gate_name in gates.version.gates[gate].needs:
+        if not gates.get(gate_name, True):
+            gate_settings |= _enable_with_dependencies(gate_name, gates)
+    return gate_settings
 
 
 def _disable_with_dependents(gate: str, gates: FeatureGates) -> dict[str, bool]:
     """Return the settings that disable a gate and the gates that depend on it."""
-    settings = {gate: False}
-    for name, other in gates.version.gates.items():
-        if gate in other.needs and gates[name]:
-            settings |= _disable_with_dependents(name, gates)
-    return settings
+    gate_settings = {gate: False}
+    for gate_name, dependent_gate in gates.version.gates.items():
+        if gate in dependent_gate.needs and gates[gate_name]:
+            gate_settings |= _disable_with_dependents(gate_name, gates)
+    return gate_settings
 
 
 _AffectsPod = Callable[[Pod, Cluster], bool]
@@ -162,11 +180,12 @@ def _has_resource_claims(pod: Pod, cluster: Cluster) -> bool:
 
 def _requests_dra_extended_resource(pod: Pod, cluster: Cluster) -> bool:
     """Return whether a pod requests an extended resource that a DeviceClass provides."""
-    classes = [obj for obj in cluster.objects if isinstance(obj, DeviceClass)]
-    if not classes:
+    device_classes = [api_object for api_object in cluster.objects if isinstance(api_object, DeviceClass)]
+    if not device_classes:
         return False
     dra_resources = {
-        c.spec.extended_resource_name or f"deviceclass.resource.kubernetes.io/{c.name}" for c in classes
+        device_class.spec.extended_resource_name or f"deviceclass.resource.kubernetes.io/{device_class.name}"
+        for device_class in device_classes
     }
     return not dra_resources.isdisjoint(pod_requests(pod.spec))
 

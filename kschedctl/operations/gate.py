@@ -79,17 +79,17 @@ def gate(
         InputError: A scenario file is invalid. No scenario is run.
         InputErrors: There are several such problems.
     """
-    clusters: dict[tuple[str, ...], Cluster] = {}
+    clusters_by_paths: dict[tuple[str, ...], Cluster] = {}
 
     @cache
     def get_cluster(paths: tuple[str, ...], autoscaling: ScenarioAutoscaling) -> Cluster:
-        if paths not in clusters:
-            clusters[paths] = load(paths)
-        return with_scenario_autoscaling(clusters[paths], autoscaling)
+        if paths not in clusters_by_paths:
+            clusters_by_paths[paths] = load(paths)
+        return with_scenario_autoscaling(clusters_by_paths[paths], autoscaling)
 
     scenarios = load_scenarios(files, stdin)
-    stream = _BufferedStream(None if STDIN in files else stdin)
-    results, unused_manifest_caveats = [], _unused_paths(manifests, scenarios)
+    stdin_stream = _BufferedStream(None if STDIN in files else stdin)
+    scenario_results, unused_manifest_caveats = [], _unused_paths(manifests, scenarios)
     for done_count, scenario in enumerate(scenarios):
         observer.progress("scenarios", done_count, len(scenarios))
         try:
@@ -99,31 +99,31 @@ def gate(
             effective_scenario = replace(
                 effective_scenario, ignore_pending=ignore_pending or effective_scenario.ignore_pending
             )
-            results.append(
+            scenario_results.append(
                 _run_scenario(
                     effective_scenario,
                     get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(
                         *allowed_by(scenario)
                     ),
-                    stream,
+                    stdin_stream,
                     observer,
                     workers,
                     unused_manifest_caveats,
                 )
             )
         except KschedError as error:
-            results.append(scenario_error_result(scenario, error))
+            scenario_results.append(scenario_error_result(scenario, error))
     # The report shows the scheduler of the first scenario.
-    scheduler = next((cluster.scheduler for cluster in clusters.values()), None) or scheduler_of()
-    return gate_report(results, scheduler_summary(scheduler, options, None))
+    scheduler = next((cluster.scheduler for cluster in clusters_by_paths.values()), None) or scheduler_of()
+    return gate_report(scenario_results, scheduler_summary(scheduler, options, None))
 
 
 def _unused_paths(paths: Sequence[str], scenarios: Sequence[Scenario]) -> list[str]:
     """Return the manifests that every scenario overrides with its own."""
-    used = (
+    used_paths = (
         {abspath(path) for scenario in scenarios for path in scenario.manifests or paths} if paths else set()
     )
-    return [printable_path(path) for path in paths if abspath(path) not in used]
+    return [printable_path(path) for path in paths if abspath(path) not in used_paths]
 
 
 def allowed_by(scenario: Scenario) -> list[str]:
@@ -132,8 +132,8 @@ def allowed_by(scenario: Scenario) -> list[str]:
     Raises:
         UsageError: An id is unknown.
     """
-    for index, name in enumerate(scenario.allow_caveats):
-        check_caveat_id(name, scenario.locate_field("allowCaveats", index))
+    for index, caveat_id in enumerate(scenario.allow_caveats):
+        check_caveat_id(caveat_id, scenario.locate_field("allowCaveats", index))
     return list(scenario.allow_caveats)
 
 
@@ -144,26 +144,28 @@ def question_of(scenario: Scenario) -> SimulationQuestion:
     )
 
 
-def with_scenario_autoscaling(cluster: Cluster, settings: ScenarioAutoscaling) -> Cluster:
+def with_scenario_autoscaling(cluster: Cluster, autoscaling_overrides: ScenarioAutoscaling) -> Cluster:
     """Apply a scenario's autoscaler settings, which override the command's."""
-    enabled = cluster.autoscales if settings.enabled is None else settings.enabled
+    enabled = cluster.autoscales if autoscaling_overrides.enabled is None else autoscaling_overrides.enabled
     return cluster.with_autoscaling(
-        enabled, instance_types=settings.instance_types, node_groups=settings.node_groups
+        enabled,
+        instance_types=autoscaling_overrides.instance_types,
+        node_groups=autoscaling_overrides.node_groups,
     )
 
 
 class _BufferedStream:
     """Buffers a stream, if there is one, so that several scenarios can read it."""
 
-    def __init__(self, stream: BinaryIO | None) -> None:
-        self._stream = stream
+    def __init__(self, stdin_stream: BinaryIO | None) -> None:
+        self._stream = stdin_stream
 
     def reopen(self) -> BinaryIO | None:
         """Return a new stream with the full content."""
-        return None if self._stream is None else BytesIO(self._content)
+        return None if self._stream is None else BytesIO(self._buffered_bytes)
 
     @cached_property
-    def _content(self) -> bytes:
+    def _buffered_bytes(self) -> bytes:
         assert self._stream is not None
         return self._stream.read()
 
@@ -171,7 +173,7 @@ class _BufferedStream:
 def _run_scenario(
     scenario: Scenario,
     cluster: Cluster,
-    stream: _BufferedStream,
+    stdin_stream: _BufferedStream,
     observer: Observer,
     workers: Workers,
     unused_paths: Sequence[str],
@@ -180,47 +182,61 @@ def _run_scenario(
         cluster,
         scenario.manifests,
         namespace=scenario.namespace,
-        stdin=stream.reopen() if STDIN in scenario.manifests else None,
+        stdin=stdin_stream.reopen() if STDIN in scenario.manifests else None,
         observer=observer,
     )
     question = question_of(scenario)
     expectations = scenario.expectations
-    run = simulate_with_report(cluster, question, manifest_set, will_drain=expectations.evicts_pods)
-    inputs = ScenarioInputs(
+    simulation_run = simulate_with_report(
+        cluster, question, manifest_set, will_drain=expectations.evicts_pods
+    )
+    scenario_inputs = ScenarioInputs(
         cluster.session, scheduling_options(cluster, question), simulation_spec(question, manifest_set)
     )
-    checks = check_expectations(expectations, run.result, manifest_set, inputs, observer, workers)
-    summary = cluster.checked(
-        run.report.cluster, CheckedScenario(cluster.input, run.result, expectations, checks, unused_paths)
+    check_results = check_expectations(
+        expectations, simulation_run.result, manifest_set, scenario_inputs, observer, workers
     )
-    if any(finding.drained for check in checks for finding in check.findings):
+    cluster_summary = cluster.checked(
+        simulation_run.report.cluster,
+        CheckedScenario(cluster.input, simulation_run.result, expectations, check_results, unused_paths),
+    )
+    if any(violation.drained for check_result in check_results for violation in check_result.findings):
         from kschedctl.operations.blocked_drains import with_drain_advice  # slow to import
 
-        checks = [
-            with_drain_advice(c, expectations.upgradable, run.result, cluster, manifest_set) for c in checks
+        check_results = [
+            with_drain_advice(
+                earlier_check, expectations.upgradable, simulation_run.result, cluster, manifest_set
+            )
+            for earlier_check in check_results
         ]
     if (
         expectations.no_unread
     ):  # the fields are violations of that expectation, so the scenario fails in any case
-        summary = replace(
-            summary, caveats=[caveat for caveat in summary.caveats if caveat.code != "unknown-fields"]
+        cluster_summary = replace(
+            cluster_summary,
+            caveats=[caveat for caveat in cluster_summary.caveats if caveat.code != "unknown-fields"],
         )
-    result = scenario_result(scenario, checks, replace(run.report, cluster=summary), manifest_set)
-    was_previewed = summary.scale_up is not None or not run.result.pending
+    gate_result = scenario_result(
+        scenario, check_results, replace(simulation_run.report, cluster=cluster_summary), manifest_set
+    )
+    was_previewed = cluster_summary.scale_up is not None or not simulation_run.result.pending
     if (
-        not (result.passed or result.blockers)
+        not (gate_result.passed or gate_result.blockers)
         and was_previewed
         and not cluster.autoscales
-        and run.result.session.has_autoscaler
+        and simulation_run.result.session.has_autoscaler
     ):
         autoscaled_cluster = cluster.with_autoscaling()
         with suppress(KschedError):  # the result for the current nodes still stands
-            autoscaled_result, inputs = (
+            autoscaled_result, scenario_inputs = (
                 simulate_without_report(autoscaled_cluster, question, manifest_set),
-                replace(inputs, base_session=autoscaled_cluster.session),
+                replace(scenario_inputs, base_session=autoscaled_cluster.session),
             )
-            checks = check_expectations(
-                expectations, autoscaled_result, manifest_set, inputs, observer, workers
+            check_results = check_expectations(
+                expectations, autoscaled_result, manifest_set, scenario_inputs, observer, workers
             )
-            return replace(result, passes_with_autoscaling=all(check.passed for check in checks))
-    return result
+            return replace(
+                gate_result,
+                passes_with_autoscaling=all(check_result.passed for check_result in check_results),
+            )
+    return gate_result

@@ -36,11 +36,17 @@ def inspector(
 
     `suggest` attaches fixes to the first few failures. Prefer `add_suggestions`, which knows the other pending pods.
     """
-    inspect = make_explainer(head) if detail else Inspector(keep_node_results=bool(cluster.gaps)).inspect
-    return lambda session: _inspect_with_fixes(inspect, cluster, session) if suggest else inspect
+    inspect_decision = (
+        make_explainer(head) if detail else Inspector(keep_node_results=bool(cluster.gaps)).inspect
+    )
+    return lambda session: (
+        _inspect_with_fixes(inspect_decision, cluster, session) if suggest else inspect_decision
+    )
 
 
-def _inspect_with_fixes(inspect: DecisionInspector, cluster: Cluster, session: Session) -> DecisionInspector:
+def _inspect_with_fixes(
+    inspect_decision: DecisionInspector, cluster: Cluster, session: Session
+) -> DecisionInspector:
     from kschedctl.advice.fix_commands import patch_target_for_pod
     from kschedctl.advice.fix_context import index_workloads
     from kschedctl.advice.search import suggest_fixes
@@ -52,92 +58,109 @@ def _inspect_with_fixes(inspect: DecisionInspector, cluster: Cluster, session: S
 
     def inspect_and_suggest(decision: Decision) -> object:
         nonlocal searches_left
-        report, pod = inspect(decision), decision.pod
+        inspection_report, pod = inspect_decision(decision), decision.pod
         if (
             decision.outcome is not Outcome.UNSCHEDULABLE
             or decision.group
             or not (searches_left and pod.pod.source)
         ):
-            return report
+            return inspection_report
         searches_left -= 1
-        fixes = suggest_fixes(
+        suggested_fixes = suggest_fixes(
             session,
             pod,
             decision,
             closed_nodes=newly_unschedulable_nodes(cluster.session.cluster, session.cluster),
         )
-        report = replace(
-            report, suggestions=suggestion_reports(fixes, patch_target_for_pod(pod, index_workloads(session)))
+        inspection_report = replace(
+            inspection_report,
+            suggestions=suggestion_reports(
+                suggested_fixes, patch_target_for_pod(pod, index_workloads(session))
+            ),
         )
-        return replace(report, searched="briefly") if isinstance(report, Explanation) else report
+        return (
+            replace(inspection_report, searched="briefly")
+            if isinstance(inspection_report, Explanation)
+            else inspection_report
+        )
 
     return inspect_and_suggest
 
 
 def add_suggestions(
-    result: SimulationResult,
+    simulation_result: SimulationResult,
     cluster: Cluster,
-    draining: Collection[str] = (),
+    draining_nodes: Collection[str] = (),
     manifest_set: ManifestSet | None = None,
 ) -> None:
     """Attach fixes to the first few groups of pods that are unschedulable at the end of a simulation."""
-    groups: dict[tuple[WorkloadKey | int, str], list[TrackedPod]] = {}
+    pods_by_owner_and_reason: dict[tuple[WorkloadKey | int, str], list[TrackedPod]] = {}
     for tracked_pod in sorted(
-        (tracked_pod for tracked_pod in result.tasks if tracked_pod.pending),
+        (tracked_pod for tracked_pod in simulation_result.tasks if tracked_pod.pending),
         key=lambda tracked_pod: tracked_pod.was_pending,
     ):
         if tracked_pod.outcome is Outcome.UNSCHEDULABLE and isinstance(
             tracked_pod.inspected, Explanation | Inspection
         ):
-            owner = id(tracked_pod.inspected) if tracked_pod.workload.kind == "Pod" else tracked_pod.workload
-            groups.setdefault((owner, tracked_pod.message), []).append(tracked_pod)
-    limit = (
+            owner_key = (
+                id(tracked_pod.inspected) if tracked_pod.workload.kind == "Pod" else tracked_pod.workload
+            )
+            pods_by_owner_and_reason.setdefault((owner_key, tracked_pod.message), []).append(tracked_pod)
+    max_searches = (
         _MAX_SEARCHES
-        if result.session.cluster.nodes.count <= _MAX_SMALL_CLUSTER_NODES
+        if simulation_result.session.cluster.nodes.count <= _MAX_SMALL_CLUSTER_NODES
         else _MAX_SEARCHES_IF_LARGE
     )
-    for tracked_pods in list(groups.values())[:limit]:
-        fixes, first_inspection = (
-            _suggest_fixes(result, tracked_pods[0], cluster, draining, manifest_set),
+    for tracked_pods in list(pods_by_owner_and_reason.values())[:max_searches]:
+        suggested_fixes, first_inspection = (
+            _suggest_fixes(simulation_result, tracked_pods[0], cluster, draining_nodes, manifest_set),
             tracked_pods[0].inspected,
         )
-        if fixes and tracked_pods[1:] and tracked_pods[0].workload.kind == "Pod":
+        if suggested_fixes and tracked_pods[1:] and tracked_pods[0].workload.kind == "Pod":
             from kschedctl.reports.suggest.build import mark_verified_for_one_pod
 
-            fixes = list(map(mark_verified_for_one_pod, fixes))
-        report = replace(first_inspection, suggestions=fixes)
-        report = replace(report, searched="briefly") if isinstance(report, Explanation) else report
+            suggested_fixes = list(map(mark_verified_for_one_pod, suggested_fixes))
+        inspection_report = replace(first_inspection, suggestions=suggested_fixes)
+        inspection_report = (
+            replace(inspection_report, searched="briefly")
+            if isinstance(inspection_report, Explanation)
+            else inspection_report
+        )
         for tracked_pod in tracked_pods:
             tracked_pod.inspected = (
-                report if tracked_pod.inspected is first_inspection else tracked_pod.inspected
+                inspection_report if tracked_pod.inspected is first_inspection else tracked_pod.inspected
             )
 
 
-def newly_unschedulable_nodes(before: ClusterState, after: ClusterState) -> frozenset[str]:
+def newly_unschedulable_nodes(cluster_before: ClusterState, cluster_after: ClusterState) -> frozenset[str]:
     """Return the nodes that gained a cordon or a hard taint. Those are deliberate, so fixes must not undo them."""
-    old_nodes = before.nodes
+    old_nodes = cluster_before.nodes
 
-    def became_unschedulable(row: int, name: str) -> bool:
-        old_row = old_nodes.row_of.get(name)
-        node = after.nodes.objects[row]
+    def became_unschedulable(row: int, node_name: str) -> bool:
+        old_row = old_nodes.row_of.get(node_name)
+        node = cluster_after.nodes.objects[row]
         if old_row is None or node is old_nodes.objects[old_row]:
             return False
         new_taints = set(node.spec.taints) - set(old_nodes.objects[old_row].spec.taints)
-        cordoned = node.spec.unschedulable and not old_nodes.objects[old_row].spec.unschedulable
-        return cordoned or any(taint.is_hard for taint in new_taints)
+        newly_cordoned = node.spec.unschedulable and not old_nodes.objects[old_row].spec.unschedulable
+        return newly_cordoned or any(taint.is_hard for taint in new_taints)
 
-    return frozenset(name for row, name in enumerate(after.nodes.names) if became_unschedulable(row, name))
+    return frozenset(
+        node_name
+        for row, node_name in enumerate(cluster_after.nodes.names)
+        if became_unschedulable(row, node_name)
+    )
 
 
 @best_effort
 def _suggest_fixes(
-    result: SimulationResult,
+    simulation_result: SimulationResult,
     tracked_pod: TrackedPod,
     cluster: Cluster,
-    draining: Collection[str],
+    draining_nodes: Collection[str],
     manifest_set: ManifestSet | None,
 ) -> list[SuggestionReport]:
-    session = result.session
+    session = simulation_result.session
     if (
         tracked_pod.record is None
         or tracked_pod.record.pod.source is None
@@ -152,17 +175,23 @@ def _suggest_fixes(
     from kschedctl.reports.suggest.build import suggestion_reports
 
     decision = session.scheduler.decide(tracked_pod.record, session.cluster)
-    pending = [other.record for other in result.tasks if other.pending and other.record]
-    owners = index_workloads(session).owner_chain(tracked_pod.pod)
-    progress = WorkloadProgress(
-        pending, any(rollout.workload in owners for rollout in result.stuck_rollouts), draining
+    pending_records = [
+        other_pod.record for other_pod in simulation_result.tasks if other_pod.pending and other_pod.record
+    ]
+    owner_chain = index_workloads(session).owner_chain(tracked_pod.pod)
+    workload_progress = WorkloadProgress(
+        pending_records,
+        any(rollout.workload in owner_chain for rollout in simulation_result.stuck_rollouts),
+        draining_nodes,
     )
-    closed_nodes = newly_unschedulable_nodes(cluster.session.cluster, session.cluster).union(draining)
-    fixes = suggest_fixes(session, decision.pod, decision, closed_nodes=closed_nodes, progress=progress)
+    closed_nodes = newly_unschedulable_nodes(cluster.session.cluster, session.cluster).union(draining_nodes)
+    suggested_fixes = suggest_fixes(
+        session, decision.pod, decision, closed_nodes=closed_nodes, workload_progress=workload_progress
+    )
     patch_target = patch_target_for_pod(decision.pod, index_workloads(session))
     if manifest_set is not None:
         manifests = manifest_files(manifest_set)
         patch_target = replace(
             patch_target, manifests=manifests, file=manifests.files.get(patch_target.target)
         )
-    return suggestion_reports(fixes, patch_target)
+    return suggestion_reports(suggested_fixes, patch_target)

@@ -44,9 +44,9 @@ def read_manifests(
         InputErrors: There are several such problems.
         UsageError: The target of a priority change is in neither the manifests nor the cluster.
     """
-    templates = cluster.pod_templates
+    pod_templates = cluster.pod_templates
     manifest_set = load_manifests(
-        paths, namespace=namespace, pod_templates=templates, stdin=stdin, observer=observer
+        paths, namespace=namespace, pod_templates=pod_templates, stdin=stdin, observer=observer
     )
     raise_all(api_version_errors(manifest_set))
     raise_all(list(_invalid_workload_errors(manifest_set)))
@@ -60,37 +60,53 @@ def read_manifests(
     return manifest_set
 
 
-def _uses_other_schema_version(obj: PodGroup | CompositePodGroup | Workload, cluster: Cluster) -> bool:
+def _uses_other_schema_version(
+    manifest_object: PodGroup | CompositePodGroup | Workload, cluster: Cluster
+) -> bool:
     """Return whether a Workload uses another Kubernetes version's schema. That gets a caveat, not an error."""
     version = cluster.scheduler.version
-    return isinstance(obj, Workload) and bool(unserved_api_error("Workload", obj.api_version, version))
+    return isinstance(manifest_object, Workload) and bool(
+        unserved_api_error("Workload", manifest_object.api_version, version)
+    )
 
 
 def _invalid_workload_errors(manifest_set: ManifestSet) -> Iterator[InputError]:
-    for obj, location in zip(manifest_set.objects, manifest_set.source_locations, strict=True):
-        if isinstance(obj, WORKLOAD_TYPES) and embedded_template_path(obj) is None:
-            for problem in workload_problems(obj):
-                yield _rejection_error(obj, problem, location)
+    for manifest_object, source_location in zip(
+        manifest_set.objects, manifest_set.source_locations, strict=True
+    ):
+        if isinstance(manifest_object, WORKLOAD_TYPES) and embedded_template_path(manifest_object) is None:
+            for field_problem in workload_problems(manifest_object):
+                yield _rejection_error(manifest_object, field_problem, source_location)
 
 
-def _rejection_error(obj: TopLevel, problem: FieldProblem, location: Place) -> InputError:
+def _rejection_error(
+    manifest_object: TopLevel, field_problem: FieldProblem, source_location: Place
+) -> InputError:
     return InputError(
-        f"the API server would reject {obj.kind} {obj.full_name}: {problem.message}",
-        place=Place(location.file, location.document, location.line, problem.path or None, location.template),
-        hint=problem.hint,
+        f"the API server would reject {manifest_object.kind} {manifest_object.full_name}: {field_problem.message}",
+        place=Place(
+            source_location.file,
+            source_location.document,
+            source_location.line,
+            field_problem.path or None,
+            source_location.template,
+        ),
+        hint=field_problem.hint,
     )
 
 
 def _invalid_pod_group_errors(manifest_set: ManifestSet, cluster: Cluster) -> Iterator[InputError]:
     located_groups = [
-        (obj, location)
-        for obj, location in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
-        if isinstance(obj, PodGroup | CompositePodGroup | Workload)
-        and not _uses_other_schema_version(obj, cluster)
+        (manifest_object, source_location)
+        for manifest_object, source_location in zip(
+            manifest_set.objects, manifest_set.source_locations, strict=True
+        )
+        if isinstance(manifest_object, PodGroup | CompositePodGroup | Workload)
+        and not _uses_other_schema_version(manifest_object, cluster)
     ]
     if not located_groups:
         return
     context = admission_context([*cluster.objects, *manifest_set.objects], cluster.scheduler.gates)
-    for group, location in located_groups:
-        for problem in new_group_problems(group, context):
-            yield _rejection_error(group, problem, location)
+    for group_object, source_location in located_groups:
+        for field_problem in new_group_problems(group_object, context):
+            yield _rejection_error(group_object, field_problem, source_location)

@@ -33,9 +33,9 @@ class NodeDetailSelection(Struct, frozen=True):
 
 
 def selected_node_details(
-    request: PodEvaluationRequest,
+    evaluation_request: PodEvaluationRequest,
     decision: Decision,
-    selection: NodeDetailSelection,
+    node_selection: NodeDetailSelection,
     fix_costs: Mapping[str, float],
 ) -> list[NodeStory]:
     """Return the details of each requested node. The cluster must not have changed since the decision.
@@ -43,54 +43,57 @@ def selected_node_details(
     Raises:
         UsageError: A node was not found, or a glob matches too many.
     """
-    names = list(dict.fromkeys(_matching_nodes(selection, decision)))
-    if selection.versus:
-        first, second = selection.versus
-        pairs: list[tuple[str, str | None]] = [(first, second), (second, first)]
+    matching_node_names = list(dict.fromkeys(_matching_nodes(node_selection, decision)))
+    if node_selection.versus:
+        first_node, second_node = node_selection.versus
+        node_pairs: list[tuple[str, str | None]] = [(first_node, second_node), (second_node, first_node)]
     else:
-        pairs = []
-    pairs += [(name, decision.selected_node) for name in names]
+        node_pairs = []
+    node_pairs += [(node_name, decision.selected_node) for node_name in matching_node_names]
     return [
         build_node_details(
-            decision, name, compared_node, _fixes_for_node(request, decision, name, compared_node, fix_costs)
+            decision,
+            node_name,
+            compared_node,
+            _fixes_for_node(evaluation_request, decision, node_name, compared_node, fix_costs),
         )
-        for name, compared_node in pairs
+        for node_name, compared_node in node_pairs
     ]
 
 
-def _matching_nodes(selection: NodeDetailSelection, decision: Decision) -> Iterator[str]:
+def _matching_nodes(node_selection: NodeDetailSelection, decision: Decision) -> Iterator[str]:
     row_by_name = decision.cluster.nodes.row_of
-    for name in selection.versus:
-        if name not in row_by_name:
-            raise _node_not_found_error(name, row_by_name)
-    for pattern in selection.patterns:
-        matching = [name for name in sorted(row_by_name) if fnmatchcase(name, pattern)]
-        if not matching:
+    for node_name in node_selection.versus:
+        if node_name not in row_by_name:
+            raise _node_not_found_error(node_name, row_by_name)
+    for pattern in node_selection.patterns:
+        matching_names = [node_name for node_name in sorted(row_by_name) if fnmatchcase(node_name, pattern)]
+        if not matching_names:
             raise _node_not_found_error(pattern, row_by_name)
-        if len(matching) > _MAX_NODES:
+        if len(matching_names) > _MAX_NODES:
             raise UsageError(
-                f"{pattern} matches {len(matching)} nodes; at most {_MAX_NODES} can be shown in detail"
+                f"{pattern} matches {len(matching_names)} nodes; at most {_MAX_NODES} can be shown in detail"
             )
-        yield from matching
+        yield from matching_names
 
 
-def _node_not_found_error(name: str, row_by_name: Mapping[str, int]) -> UsageError:
+def _node_not_found_error(node_name: str, row_by_name: Mapping[str, int]) -> UsageError:
     from difflib import get_close_matches
 
-    close_matches = get_close_matches(name, row_by_name, 3)
+    close_matches = get_close_matches(node_name, row_by_name, 3)
     hint = (
         f"Did you mean {' or '.join(close_matches)}?"
         if close_matches
         else f"Nodes: {format_names(sorted(row_by_name), 3)}."
     )
-    return UsageError(f"node {name!r} not found", hint=hint)
+    return UsageError(f"node {node_name!r} not found", hint=hint)
 
 
 @best_effort
 def _fixes_for_node(
-    request: PodEvaluationRequest,
+    evaluation_request: PodEvaluationRequest,
     decision: Decision,
-    name: str,
+    node_name: str,
     compared_node: str | None,
     fix_costs: Mapping[str, float],
 ) -> list[SuggestionReport]:
@@ -98,7 +101,7 @@ def _fixes_for_node(
     if decision.outcome not in (Outcome.SCHEDULED, Outcome.UNSCHEDULABLE) or decision.group:
         return []
     if (
-        name == decision.selected_node
+        node_name == decision.selected_node
         or decision.pod.pod.source is None
         or decision.extender_result is not None
     ):
@@ -107,22 +110,24 @@ def _fixes_for_node(
     from kschedctl.operations.patch_target import patch_target_for_request
     from kschedctl.reports.suggest.build import suggestion_reports
 
-    session, row = request.cluster.session, decision.cluster.nodes.row_of[name]
-    feasible = [] if decision.feasible is None else decision.feasible.tolist()
-    if row in feasible:
-        fixes = preferences_for_node(session, request.pod, row, _higher_ranked_rows(decision, row))
+    session, row = evaluation_request.cluster.session, decision.cluster.nodes.row_of[node_name]
+    feasible_rows = [] if decision.feasible is None else decision.feasible.tolist()
+    if row in feasible_rows:
+        fixes = preferences_for_node(session, evaluation_request.pod, row, _higher_ranked_rows(decision, row))
     else:
-        fixes = suggestions_for_node(session, request.pod, decision, row, costs=fix_costs)
-    return suggestion_reports(fixes, patch_target_for_request(request)) if fixes else []
+        fixes = suggestions_for_node(session, evaluation_request.pod, decision, row, costs=fix_costs)
+    return suggestion_reports(fixes, patch_target_for_request(evaluation_request)) if fixes else []
 
 
 def _higher_ranked_rows(decision: Decision, row: int) -> list[int]:
     """Return the nodes that rank above a node, or an empty list if there are too many."""
     if decision.scores is None:
         return [decision.selected] if decision.selected is not None else []
-    rows, totals = decision.scores.feasible.tolist(), decision.scores.totals.tolist()
-    own_total = totals[rows.index(row)]
+    scored_rows, total_scores = decision.scores.feasible.tolist(), decision.scores.totals.tolist()
+    own_score = total_scores[scored_rows.index(row)]
     higher_rows = [
-        r for r, total in zip(rows, totals, strict=True) if total > own_total or r == decision.selected
+        other_row
+        for other_row, total_score in zip(scored_rows, total_scores, strict=True)
+        if total_score > own_score or other_row == decision.selected
     ]
     return higher_rows if len(higher_rows) <= _MAX_HIGHER_RANKED else []

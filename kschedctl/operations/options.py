@@ -52,27 +52,38 @@ class SimulationOptions(ChangeSet, frozen=True, kw_only=True):
     @classmethod
     def of(cls, source: object, **overrides: Any) -> Self:
         """Take each option from the attribute of the same name in a request or scenario, if it has one."""
-        names = (name for name in cls.__struct_fields__ if name not in overrides and hasattr(source, name))
-        return cls(**{name: getattr(source, name) for name in names}, **overrides)
+        field_names = (
+            field_name
+            for field_name in cls.__struct_fields__
+            if field_name not in overrides and hasattr(source, field_name)
+        )
+        return cls(**{field_name: getattr(source, field_name) for field_name in field_names}, **overrides)
 
     def over(self, base: SimulationOptions) -> Self:
         """Add the manifests and changes of `base` before these, and use its options where these are defaults."""
-        defaults = (
-            field for field in fields(SimulationOptions) if getattr(self, field.name) == field.default
+        fields_at_default = (
+            struct_field
+            for struct_field in fields(SimulationOptions)
+            if getattr(self, struct_field.name) == struct_field.default
         )
         return replace(
-            replace(self, **{field.name: getattr(base, field.name) for field in defaults}),
+            replace(
+                self,
+                **{struct_field.name: getattr(base, struct_field.name) for struct_field in fields_at_default},
+            ),
             manifests=[*base.manifests, *self.manifests],
             changes=[*base.changes, *self.changes],
             change_texts=[*(base.change_texts or ()), *(self.change_texts or ())],
         )
 
-    def plan(self, objects: Sequence[TopLevel], **others: Any) -> SimulationSpec:
+    def plan(self, objects: Sequence[TopLevel], **extra_fields: Any) -> SimulationSpec:
         """Return what to simulate, given the manifests' objects. An option sets the field of the same name."""
-        names = set(SimulationSpec.__struct_fields__).intersection(SimulationOptions.__struct_fields__) - {
-            "manifests"
-        }
-        return SimulationSpec(objects, **{name: getattr(self, name) for name in names}, **others)
+        field_names = set(SimulationSpec.__struct_fields__).intersection(
+            SimulationOptions.__struct_fields__
+        ) - {"manifests"}
+        return SimulationSpec(
+            objects, **{field_name: getattr(self, field_name) for field_name in field_names}, **extra_fields
+        )
 
     def scheduling(self, base: SchedulingOptions) -> SchedulingOptions:
         """Return the scheduler options, without the detail that only an explanation needs."""

@@ -77,14 +77,17 @@ def plan(
     )
     if instance_types_file is None:
         raise UsageError("plan requires a catalogue or instance types")
-    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    spec = prepared.plan(
-        manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet))
+    prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
+    spec = prepared_simulation.plan(
+        manifests=sorted(
+            prepared_simulation.release.objects,
+            key=lambda manifest_object: not isinstance(manifest_object, DaemonSet),
+        )
     )
     # A node type may copy a node that a change adds.
     catalog = catalog_for_cluster(instance_types_file, build_api_state(cluster.objects, spec).nodes)
-    templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
-    check_resources(question.headroom, [*cluster.session.cluster.nodes.objects, *templates])
+    node_templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
+    check_resources(question.headroom, [*cluster.session.cluster.nodes.objects, *node_templates])
     requirements = PlanRequirements(
         spec,
         catalog.shapes,
@@ -96,7 +99,7 @@ def plan(
     )
     node_plan = find_cheapest_mix(
         cluster.session,
-        prepared.scheduling,
+        prepared_simulation.scheduling,
         requirements,
         Inspector(keep_node_results=False).inspect,
         observer,
@@ -112,8 +115,10 @@ def plan(
             hint="Save it again without --max-items or --no-paginate.",
         )
     failure_tolerance = FailureTolerance(question.survive_nodes, question.survive_zones, question.fail_mode)
-    header = prepared.checked(
-        prepared.settled(node_plan.simulation, Effects(new_nodes=bool(templates), changes=True)),
+    report_header = prepared_simulation.checked(
+        prepared_simulation.settled(
+            node_plan.simulation, Effects(new_nodes=bool(node_templates), changes=True)
+        ),
         PlannedNodes(cluster.input, node_plan.simulation),
         Disruptions(cluster.input, node_plan.simulation, failure_tolerance),
     )
@@ -121,8 +126,8 @@ def plan(
         node_plan,
         requirements,
         catalog,
-        header,
+        report_header,
         catalog_path=instance_types_file.path,
         max_cost=question.max_cost,
-        changes=prepared.change_texts,
+        changes=prepared_simulation.change_texts,
     )

@@ -19,28 +19,34 @@ _MAX_GROUPS: Final = 2
 
 
 def with_group_fixes(
-    groups: Sequence[GroupOfPods], tracked_pods: Sequence[TrackedPod], session: Session, cluster: Cluster
+    pod_groups: Sequence[GroupOfPods], tracked_pods: Sequence[TrackedPod], session: Session, cluster: Cluster
 ) -> list[GroupOfPods]:
     """Add fixes to the first few unscheduled groups, based on the final cluster state."""
     updated_groups, searches_left = [], _MAX_GROUPS
-    for group in groups:
-        tracked_pod = None if group.satisfied or not group.exists else _pending_member(group, tracked_pods)
+    for pod_group in pod_groups:
+        tracked_pod = (
+            None if pod_group.satisfied or not pod_group.exists else _pending_member(pod_group, tracked_pods)
+        )
         if tracked_pod is not None and searches_left:
             searches_left -= 1
-            group = replace(group, suggestions=_suggest_group_fixes(tracked_pod, session, cluster))
-        updated_groups.append(group)
+            pod_group = replace(pod_group, suggestions=_suggest_group_fixes(tracked_pod, session, cluster))
+        updated_groups.append(pod_group)
     return updated_groups
 
 
-def _pending_member(group: GroupOfPods, tracked_pods: Sequence[TrackedPod]) -> TrackedPod | None:
+def _pending_member(pod_group: GroupOfPods, tracked_pods: Sequence[TrackedPod]) -> TrackedPod | None:
     """Return a pending member of a group, if any."""
-    members = (
+    group_members = (
         tracked_pod
         for tracked_pod in tracked_pods
-        if f"{tracked_pod.pod.namespace}/{tracked_pod.pod.spec.pod_group}" == group.name
+        if f"{tracked_pod.pod.namespace}/{tracked_pod.pod.spec.pod_group}" == pod_group.name
     )
     return next(
-        (tracked_pod for tracked_pod in members if tracked_pod.pending and tracked_pod.record is not None),
+        (
+            tracked_pod
+            for tracked_pod in group_members
+            if tracked_pod.pending and tracked_pod.record is not None
+        ),
         None,
     )
 

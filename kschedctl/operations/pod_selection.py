@@ -122,18 +122,20 @@ class PodEvaluationRequest(Struct, frozen=True):
             location=self.source_location,
             running_on=running_on,
             workload=self.workload,
-            equal_pods=[record.name for record in self.equivalent_pods],
+            equal_pods=[pod_record.name for pod_record in self.equivalent_pods],
         )
 
     def compare_with_recorded(self, decision: Decision) -> EventComparison | None:
         """Compare the decision with the message that kube-scheduler recorded, if there is one."""
-        recorded = _recorded_message(decision.pod)
-        if recorded is None:
+        recorded_message = _recorded_message(decision.pod)
+        if recorded_message is None:
             return None
         differing_pods = [
-            r.name for r in self.equivalent_pods if _recorded_message(r) not in (None, recorded)
+            equivalent_pod.name
+            for equivalent_pod in self.equivalent_pods
+            if _recorded_message(equivalent_pod) not in (None, recorded_message)
         ]
-        return compare_with_recorded(recorded, decision.event, differing_pods)
+        return compare_with_recorded(recorded_message, decision.event, differing_pods)
 
     def simulate_scale_up(self) -> PodScaleUp | None:
         """Run the node autoscalers for the pod. Return None if there are none and none were requested."""
@@ -195,7 +197,9 @@ def requests_from_manifests(
     ]
     applied_objects = AppliedObjects(cluster.input, manifest_set, pod_candidates)
     shared_caveats = cluster.caveats(applied_objects)
-    existing = {workload_key(obj) for obj in objects if isinstance(obj, WORKLOAD_TYPES)}
+    existing_workloads = {
+        workload_key(api_object) for api_object in objects if isinstance(api_object, WORKLOAD_TYPES)
+    }
     manifests = manifest_files(manifest_set)
     return [
         PodEvaluationRequest(
@@ -214,7 +218,8 @@ def requests_from_manifests(
             gang_candidates=_possible_gang_members(candidate.pod, pods),
             embedded_template=manifest_set.embedded_template_for(candidate.pod),
             manifest_files=manifests,
-            is_update=candidate.workload is not None and workload_key(candidate.workload) in existing,
+            is_update=candidate.workload is not None
+            and workload_key(candidate.workload) in existing_workloads,
         )
         for candidate in pod_candidates.candidates
     ]
@@ -223,29 +228,35 @@ def requests_from_manifests(
 def manifest_files(manifest_set: ManifestSet) -> ManifestFiles:
     """Map a release's objects to their files."""
     file_names = [
-        place.file or ""
-        for place in (
+        source_location.file or ""
+        for source_location in (
             *manifest_set.source_locations,
             *(skipped_object.place for skipped_object in manifest_set.skipped_objects),
         )
     ]
-    kinds = [KIND_BY_TYPE[type(obj)] for obj in manifest_set.objects]
-    files = {
-        Reference(kind.kind, obj.namespace if kind.namespaced else "", obj.name): file
-        for kind, obj, file in zip(kinds, manifest_set.objects, file_names, strict=False)
+    object_kinds = [KIND_BY_TYPE[type(api_object)] for api_object in manifest_set.objects]
+    file_by_reference = {
+        Reference(kind.kind, api_object.namespace if kind.namespaced else "", api_object.name): file_name
+        for kind, api_object, file_name in zip(object_kinds, manifest_set.objects, file_names, strict=False)
     }
     # kustomize output is not a file that `kubectl patch --local` could read.
     shared_files = (
-        file for file, count in Counter(file_names).items() if count > 1 or file.startswith(KUSTOMIZE_PREFIX)
+        file_name
+        for file_name, object_count in Counter(file_names).items()
+        if object_count > 1 or file_name.startswith(KUSTOMIZE_PREFIX)
     )
-    return ManifestFiles(files, frozenset(shared_files))
+    return ManifestFiles(file_by_reference, frozenset(shared_files))
 
 
 def _possible_gang_members(pod: Pod, pods: Sequence[Pod]) -> tuple[Pod, ...]:
     """Return the pods that may be scheduled in a group with `pod`, including itself."""
     if not pod.spec.pod_group:
         return ()
-    return tuple(other for other in pods if other.namespace == pod.namespace and other.spec.pod_group)
+    return tuple(
+        candidate_pod
+        for candidate_pod in pods
+        if candidate_pod.namespace == pod.namespace and candidate_pod.spec.pod_group
+    )
 
 
 def requests_for_pending_pods(cluster: Cluster, namespace: str | None = None) -> list[PodEvaluationRequest]:
@@ -253,18 +264,28 @@ def requests_for_pending_pods(cluster: Cluster, namespace: str | None = None) ->
 
     Prefers a pod for which kube-scheduler has recorded a message.
     """
-    pending_pods = [record for record in cluster.session.pending() if namespace in (None, record.namespace)]
-    requests = []
-    for group in group_equivalent_pods(cluster.session, pending_pods):
-        first, *equivalent = sorted(group, key=lambda record: _recorded_message(record) is None)
-        requests.append(PodEvaluationRequest(cluster, first, cluster.place, equivalent_pods=equivalent))
-    return requests
+    pending_pods = [
+        pod_record for pod_record in cluster.session.pending() if namespace in (None, pod_record.namespace)
+    ]
+    evaluation_requests = []
+    for equivalence_group in group_equivalent_pods(cluster.session, pending_pods):
+        representative_pod, *equivalent_pods = sorted(
+            equivalence_group, key=lambda pod_record: _recorded_message(pod_record) is None
+        )
+        evaluation_requests.append(
+            PodEvaluationRequest(cluster, representative_pod, cluster.place, equivalent_pods=equivalent_pods)
+        )
+    return evaluation_requests
 
 
 def requests_for_resizes(cluster: Cluster, namespace: str | None = None) -> list[PodEvaluationRequest]:
     """Select the running pods whose deferred resize kube-scheduler would evaluate, in one namespace or in all."""
-    records = (record for record in cluster.session.deferred_resizes if namespace in (None, record.namespace))
-    return [PodEvaluationRequest(cluster, record, cluster.place) for record in records]
+    resizing_pods = (
+        pod_record
+        for pod_record in cluster.session.deferred_resizes
+        if namespace in (None, pod_record.namespace)
+    )
+    return [PodEvaluationRequest(cluster, pod_record, cluster.place) for pod_record in resizing_pods]
 
 
 def request_for_existing(
@@ -275,17 +296,17 @@ def request_for_existing(
     Raises:
         UsageError: The object was not found, or would create no pod.
     """
-    target = find_candidate(cluster.session, kind, name, namespace)
-    if isinstance(target, PodRecord):
-        return PodEvaluationRequest(cluster, target, cluster.place)
-    pod_candidates = build_candidates([(target, cluster.place)], cluster.objects)
+    pod_or_workload = find_candidate(cluster.session, kind, name, namespace)
+    if isinstance(pod_or_workload, PodRecord):
+        return PodEvaluationRequest(cluster, pod_or_workload, cluster.place)
+    pod_candidates = build_candidates([(pod_or_workload, cluster.place)], cluster.objects)
     updated_cluster = cluster.with_objects(pod_candidates.apply_to_cluster(cluster.objects))
     pod_candidates = one_per_daemon_set(pod_candidates, updated_cluster.session)
     if not pod_candidates.candidates:
-        raise UsageError(f"{workload_key(target)} would not create a pod on any node")
-    workload = workload_summary(target, from_cluster=True)
+        raise UsageError(f"{workload_key(pod_or_workload)} would not create a pod on any node")
+    workload = workload_summary(pod_or_workload, from_cluster=True)
     return PodEvaluationRequest(updated_cluster, pod_candidates.candidates[0].pod, cluster.place, workload)
 
 
-def _recorded_message(record: PodRecord) -> str | None:
-    return None if record.pod.source is None else recorded_scheduler_message(record.pod.source)
+def _recorded_message(pod_record: PodRecord) -> str | None:
+    return None if pod_record.pod.source is None else recorded_scheduler_message(pod_record.pod.source)

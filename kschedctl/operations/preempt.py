@@ -55,8 +55,10 @@ def preempt(
         InputErrors: There are several such problems.
         UnsupportedError: The result depends on an unsupported feature.
     """
-    requests = requests_from_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
-    return [evaluate_preemption(request) for request in requests]
+    evaluation_requests = requests_from_manifests(
+        cluster, paths, namespace=namespace, stdin=stdin, observer=observer
+    )
+    return [evaluate_preemption(evaluation_request) for evaluation_request in evaluation_requests]
 
 
 def preempt_existing(
@@ -78,7 +80,8 @@ def preempt_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[
     Equivalent pods share one report and are listed in `pod.equal_pods`. Reports are built lazily.
     """
     return (
-        evaluate_preemption(request, rooms=False) for request in requests_for_pending_pods(cluster, namespace)
+        evaluate_preemption(evaluation_request, rooms=False)
+        for evaluation_request in requests_for_pending_pods(cluster, namespace)
     )
 
 
@@ -87,37 +90,53 @@ def preempt_pod(cluster: Cluster, pod: Pod | PodRecord, place: Place | None = No
     return evaluate_preemption(PodEvaluationRequest(cluster, pod, place))
 
 
-def evaluate_preemption(request: PodEvaluationRequest, *, rooms: bool = True) -> Preemption:
+def evaluate_preemption(evaluation_request: PodEvaluationRequest, *, rooms: bool = True) -> Preemption:
     """Evaluate preemption for one pod. `rooms` includes every node's capacity in the report."""
-    if not request.cluster.autoscales or (scale_up := request.simulate_scale_up()) is None:
-        return _preempt(request, with_node_capacities=rooms)
+    if (
+        not evaluation_request.cluster.autoscales
+        or (scale_up := evaluation_request.simulate_scale_up()) is None
+    ):
+        return _preempt(evaluation_request, with_node_capacities=rooms)
     with scale_up.new_nodes_applied():
-        report = _preempt(request, with_node_capacities=rooms)
+        report = _preempt(evaluation_request, with_node_capacities=rooms)
     return replace(report, cluster=scale_up.summarize(report.cluster, with_victims=True))
 
 
-def _preempt(request: PodEvaluationRequest, *, with_node_capacities: bool) -> Preemption:
-    cluster, summary = request.cluster, request.cluster_summary  # before the pod is added
-    current_node = current_node_name(cluster.session, request.pod)
-    resizing_pod = next((pod for pod in cluster.session.deferred_resizes if pod is request.pod), None)
-    evaluation: AbstractContextManager[Decision | AdmissionRejection]
+def _preempt(evaluation_request: PodEvaluationRequest, *, with_node_capacities: bool) -> Preemption:
+    cluster, cluster_summary = (
+        evaluation_request.cluster,
+        evaluation_request.cluster_summary,
+    )  # before the pod is added
+    current_node = current_node_name(cluster.session, evaluation_request.pod)
+    resizing_pod = next(
+        (pod for pod in cluster.session.deferred_resizes if pod is evaluation_request.pod), None
+    )
+    decision_context: AbstractContextManager[Decision | AdmissionRejection]
     if resizing_pod is None:
-        evaluation = evaluate_pod(cluster.session, request.pod, request.gang_candidates)
+        decision_context = evaluate_pod(
+            cluster.session, evaluation_request.pod, evaluation_request.gang_candidates
+        )
     else:
-        evaluation = evaluate_resize(cluster.session, resizing_pod)
-    with evaluation as decision:
+        decision_context = evaluate_resize(cluster.session, resizing_pod)
+    with decision_context as decision:
         if isinstance(decision, AdmissionRejection):
-            summary = cluster.checked(summary, request.subject(decision))
-            header = ReportHeader(cluster.scheduler_summary(None), summary)
-            return invalid_pod_report(decision, header, request.pod_summary(running_on=current_node))
-        analysis = analyze_preemption(cluster.session, decision)
-        subject = request.subject(decision, list(_all_victims(analysis)), is_resize=resizing_pod is not None)
-        summary = cluster.checked(summary, subject)
+            cluster_summary = cluster.checked(cluster_summary, evaluation_request.subject(decision))
+            report_header = ReportHeader(cluster.scheduler_summary(None), cluster_summary)
+            return invalid_pod_report(
+                decision, report_header, evaluation_request.pod_summary(running_on=current_node)
+            )
+        preemption_analysis = analyze_preemption(cluster.session, decision)
+        caveat_subject = evaluation_request.subject(
+            decision, list(_all_victims(preemption_analysis)), is_resize=resizing_pod is not None
+        )
+        cluster_summary = cluster.checked(cluster_summary, caveat_subject)
         profile = decision.framework.profile if decision.framework else None
-        header = ReportHeader(cluster.scheduler_summary(profile), summary)
-        summary_of_pod = request.pod_summary(priority=decision.pod.priority, running_on=current_node)
-        profiles = [known_profile.scheduler_name for known_profile in cluster.scheduler.profiles]
-        report = build_preemption_report(analysis, header, summary_of_pod, profiles)
+        report_header = ReportHeader(cluster.scheduler_summary(profile), cluster_summary)
+        summary_of_pod = evaluation_request.pod_summary(
+            priority=decision.pod.priority, running_on=current_node
+        )
+        profile_names = [known_profile.scheduler_name for known_profile in cluster.scheduler.profiles]
+        report = build_preemption_report(preemption_analysis, report_header, summary_of_pod, profile_names)
         return (
             replace(report, rooms=current_node_capacities(decision.cluster))
             if with_node_capacities
@@ -125,12 +144,14 @@ def _preempt(request: PodEvaluationRequest, *, with_node_capacities: bool) -> Pr
         )
 
 
-def _all_victims(analysis: PreemptionAnalysis) -> Iterator[PodRecord]:
+def _all_victims(preemption_analysis: PreemptionAnalysis) -> Iterator[PodRecord]:
     """Yield the victims, including those that the replacement pods preempt."""
-    if analysis.is_for_pod_group:
-        yield from (analysis.decision.cluster.pods.records[pod] for pod in analysis.pdb_charges)
-    remaining = list(analysis.cascade.victims) if analysis.cascade else []
-    while remaining:
-        victim = remaining.pop()
-        remaining += victim.victims
+    if preemption_analysis.is_for_pod_group:
+        yield from (
+            preemption_analysis.decision.cluster.pods.records[pod] for pod in preemption_analysis.pdb_charges
+        )
+    unvisited_victims = list(preemption_analysis.cascade.victims) if preemption_analysis.cascade else []
+    while unvisited_victims:
+        victim = unvisited_victims.pop()
+        unvisited_victims += victim.victims
         yield victim.pod

@@ -51,9 +51,9 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
             read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer),
         )
 
-    def plan(self, **fields: Any) -> SimulationSpec:
-        """Return what to simulate. `fields` override those of the `SimulationSpec`."""
-        return replace(self.options.plan(self.release.objects), **fields)
+    def plan(self, **spec_overrides: Any) -> SimulationSpec:
+        """Return what to simulate. `spec_overrides` override those of the `SimulationSpec`."""
+        return replace(self.options.plan(self.release.objects), **spec_overrides)
 
     @property
     def scheduling(self) -> SchedulingOptions:
@@ -63,51 +63,67 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
     @property
     def change_texts(self) -> Sequence[str]:
         """The caller's descriptions of the changes, or generated ones."""
-        texts = self.options.change_texts
-        return [describe_change(change) for change in self.options.changes] if texts is None else texts
+        given_change_texts = self.options.change_texts
+        return (
+            [describe_change(change) for change in self.options.changes]
+            if given_change_texts is None
+            else given_change_texts
+        )
 
     @cached_property
     def head(self) -> ReportHeader:
         """The report's header before anything is simulated."""
         return head_of(self.cluster)
 
-    def settled(self, result: SimulationResult, further: Effects | None = None) -> SettledCluster:
+    def settled(
+        self, simulation_result: SimulationResult, extra_scope: Effects | None = None
+    ) -> SettledCluster:
         """Describe the end of the simulation for the checks."""
-        settled = SettledCluster(self.cluster.input, result, self.release)
-        return settled if further is None else replace(settled, further=further)
+        settled_cluster = SettledCluster(self.cluster.input, simulation_result, self.release)
+        return settled_cluster if extra_scope is None else replace(settled_cluster, further=extra_scope)
 
-    def checked(self, settled: SettledCluster, *others: Subject) -> ReportHeader:
-        """Return the report's header, with the findings about the simulation and the `others`."""
-        result = settled.result
-        still_pending = [task.name for task in result.tasks if task.was_pending and not task.placed]
-        summary = replace(self.head.cluster, already_pending=still_pending)
-        if result.api_state.autoscaling.enabled:
-            summary = checked_scale_up(
+    def checked(self, settled_cluster: SettledCluster, *other_subjects: Subject) -> ReportHeader:
+        """Return the report's header, with the findings about the simulation and the `other_subjects`."""
+        simulation_result = settled_cluster.result
+        still_pending = [
+            tracked_pod.name
+            for tracked_pod in simulation_result.tasks
+            if tracked_pod.was_pending and not tracked_pod.placed
+        ]
+        cluster_summary = replace(self.head.cluster, already_pending=still_pending)
+        if simulation_result.api_state.autoscaling.enabled:
+            cluster_summary = checked_scale_up(
                 self.cluster,
-                summary,
-                ScaleUpOutcome.from_simulation(result),
-                counted=True,
-                session=result.session,
+                cluster_summary,
+                ScaleUpOutcome.from_simulation(simulation_result),
+                counts_new_nodes=True,
+                session=simulation_result.session,
             )
-        return replace(self.head, cluster=self.cluster.checked(summary, settled, *others))
+        return replace(
+            self.head, cluster=self.cluster.checked(cluster_summary, settled_cluster, *other_subjects)
+        )
 
 
 def head_of(cluster: Cluster) -> ReportHeader:
     """Return the header for a cluster as loaded."""
-    pending = [record.full_name for record in cluster.session.pending() if not record.pod.is_terminating]
-    return ReportHeader(cluster.scheduler_summary(None), replace(cluster.summary, already_pending=pending))
+    pending_pod_names = [
+        pod_record.full_name for pod_record in cluster.session.pending() if not pod_record.pod.is_terminating
+    ]
+    return ReportHeader(
+        cluster.scheduler_summary(None), replace(cluster.summary, already_pending=pending_pod_names)
+    )
 
 
 def checked_scale_up(
     cluster: Cluster,
-    summary: ClusterSummary,
-    outcome: ScaleUpOutcome,
+    cluster_summary: ClusterSummary,
+    scale_up_outcome: ScaleUpOutcome,
     *,
-    counted: bool,
+    counts_new_nodes: bool,
     session: Session | None = None,
 ) -> ClusterSummary:
     """Add the new nodes and the findings about them. Pass the `session` if manifests may have added an autoscaler."""
     session = session or cluster.session
     if session.has_autoscaler:
-        summary = with_scale_up(summary, outcome, counts_new_nodes=counted)
-    return cluster.checked(summary, NodeAutoscaling(session, outcome, counted))
+        cluster_summary = with_scale_up(cluster_summary, scale_up_outcome, counts_new_nodes=counts_new_nodes)
+    return cluster.checked(cluster_summary, NodeAutoscaling(session, scale_up_outcome, counts_new_nodes))

@@ -18,21 +18,23 @@ def with_priority_overrides(manifest_set: ManifestSet, cluster: Cluster) -> Mani
     Raises:
         UsageError: The target of an override is in neither the manifests nor the cluster.
     """
-    for change in cluster.priorities:
-        manifest_set = _with_priority(manifest_set, change, cluster)
+    for priority_change in cluster.priorities:
+        manifest_set = _with_priority(manifest_set, priority_change, cluster)
     return manifest_set
 
 
-def _with_priority(manifest_set: ManifestSet, change: Prioritize, cluster: Cluster) -> ManifestSet:
-    check_priority(change.priority, [*cluster.objects, *manifest_set.objects])
+def _with_priority(manifest_set: ManifestSet, priority_change: Prioritize, cluster: Cluster) -> ManifestSet:
+    check_priority(priority_change.priority, [*cluster.objects, *manifest_set.objects])
     api_state = ApiState(manifest_set.objects)
-    if not object_exists(api_state, change.reference):
-        find_object(ApiState(cluster.objects), change.reference)
+    if not object_exists(api_state, priority_change.reference):
+        find_object(ApiState(cluster.objects), priority_change.reference)
         return manifest_set
-    target = find_object(api_state, change.reference)
-    key = (type(target), target.namespace, target.name)
+    target_object = find_object(api_state, priority_change.reference)
+    target_key = (type(target_object), target_object.namespace, target_object.name)
     objects = tuple(
-        with_priority(obj, change.priority) if (type(obj), obj.namespace, obj.name) == key else obj
-        for obj in manifest_set.objects
+        with_priority(manifest_object, priority_change.priority)
+        if (type(manifest_object), manifest_object.namespace, manifest_object.name) == target_key
+        else manifest_object
+        for manifest_object in manifest_set.objects
     )
     return replace(manifest_set, objects=objects)

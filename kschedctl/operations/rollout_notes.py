@@ -31,22 +31,27 @@ _MAX_PODS_TO_RESIMULATE: Final = 500
 
 
 def rollout_notes(
-    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, result: SimulationResult
+    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, simulation_result: SimulationResult
 ) -> list[str]:
-    """Return notes on the result `result` of simulating `spec`."""
-    return [*spread_notes(cluster, options, spec, result), *surge_steps(cluster, options, spec, result)]
+    """Return notes on the result `simulation_result` of simulating `spec`."""
+    return [
+        *spread_notes(cluster, options, spec, simulation_result),
+        *surge_steps(cluster, options, spec, simulation_result),
+    ]
 
 
 def spread_notes(
-    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, result: SimulationResult
+    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, simulation_result: SimulationResult
 ) -> list[str]:
     """Describe the rollouts that end unevenly spread, or that could."""
-    spreads = spreads_after_rollout(result.session, result.tasks, result.rollouts)
+    spreads = spreads_after_rollout(
+        simulation_result.session, simulation_result.tasks, simulation_result.rollouts
+    )
     return [
         *_uneven_spread_notes(
-            cluster, options, spec, result, [spread for spread in spreads if spread.is_violated]
+            cluster, options, spec, simulation_result, [spread for spread in spreads if spread.is_violated]
         ),
-        *_cross_revision_notes(result, spreads),
+        *_cross_revision_notes(simulation_result, spreads),
     ]
 
 
@@ -54,19 +59,25 @@ def _uneven_spread_notes(
     cluster: Cluster,
     options: SchedulingOptions,
     spec: SimulationSpec,
-    result: SimulationResult,
-    violated: Sequence[SpreadAfterRollout],
+    simulation_result: SimulationResult,
+    violated_spreads: Sequence[SpreadAfterRollout],
 ) -> list[str]:
-    if not violated:
+    if not violated_spreads:
         return []
-    manifests = with_spread_per_revision(spec.manifests, [spread.workload for spread in violated])
-    fixed_manifests = [new for new, old in zip(manifests, spec.manifests, strict=True) if new != old]
+    manifests = with_spread_per_revision(spec.manifests, [spread.workload for spread in violated_spreads])
+    fixed_manifests = [
+        fixed_object
+        for fixed_object, original_object in zip(manifests, spec.manifests, strict=True)
+        if fixed_object != original_object
+    ]
     evenly_spread, verification_text = set[tuple[WorkloadKey, str]](), "verified"
-    if fixed_manifests and (len(result.tasks) <= _MAX_PODS_TO_RESIMULATE or spec.replay is not None):
+    if fixed_manifests and (
+        len(simulation_result.tasks) <= _MAX_PODS_TO_RESIMULATE or spec.replay is not None
+    ):
         evenly_spread = _evenly_spread(run_plan(cluster.session, options, replace(spec, manifests=manifests)))
     elif fixed_manifests:
         evenly_spread, verification_text = (
-            _evenly_spread_afterward(result, fixed_manifests),
+            _evenly_spread_afterward(simulation_result, fixed_manifests),
             "verified as a follow-up rollout",
         )
     return [
@@ -78,33 +89,45 @@ def _uneven_spread_notes(
             if (spread.workload, spread.topology_key) in evenly_spread
             else ""
         )
-        for spread in violated
+        for spread in violated_spreads
     ]
 
 
-def _evenly_spread(result: SimulationResult) -> set[tuple[WorkloadKey, str]]:
+def _evenly_spread(simulation_result: SimulationResult) -> set[tuple[WorkloadKey, str]]:
     """Return the workloads and topology keys whose constraints hold, or none if the release does not complete."""
-    if result.pending or result.stuck_rollouts:
+    if simulation_result.pending or simulation_result.stuck_rollouts:
         return set()
-    spreads = spreads_after_rollout(result.session, result.tasks, result.rollouts)
+    spreads = spreads_after_rollout(
+        simulation_result.session, simulation_result.tasks, simulation_result.rollouts
+    )
     return {(spread.workload, spread.topology_key) for spread in spreads if not spread.is_violated}
 
 
 def _evenly_spread_afterward(
-    result: SimulationResult, fixed: Sequence[TopLevel]
+    simulation_result: SimulationResult, fixed_manifests: Sequence[TopLevel]
 ) -> set[tuple[WorkloadKey, str]]:
     """Roll out the fix in the cluster that the release leaves, with the replica counts that it has there."""
-    with result.simulator.fork() as fork:
-        keys = [workload_key(obj) for obj in fixed]
-        stored = list(filter(None, map(fork.api_state.ownership.workload, keys)))
-        apply_manifests(fork.api_state, with_spread_per_revision(stored, keys), RolloutMode.ROLLING)
-        fork.settle()
-        return _evenly_spread(SimulationResult(fork, result.spec, result.session))
+    with simulation_result.simulator.fork() as forked_simulator:
+        workload_keys = [workload_key(manifest_object) for manifest_object in fixed_manifests]
+        stored_workloads = list(
+            filter(None, map(forked_simulator.api_state.ownership.workload, workload_keys))
+        )
+        apply_manifests(
+            forked_simulator.api_state,
+            with_spread_per_revision(stored_workloads, workload_keys),
+            RolloutMode.ROLLING,
+        )
+        forked_simulator.settle()
+        return _evenly_spread(
+            SimulationResult(forked_simulator, simulation_result.spec, simulation_result.session)
+        )
 
 
-def _cross_revision_notes(result: SimulationResult, spreads: Sequence[SpreadAfterRollout]) -> Iterator[str]:
+def _cross_revision_notes(
+    simulation_result: SimulationResult, spreads: Sequence[SpreadAfterRollout]
+) -> Iterator[str]:
     """Warn about constraints that this rollout satisfies only because of its deletion order."""
-    rolling_workloads = {update.workload for update in result.rollouts if update.steps > 1}
+    rolling_workloads = {rollout.workload for rollout in simulation_result.rollouts if rollout.steps > 1}
     for spread in spreads:
         if (
             spread.workload in rolling_workloads
@@ -121,41 +144,42 @@ def _cross_revision_notes(result: SimulationResult, spreads: Sequence[SpreadAfte
 
 
 def surge_steps(
-    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, result: SimulationResult
+    cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, simulation_result: SimulationResult
 ) -> list[str]:
     """Suggest a strategy for Deployments that their own old pods block, unless a fix already does."""
     already_fixed = {
         tracked_pod.workload
-        for tracked_pod in result.pending
+        for tracked_pod in simulation_result.pending
         for fix in getattr(tracked_pod.inspected, "suggestions", ())
         if fix.changes[0].kind == "rollout"
     }
-    stuck = {update.workload for update in result.stuck_rollouts} - already_fixed
-    manifests = [_without_surge(obj, stuck) for obj in spec.manifests]
-    if not stuck or manifests == list(spec.manifests):
+    stuck_workloads = {rollout.workload for rollout in simulation_result.stuck_rollouts} - already_fixed
+    manifests = [_without_surge(manifest_object, stuck_workloads) for manifest_object in spec.manifests]
+    if not stuck_workloads or manifests == list(spec.manifests):
         return []
     retry_result = run_plan(cluster.session, options, replace(spec, manifests=manifests))
-    still_stuck = {update.workload for update in retry_result.stuck_rollouts}
-    downtime = {
-        workload_key(new): "its only replica stops first, which causes an outage"
-        if replica_count(new) == 1
-        else f"1 of {replica_count(new)} replicas is down at a time"
-        for new, old in zip(manifests, spec.manifests, strict=True)
-        if new is not old and isinstance(new, Deployment)
+    still_stuck = {rollout.workload for rollout in retry_result.stuck_rollouts}
+    downtime_by_workload = {
+        workload_key(fixed_object): "its only replica stops first, which causes an outage"
+        if replica_count(fixed_object) == 1
+        else f"1 of {replica_count(fixed_object)} replicas is down at a time"
+        for fixed_object, original_object in zip(manifests, spec.manifests, strict=True)
+        if fixed_object is not original_object and isinstance(fixed_object, Deployment)
     }
     return [
-        f"{key} is blocked by its own old pods. {SURGE_ADVICE} (verified by simulation; trade-off: {consequence})"
-        for key, consequence in downtime.items()
-        if key not in still_stuck
+        f"{stuck_workload} is blocked by its own old pods. {SURGE_ADVICE} "
+        f"(verified by simulation; trade-off: {consequence})"
+        for stuck_workload, consequence in downtime_by_workload.items()
+        if stuck_workload not in still_stuck
     ]
 
 
-def _without_surge(obj: TopLevel, stuck: Collection[WorkloadKey]) -> TopLevel:
+def _without_surge(manifest_object: TopLevel, stuck_workloads: Collection[WorkloadKey]) -> TopLevel:
     """Make a stuck Deployment delete an old pod before it creates a new one."""
-    if not isinstance(obj, Deployment) or workload_key(obj) not in stuck:
-        return obj
-    if not resolve_fenceposts(obj, replica_count(obj) or 0)[0]:
-        return obj
-    update = RollingUpdateDeployment(max_surge=0, max_unavailable=1)
-    strategy = DeploymentStrategy(type="RollingUpdate", rolling_update=update)
-    return replace(obj, spec=replace(obj.spec, strategy=strategy))
+    if not isinstance(manifest_object, Deployment) or workload_key(manifest_object) not in stuck_workloads:
+        return manifest_object
+    if not resolve_fenceposts(manifest_object, replica_count(manifest_object) or 0)[0]:
+        return manifest_object
+    rolling_update = RollingUpdateDeployment(max_surge=0, max_unavailable=1)
+    strategy = DeploymentStrategy(type="RollingUpdate", rolling_update=rolling_update)
+    return replace(manifest_object, spec=replace(manifest_object.spec, strategy=strategy))

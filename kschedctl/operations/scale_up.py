@@ -49,24 +49,24 @@ _MAX_PODS: Final = 10_000
 
 def with_autoscaler_advice(
     report: ReportT,
-    result: SimulationResult,
+    simulation_result: SimulationResult,
     cluster: Cluster,
     simulate: Callable[[Session], SimulationResult],
 ) -> ReportT:
     """Add fixes for the pending pods and, unless new nodes already count, a preview of the scale-up.
 
-    `simulate` repeats the simulation that turned the cluster's session into `result`.
+    `simulate` repeats the simulation that turned the cluster's session into `simulation_result`.
     """
     base_session = cluster.session
 
-    def rerun(settings: AutoscalingSettings) -> ScaleUpOutcome:
-        return ScaleUpOutcome.from_simulation(simulate(base_session.with_autoscaling(settings)))
+    def rerun(autoscaling_settings: AutoscalingSettings) -> ScaleUpOutcome:
+        return ScaleUpOutcome.from_simulation(simulate(base_session.with_autoscaling(autoscaling_settings)))
 
-    counts_new_nodes, settings = (
+    counts_new_nodes, autoscaling_settings = (
         base_session.autoscaling.enabled,
         replace(base_session.autoscaling, enabled=True),
     )
-    if pod_count(result.unscheduled) > _MAX_PODS:
+    if pod_count(simulation_result.unscheduled) > _MAX_PODS:
         return (
             report
             if counts_new_nodes
@@ -78,44 +78,56 @@ def with_autoscaler_advice(
             )
         )
     try:
-        outcome = ScaleUpOutcome.from_simulation(result) if counts_new_nodes else rerun(settings)
+        outcome = (
+            ScaleUpOutcome.from_simulation(simulation_result)
+            if counts_new_nodes
+            else rerun(autoscaling_settings)
+        )
     except KschedError as error:  # the answer for the current nodes still stands
         return replace(report, cluster=_with_no_preview_caveat(cluster, report.cluster, error.message))
-    fixes = AutoscalerFixes(None if counts_new_nodes else outcome, *_raised_limits(settings, outcome, rerun))
-    workload_by_pod = {tracked_pod.name: tracked_pod.workload for tracked_pod in result.tasks}
+    autoscaler_fixes = AutoscalerFixes(
+        None if counts_new_nodes else outcome, *_raised_limits(autoscaling_settings, outcome, rerun)
+    )
+    workload_by_pod = {tracked_pod.name: tracked_pod.workload for tracked_pod in simulation_result.tasks}
 
     def with_fixes(group: PendingGroup) -> PendingGroup:
-        workloads = {workload_by_pod.get(name) for name in group.pods}
+        workloads = {workload_by_pod.get(pod_name) for pod_name in group.pods}
         return replace(
             group,
-            suggestions=fixes.merge(group.suggestions, lambda tracked_pod: tracked_pod.workload in workloads),
+            suggestions=autoscaler_fixes.merge(
+                group.suggestions, lambda tracked_pod: tracked_pod.workload in workloads
+            ),
         )
 
     if outcome.succeeds:
-        groups = [replace(group, suggestions=without_new_nodes(group.suggestions)) for group in report.groups]
-        report = replace(report, groups=groups)
-    summary = (
+        pod_groups = [
+            replace(group, suggestions=without_new_nodes(group.suggestions)) for group in report.groups
+        ]
+        report = replace(report, groups=pod_groups)
+    cluster_summary = (
         report.cluster
         if counts_new_nodes
-        else checked_scale_up(cluster, report.cluster, outcome, counted=False, session=result.session)
+        else checked_scale_up(
+            cluster, report.cluster, outcome, counts_new_nodes=False, session=simulation_result.session
+        )
     )
-    return replace(report, cluster=summary, pending=[with_fixes(group) for group in report.pending])
+    return replace(report, cluster=cluster_summary, pending=[with_fixes(group) for group in report.pending])
 
 
 @best_effort
 def _raised_limits(
-    settings: AutoscalingSettings, outcome: ScaleUpOutcome, rerun: Rerun
+    autoscaling_settings: AutoscalingSettings, outcome: ScaleUpOutcome, rerun: Rerun
 ) -> list[tuple[list[RaisedLimit], ScaleUpOutcome]]:
     """Return one set of higher limits with its result, or nothing."""
     with suppress(KschedError):  # without limits, a rollout may exceed what can be simulated
-        if raised := raise_limits(settings, outcome, rerun):
-            return [raised]
+        if raised_limits := raise_limits(autoscaling_settings, outcome, rerun):
+            return [raised_limits]
     return []
 
 
-def _with_no_preview_caveat(cluster: Cluster, summary: ClusterSummary, reason: str) -> ClusterSummary:
-    skipped = f"the node autoscaler was not simulated: {reason}"
-    return cluster.checked(summary, NodeAutoscaling(cluster.session, skipped=skipped))
+def _with_no_preview_caveat(cluster: Cluster, cluster_summary: ClusterSummary, reason: str) -> ClusterSummary:
+    skip_reason = f"the node autoscaler was not simulated: {reason}"
+    return cluster.checked(cluster_summary, NodeAutoscaling(cluster.session, skipped=skip_reason))
 
 
 class PodScaleUp:
@@ -124,24 +136,28 @@ class PodScaleUp:
     def __init__(self, cluster: Cluster, pod: Pod | PodRecord, gang_candidates: Sequence[Pod]) -> None:
         session = cluster.session
         self._cluster, self._session, self._pod_name = cluster, session, pod.full_name
-        self._counts_new_nodes, self._settings = (
+        self._counts_new_nodes, self._autoscaling_settings = (
             session.autoscaling.enabled,
             replace(session.autoscaling, enabled=True),
         )
-        self._rerun = partial(scale_up_for_pod, session, pod, gang_candidates)
+        self._rerun_scale_up = partial(scale_up_for_pod, session, pod, gang_candidates)
         with evaluate_pod(session, pod, gang_candidates) as decision:
             outcome = Outcome.INVALID if isinstance(decision, AdmissionRejection) else decision.outcome
             # kube-scheduler nominates a node before an autoscaler acts, so only the victims can get new nodes.
-            self._preempts = not isinstance(decision, AdmissionRejection) and decision.nominated_by_preemption
-        self._outcome = ScaleUpOutcome(ScaleUp(), succeeds=outcome is Outcome.SCHEDULED)
-        self._has_run = outcome is Outcome.UNSCHEDULABLE
-        if self._has_run:
-            self._outcome = self._rerun(self._settings)
+            self._pod_preempts = (
+                not isinstance(decision, AdmissionRejection) and decision.nominated_by_preemption
+            )
+        self._scale_up_outcome = ScaleUpOutcome(ScaleUp(), succeeds=outcome is Outcome.SCHEDULED)
+        self._has_simulated = outcome is Outcome.UNSCHEDULABLE
+        if self._has_simulated:
+            self._scale_up_outcome = self._rerun_scale_up(self._autoscaling_settings)
 
     @property
     def adds_nodes(self) -> bool:
         """Whether the pod is evaluated in a cluster with new nodes."""
-        return self._counts_new_nodes and bool(self._outcome.scale_up.nodes) and not self._preempts
+        return (
+            self._counts_new_nodes and bool(self._scale_up_outcome.scale_up.nodes) and not self._pod_preempts
+        )
 
     @contextmanager
     def new_nodes_applied(self) -> Iterator[None]:
@@ -149,34 +165,47 @@ class PodScaleUp:
         if not self.adds_nodes:
             yield
             return
-        with Simulator.attach(self._session.with_autoscaling(None)).fork() as fork:
-            start_nodes(fork.api_state, self._outcome.scale_up.nodes)
-            fork.settle()
+        with Simulator.attach(self._session.with_autoscaling(None)).fork() as forked_simulator:
+            start_nodes(forked_simulator.api_state, self._scale_up_outcome.scale_up.nodes)
+            forked_simulator.settle()
             yield
 
-    def summarize(self, summary: ClusterSummary, *, with_victims: bool = False) -> ClusterSummary:
+    def summarize(self, cluster_summary: ClusterSummary, *, with_victims: bool = False) -> ClusterSummary:
         """Add the scale-up to a report's summary. `with_victims` includes nodes for the replacements of victims."""
-        if not self._counts_new_nodes and not self._has_run:
-            return summary
-        if self._session.has_autoscaler and self._preempts and not with_victims:
-            summary = with_scale_up(
-                summary, ScaleUpOutcome(ScaleUp(), succeeds=False), counts_new_nodes=self._counts_new_nodes
+        if not self._counts_new_nodes and not self._has_simulated:
+            return cluster_summary
+        if self._session.has_autoscaler and self._pod_preempts and not with_victims:
+            cluster_summary = with_scale_up(
+                cluster_summary,
+                ScaleUpOutcome(ScaleUp(), succeeds=False),
+                counts_new_nodes=self._counts_new_nodes,
             )
-            assert summary.scale_up is not None
+            assert cluster_summary.scale_up is not None
             note = "none for this pod: kube-scheduler preempts other pods before an autoscaler acts"
-            return replace(summary, scale_up=replace(summary.scale_up, notes=[note]))
-        nodes = summary.nodes + (len(self._outcome.scale_up.nodes) if self.adds_nodes else 0)
+            return replace(cluster_summary, scale_up=replace(cluster_summary.scale_up, notes=[note]))
+        node_count = cluster_summary.nodes + (
+            len(self._scale_up_outcome.scale_up.nodes) if self.adds_nodes else 0
+        )
         return checked_scale_up(
-            self._cluster, replace(summary, nodes=nodes), self._outcome, counted=self._counts_new_nodes
+            self._cluster,
+            replace(cluster_summary, nodes=node_count),
+            self._scale_up_outcome,
+            counts_new_nodes=self._counts_new_nodes,
         )
 
     def merge_fixes(self, other_fixes: Sequence[SuggestionReport]) -> list[SuggestionReport]:
         """Merge the autoscaler's fix, if there is one, with the other fixes for the pod."""
-        if self._preempts:
+        if self._pod_preempts:
             return list(other_fixes)
-        raised = _raised_limits(self._settings, self._outcome, self._rerun)
-        fixes = AutoscalerFixes(None if self._counts_new_nodes else self._outcome, *raised)
+        raised_limits = _raised_limits(
+            self._autoscaling_settings, self._scale_up_outcome, self._rerun_scale_up
+        )
+        autoscaler_fixes = AutoscalerFixes(
+            None if self._counts_new_nodes else self._scale_up_outcome, *raised_limits
+        )
         return [
             fix if fix in other_fixes else mark_verified_for_one_pod(fix)
-            for fix in fixes.merge(other_fixes, lambda tracked_pod: tracked_pod.name == self._pod_name)
+            for fix in autoscaler_fixes.merge(
+                other_fixes, lambda tracked_pod: tracked_pod.name == self._pod_name
+            )
         ]

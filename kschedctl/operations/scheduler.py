@@ -88,40 +88,54 @@ class WrittenScheduler(Struct, frozen=True):
     def with_exposed(self, platform: Platform, objects: Sequence[TopLevel]) -> WrittenScheduler:
         """Use the configuration in the cluster's objects, unless the user supplied a file or plugins."""
         is_custom = self.document is not None or set(self.registry) != set(IN_TREE)
-        exposed = None if is_custom else find_platform_configuration(platform, objects)
-        return self if exposed is None else replace(self, path=exposed[0], document=exposed[1])
+        exposed_configuration = None if is_custom else find_platform_configuration(platform, objects)
+        return (
+            self
+            if exposed_configuration is None
+            else replace(self, path=exposed_configuration[0], document=exposed_configuration[1])
+        )
 
     def plugin_annotations(self) -> tuple[str, ...]:
         """Return patterns for the annotations that custom plugins may read, which a live read must keep."""
         registry = with_installed_plugins(self.registry, self.document.data if self.document else None)
-        declared = (p.spec.annotations for name, p in registry.items() if p is not IN_TREE.get(name))
-        return tuple(key for keys in declared for key in (("*",) if keys is None else keys))
+        declared_annotations = (
+            plugin.spec.annotations
+            for plugin_name, plugin in registry.items()
+            if plugin is not IN_TREE.get(plugin_name)
+        )
+        return tuple(
+            annotation_key
+            for annotation_keys in declared_annotations
+            for annotation_key in (("*",) if annotation_keys is None else annotation_keys)
+        )
 
     def _configuration(
         self, cluster_version: str | None, inferred_gates: Collection[str] | None
     ) -> SchedulerConfiguration:
-        text = self.version or cluster_version
-        version = DEFAULT if text is None else parse_version(text)
-        features = feature_gates(
+        version_text = self.version or cluster_version
+        version = DEFAULT if version_text is None else parse_version(version_text)
+        resolved_gates = feature_gates(
             version, {**self.gates, **_inferred_gates_to_enable(version, self.gates, inferred_gates or ())}
         )
         if self.path is None or self.document is None:
-            added = [plugin for name, plugin in self.registry.items() if name not in IN_TREE]
-            data = config_with_plugins(added) if added else None
-            return load_configuration(data, version, features, self.registry)
+            out_of_tree_plugins = [
+                plugin for plugin_name, plugin in self.registry.items() if plugin_name not in IN_TREE
+            ]
+            generated_config = config_with_plugins(out_of_tree_plugins) if out_of_tree_plugins else None
+            return load_configuration(generated_config, version, resolved_gates, self.registry)
         registry = with_installed_plugins(self.registry, self.document.data)
         try:
             return load_configuration(
                 self.document.data,
                 version,
-                features,
+                resolved_gates,
                 registry,
                 origin=self.path,
                 ignore_unknown=self.ignore_unknown,
             )
         except ConfigurationError as error:
-            place = self.document.position.place_of_object(field_path_from_error(error.message))
-            raise ConfigurationError(error.message, place=place, hint=error.hint) from error
+            source_location = self.document.position.place_of_object(field_path_from_error(error.message))
+            raise ConfigurationError(error.message, place=source_location, hint=error.hint) from error
 
 
 def read_scheduler_settings(
@@ -175,18 +189,18 @@ def scheduler_of(
     ).configuration()
 
 
-def parse_version_pair(text: str | None) -> tuple[str, str] | None:
+def parse_version_pair(version_text: str | None) -> tuple[str, str] | None:
     """Split a pair of versions such as `1.34,1.37`. Return None if there is no comma.
 
     Raises:
         UsageError: The list does not have exactly two versions.
     """
-    versions = [part.strip() for part in (text or "").split(",")]
+    versions = [version_part.strip() for version_part in (version_text or "").split(",")]
     if len(versions) < 2:
         return None
     if len(versions) > 2 or not all(versions):
         raise UsageError(
-            f"expected two versions, got {text!r}", hint="Separate them with a comma: 1.34,1.37."
+            f"expected two versions, got {version_text!r}", hint="Separate them with a comma: 1.34,1.37."
         )
     return versions[0], versions[1]
 
@@ -194,35 +208,50 @@ def parse_version_pair(text: str | None) -> tuple[str, str] | None:
 def running_version(loaded: LoadedObjects) -> str | None:
     """Return the Kubernetes version that the snapshot or API server reported, if any."""
     reported_versions = (header.kubernetes_version for header in loaded.headers)
-    return next((text for text in reported_versions if is_version(text)), None)
+    return next((version_text for version_text in reported_versions if is_version(version_text)), None)
 
 
 def kubelet_version(objects: Sequence[TopLevel]) -> str | None:
     """Return the newest kubelet's release. A kubelet is never newer than the control plane, and usually as new."""
-    infos = {obj.status.node_info for obj in objects if type(obj) is Node}
-    matches = (_KUBELET_RELEASE.match(info.kubelet_version) for info in infos if info is not None)
-    newest = max(((int(match[1]), int(match[2])) for match in matches if match), default=None)
-    return None if newest is None else "1.{}.{}".format(*newest)
+    node_infos = {obj.status.node_info for obj in objects if type(obj) is Node}
+    version_matches = (
+        _KUBELET_RELEASE.match(node_info.kubelet_version) for node_info in node_infos if node_info is not None
+    )
+    newest_release = max(
+        (
+            (int(version_match[1]), int(version_match[2]))
+            for version_match in version_matches
+            if version_match
+        ),
+        default=None,
+    )
+    return None if newest_release is None else "1.{}.{}".format(*newest_release)
 
 
 def _with_score_weights(
-    configuration: SchedulerConfiguration, weights: Mapping[str, int]
+    configuration: SchedulerConfiguration, weight_by_plugin: Mapping[str, int]
 ) -> SchedulerConfiguration:
     """Return the configuration with score weights overridden."""
-    if not weights:
+    if not weight_by_plugin:
         return configuration
     score_plugins = {
-        name for profile in configuration.profiles for name in profile.plugins(ExtensionPoint.SCORE)
+        plugin_name
+        for profile in configuration.profiles
+        for plugin_name in profile.plugins(ExtensionPoint.SCORE)
     }
-    for name in weights.keys() - score_plugins:
+    for plugin_name in weight_by_plugin.keys() - score_plugins:
         raise UsageError(
-            f"no profile enables the Score plugin {name!r}",
+            f"no profile enables the Score plugin {plugin_name!r}",
             hint=f"Enabled Score plugins: {', '.join(sorted(score_plugins))}.",
         )
     profiles = []
     for profile in configuration.profiles:
-        overrides = {name: weights[name] for name in profile.score_weights if name in weights}
-        profiles.append(replace(profile, score_weights={**profile.score_weights, **overrides}))
+        weight_overrides = {
+            plugin_name: weight_by_plugin[plugin_name]
+            for plugin_name in profile.score_weights
+            if plugin_name in weight_by_plugin
+        }
+        profiles.append(replace(profile, score_weights={**profile.score_weights, **weight_overrides}))
     return replace(configuration, profiles=tuple(profiles))
 
 
@@ -230,13 +259,19 @@ def _inferred_gates_to_enable(
     version: Version, explicit_gates: Mapping[str, bool], inferred_gates: Collection[str]
 ) -> dict[str, bool]:
     """Return the inferred gates to enable, except those that are set explicitly or lack a dependency."""
-    to_enable = {
-        name: True for name in inferred_gates if name in version.gates and name not in explicit_gates
+    gates_to_enable = {
+        gate_name: True
+        for gate_name in inferred_gates
+        if gate_name in version.gates and gate_name not in explicit_gates
     }
-    enabled = {name for name, gate in version.gates.items() if explicit_gates.get(name, gate.default)}
+    enabled_gates = {
+        gate_name for gate_name, gate in version.gates.items() if explicit_gates.get(gate_name, gate.default)
+    }
     while missing_dependency := [
-        name for name in to_enable if not enabled.union(to_enable).issuperset(version.gates[name].needs)
+        gate_name
+        for gate_name in gates_to_enable
+        if not enabled_gates.union(gates_to_enable).issuperset(version.gates[gate_name].needs)
     ]:
-        for name in missing_dependency:
-            del to_enable[name]
-    return to_enable
+        for gate_name in missing_dependency:
+            del gates_to_enable[gate_name]
+    return gates_to_enable

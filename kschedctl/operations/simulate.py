@@ -69,8 +69,8 @@ def simulate(
         UsageError: The target of a change was not found.
         InputError: The manifests or cluster objects are invalid.
     """
-    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
-    return simulate_with_report(cluster, question, prepared.release, observer, stdin).report
+    prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
+    return simulate_with_report(cluster, question, prepared_simulation.release, observer, stdin).report
 
 
 class SimulationRun(Struct, frozen=True):
@@ -93,47 +93,51 @@ def simulate_with_report(
 
     Set `will_drain` if the caller will drain nodes afterward, to include the caveats for that.
     """
-    prepared, detail = PreparedSimulation(cluster, question, manifest_set), question.detail
+    prepared_simulation, wants_detail = PreparedSimulation(cluster, question, manifest_set), question.detail
     options, spec = (
         scheduling_options(cluster, question),
         replace(simulation_spec(question, manifest_set, stdin), count_excess_pods=True),
     )
-    result = run_plan(
+    simulation_result = run_plan(
         cluster.session,
         options,
         spec,
-        inspector=inspector(cluster, prepared.head, detail=detail),
-        inspect_all=detail,
+        inspector=inspector(cluster, prepared_simulation.head, detail=wants_detail),
+        inspect_all=wants_detail,
         observer=observer,
     )
-    add_suggestions(result, cluster, manifest_set=manifest_set)
-    settled = prepared.settled(result, Effects(drains=will_drain))
+    add_suggestions(simulation_result, cluster, manifest_set=manifest_set)
+    settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=will_drain))
     report = simulation_report(
-        result,
-        prepared.checked(settled),
-        changes=prepared.change_texts,
+        simulation_result,
+        prepared_simulation.checked(settled_cluster),
+        changes=prepared_simulation.change_texts,
         rollout=str(question.rollout),
         locations=manifest_set.workload_locations,
-        detail=detail,
+        detail=wants_detail,
         timeline=question.timeline,
-        unevaluated_pods=list(settled.unevaluated),
+        unevaluated_pods=list(settled_cluster.unevaluated),
     )
-    if not all(group.satisfied for group in report.groups):
-        groups = with_group_fixes(report.groups, result.tasks, result.session, cluster)
-        report = replace(report, groups=groups)
-    if result.pending and result.session.has_autoscaler:
+    if not all(pod_group.satisfied for pod_group in report.groups):
+        pod_groups = with_group_fixes(
+            report.groups, simulation_result.tasks, simulation_result.session, cluster
+        )
+        report = replace(report, groups=pod_groups)
+    if simulation_result.pending and simulation_result.session.has_autoscaler:
         from kschedctl.operations.scale_up import with_autoscaler_advice
 
         report = with_autoscaler_advice(
-            report, result, cluster, lambda base_session: run_plan(base_session, options, spec)
+            report, simulation_result, cluster, lambda base_session: run_plan(base_session, options, spec)
         )
-    if result.rollouts:
-        notes, steps = (
-            spread_notes(cluster, options, spec, result),
-            surge_steps(cluster, options, spec, result),
+    if simulation_result.rollouts:
+        spread_warnings, surge_advice = (
+            spread_notes(cluster, options, spec, simulation_result),
+            surge_steps(cluster, options, spec, simulation_result),
         )
-        report = replace(report, notes=[*report.notes, *notes, *steps], next_steps=steps)
-    return SimulationRun(result, report)
+        report = replace(
+            report, notes=[*report.notes, *spread_warnings, *surge_advice], next_steps=surge_advice
+        )
+    return SimulationRun(simulation_result, report)
 
 
 def simulate_without_report(
@@ -160,9 +164,12 @@ def simulation_spec(
 
 def scheduling_options(cluster: Cluster, question: SimulationQuestion) -> SchedulingOptions:
     """Return the scheduler options for a simulation."""
-    detail = question.detail
+    wants_detail = question.detail
     return replace(
-        question.scheduling(cluster.options), every_failure=detail, score_single=detail, reuse=not detail
+        question.scheduling(cluster.options),
+        every_failure=wants_detail,
+        score_single=wants_detail,
+        reuse=not wants_detail,
     )
 
 

@@ -23,43 +23,58 @@ _POLICIES: Final = (
 """The attribute, the manifest field and the default of each policy."""
 
 
-def spread_policy_notes(request: PodEvaluationRequest, decision: Decision) -> list[str]:
+def spread_policy_notes(evaluation_request: PodEvaluationRequest, decision: Decision) -> list[str]:
     """Return a note for each policy without which a schedulable pod would be unschedulable."""
-    pod = request.pod if isinstance(request.pod, Pod) else request.pod.pod.source
+    pod = (
+        evaluation_request.pod
+        if isinstance(evaluation_request.pod, Pod)
+        else evaluation_request.pod.pod.source
+    )
     if pod is None or decision.outcome is not Outcome.SCHEDULED or decision.group is not None:
         return []
-    return [*_policy_notes(request, pod)]
+    return [*_policy_notes(evaluation_request, pod)]
 
 
-def _policy_notes(request: PodEvaluationRequest, pod: Pod) -> Iterator[str]:
-    for index, constraint in enumerate(pod.spec.topology_spread_constraints):
+def _policy_notes(evaluation_request: PodEvaluationRequest, pod: Pod) -> Iterator[str]:
+    for constraint_index, constraint in enumerate(pod.spec.topology_spread_constraints):
         if constraint.when_unsatisfiable != "DoNotSchedule":
             continue
-        for field, name, default in _POLICIES:
-            value = getattr(constraint, field)
-            if value in (None, default):
+        for policy_attribute, policy_field_name, default_policy in _POLICIES:
+            policy_value = getattr(constraint, policy_attribute)
+            if policy_value in (None, default_policy):
                 continue
             default_policy_pod = _with_constraint(
-                pod, index, replace(constraint, **{field: default}), name, default
+                pod,
+                constraint_index,
+                replace(constraint, **{policy_attribute: default_policy}),
+                policy_field_name,
+                default_policy,
             )
-            with evaluate_pod(request.cluster.session, default_policy_pod) as decision:
-                fits = not isinstance(decision, AdmissionRejection) and decision.outcome is Outcome.SCHEDULED
-            if not fits:
+            with evaluate_pod(evaluation_request.cluster.session, default_policy_pod) as decision:
+                fits_with_default = (
+                    not isinstance(decision, AdmissionRejection) and decision.outcome is Outcome.SCHEDULED
+                )
+            if not fits_with_default:
                 yield (
-                    f"the pod fits only because of {name}: {value}; with the default, {default}, "
+                    f"the pod fits only because of {policy_field_name}: {policy_value}; "
+                    f"with the default, {default_policy}, "
                     f"its spread constraint on {constraint.topology_key} would make it unschedulable"
                 )
 
 
 def _with_constraint(
-    pod: Pod, index: int, constraint: TopologySpreadConstraint, name: str, value: str
+    pod: Pod,
+    constraint_index: int,
+    constraint: TopologySpreadConstraint,
+    policy_field_name: str,
+    policy_value: str,
 ) -> Pod:
     """Return the pod with one constraint replaced, in both its spec and its source document."""
     constraints = list(pod.spec.topology_spread_constraints)
-    constraints[index] = constraint
+    constraints[constraint_index] = constraint
     spec = replace(pod.spec, topology_spread_constraints=tuple(constraints))
     if isinstance(spec, ManifestPodSpec):
-        document = msgspec.json.decode(msgspec.json.encode(spec.written))
-        document["spec"]["topologySpreadConstraints"][index][name] = value
-        spec = replace(spec, written=document)
+        raw_pod = msgspec.json.decode(msgspec.json.encode(spec.written))
+        raw_pod["spec"]["topologySpreadConstraints"][constraint_index][policy_field_name] = policy_value
+        spec = replace(spec, written=raw_pod)
     return replace(pod, spec=spec)

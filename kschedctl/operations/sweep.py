@@ -118,58 +118,67 @@ def sweep(
     base_cluster = cluster_of(sweep_file.base_scenario.cluster, scheduler_settings)
     axes = sweep_file.expand_axes(base_cluster.objects)
     _check_heat_map_axes(question.shown, axes)
-    base = replace(
+    base_scenario = replace(
         sweep_file.base_scenario,
         ignore_pending=question.ignore_pending or sweep_file.base_scenario.ignore_pending,
     )
-    builder = _TrialBuilder(base, cluster_of, scheduler_settings, observer)
-    allowed = allowed_by(base)
+    trial_builder = _TrialBuilder(base_scenario, cluster_of, scheduler_settings, observer)
+    allowed_caveats = allowed_by(base_scenario)
     results_by_index: dict[int, SweepTrial] = {}
     trials: list[Trial] = []
     for grid_index, axis_values in enumerate(combinations(axes)):
-        values = tuple(axis_value.label for axis_value in axis_values)
+        axis_labels = tuple(axis_value.label for axis_value in axis_values)
         try:
-            trials.append(builder.build_trial(grid_index, values, in_application_order(axes, axis_values)))
-        except KschedError as error:
-            results_by_index[grid_index] = error_result(values, error)
-    total = len(trials) + len(results_by_index)
-    keys = TrialKeys(builder.shared_inputs)
-    trials = [replace(trial, key=keys.key(trial)) for trial in trials]
-    with SweepResultsFile(question.results, resume=question.resume) as results:
-        resumed = {
-            t.grid_index: replace(results.saved_results[t.key], values=list(t.axis_labels))
-            for t in trials
-            if t.key in results.saved_results
-        }
-        remaining = [trial for trial in trials if trial.grid_index not in resumed]
-        extenders = _extender_costs(builder.shared_inputs, remaining)
-        for cost in extenders:
-            observer.warning(
-                f"{len(remaining)} scenarios send about {cost.requests:,} requests to {cost.url}"
+            trials.append(
+                trial_builder.build_trial(grid_index, axis_labels, in_application_order(axes, axis_values))
             )
-        results_by_index |= resumed
+        except KschedError as error:
+            results_by_index[grid_index] = error_result(axis_labels, error)
+    scenario_count = len(trials) + len(results_by_index)
+    trial_keys = TrialKeys(trial_builder.shared_inputs)
+    trials = [replace(trial, key=trial_keys.key(trial)) for trial in trials]
+    with SweepResultsFile(question.results, resume=question.resume) as results_file:
+        resumed_results = {
+            planned_trial.grid_index: replace(
+                results_file.saved_results[planned_trial.key], values=list(planned_trial.axis_labels)
+            )
+            for planned_trial in trials
+            if planned_trial.key in results_file.saved_results
+        }
+        remaining_trials = [trial for trial in trials if trial.grid_index not in resumed_results]
+        extender_costs = _extender_costs(trial_builder.shared_inputs, remaining_trials)
+        for extender_cost in extender_costs:
+            observer.warning(
+                f"{len(remaining_trials)} scenarios send about {extender_cost.requests:,} "
+                f"requests to {extender_cost.url}"
+            )
+        results_by_index |= resumed_results
         if not question.plan_only:
             # Group scenarios by cluster and scheduler, so that workers can reuse their caches.
-            remaining.sort(key=lambda trial: trial.cluster)
-            modules = _out_of_tree_modules(builder.shared_inputs)
-            for finished in parallel_map(
-                run_trial, builder.shared_inputs, remaining, question.workers, by_value=modules
+            remaining_trials.sort(key=lambda trial: trial.cluster)
+            plugin_modules = _out_of_tree_modules(trial_builder.shared_inputs)
+            for finished_trial in parallel_map(
+                run_trial,
+                trial_builder.shared_inputs,
+                remaining_trials,
+                question.workers,
+                by_value_modules=plugin_modules,
             ):
-                results.save(finished)
-                results_by_index[finished.grid_index] = finished.trial
-                observer.progress("scenarios", len(results_by_index), total)
-    allowed = sorted({*allowed, *_caveats_allowed_everywhere(trials, results_by_index)})
+                results_file.save(finished_trial)
+                results_by_index[finished_trial.grid_index] = finished_trial.trial
+                observer.progress("scenarios", len(results_by_index), scenario_count)
+    allowed_caveats = sorted({*allowed_caveats, *_caveats_allowed_everywhere(trials, results_by_index)})
     return sweep_report(
         sweep_file,
         base_cluster.scheduler_summary(None),
-        head_of(base_cluster.with_allowed_caveats(*allowed)).cluster,
+        head_of(base_cluster.with_allowed_caveats(*allowed_caveats)).cluster,
         axes,
-        [] if question.plan_only else [results_by_index[grid_index] for grid_index in range(total)],
-        scenarios=total,
-        resumed=len(resumed),
-        extenders=extenders,
+        [] if question.plan_only else [results_by_index[grid_index] for grid_index in range(scenario_count)],
+        scenarios=scenario_count,
+        resumed=len(resumed_results),
+        extenders=extender_costs,
         heat_map=question.shown,
-        allowed_caveats=allowed,
+        allowed_caveats=allowed_caveats,
     )
 
 
@@ -201,10 +210,10 @@ def clusters_at(*paths: str) -> ClusterFactory:
 
 
 def _check_heat_map_axes(heat_map: SweepMap, axes: Sequence[Axis]) -> None:
-    names = [axis.name for axis in axes]
+    axis_names = [axis.name for axis in axes]
     for axis_name in (heat_map.rows, heat_map.columns):
-        if axis_name is not None and axis_name not in names:
-            raise UsageError(f"axis {axis_name!r} not found", hint=f"The axes are {', '.join(names)}.")
+        if axis_name is not None and axis_name not in axis_names:
+            raise UsageError(f"axis {axis_name!r} not found", hint=f"The axes are {', '.join(axis_names)}.")
     if heat_map.rows is not None and heat_map.rows == heat_map.columns:
         raise UsageError("a heat map needs two different axes", hint="Name another axis for the columns.")
 
@@ -213,60 +222,76 @@ class _TrialBuilder:
     """Prepares scenarios and their shared inputs. Each file is read once, even if it is invalid."""
 
     def __init__(
-        self, base: Scenario, make_cluster: ClusterFactory, scheduler: WrittenScheduler, observer: Observer
+        self,
+        base_scenario: Scenario,
+        make_cluster: ClusterFactory,
+        scheduler: WrittenScheduler,
+        observer: Observer,
     ) -> None:
         self.shared_inputs = SharedInputs([], [])
-        self._base_scenario = base
+        self._base_scenario = base_scenario
         self._make_cluster = make_cluster
         self._scheduler = scheduler
         self._observer = observer
-        self._cache: dict[object, object] = {}
+        self._memoized_values: dict[object, object] = {}
 
     def build_trial(
-        self, grid_index: int, values: tuple[str, ...], axis_values: Sequence[AxisValue]
+        self, grid_index: int, axis_labels: tuple[str, ...], axis_values: Sequence[AxisValue]
     ) -> Trial:
         """Build a scenario by applying settings in order.
 
         Raises:
             KschedError: One of its inputs is invalid.
         """
-        base = self._base_scenario
+        base_scenario = self._base_scenario
         scenario = next(
-            (axis_value.scenario for axis_value in axis_values if axis_value.scenario is not None), base
+            (axis_value.scenario for axis_value in axis_values if axis_value.scenario is not None),
+            base_scenario,
         )
-        cluster = self._cluster_index(
-            scenario.cluster or base.cluster, axis_values, scenario.autoscaling, tuple(allowed_by(scenario))
+        cluster_index = self._cluster_index(
+            scenario.cluster or base_scenario.cluster,
+            axis_values,
+            scenario.autoscaling,
+            tuple(allowed_by(scenario)),
         )
-        namespace = scenario.namespace or base.namespace
-        manifests, changes = list(base.manifests), self._parse_changes(base.changes, base.context)
+        namespace = scenario.namespace or base_scenario.namespace
+        manifests, changes = (
+            list(base_scenario.manifests),
+            self._parse_changes(base_scenario.changes, base_scenario.context),
+        )
         for axis_value in axis_values:
-            source, context = (
+            change_source, context = (
                 (axis_value.scenario, axis_value.scenario.context)
                 if axis_value.scenario
-                else (axis_value, base.context)
+                else (axis_value, base_scenario.context)
             )
-            manifests += source.manifests
-            changes += self._parse_changes(source.changes, context)
+            manifests += change_source.manifests
+            changes += self._parse_changes(change_source.changes, context)
         question = SimulationQuestion.of(
             scenario,
             manifests=(),
             changes=changes,
             change_texts=None,
             namespace=namespace,
-            ignore_pending=scenario.ignore_pending or base.ignore_pending,
+            ignore_pending=scenario.ignore_pending or base_scenario.ignore_pending,
         )
-        manifest_set = self._manifest_set_index(tuple(manifests), namespace, cluster)
+        manifest_set_index = self._manifest_set_index(tuple(manifests), namespace, cluster_index)
         expectations = next(
-            (e for e in (scenario.expectations, base.expectations) if e != Expectations()), None
+            (
+                given_expectations
+                for given_expectations in (scenario.expectations, base_scenario.expectations)
+                if given_expectations != Expectations()
+            ),
+            None,
         )
         if expectations is not None:
-            expectations = self._cached(repr(expectations), partial(with_files_loaded, expectations))
+            expectations = self._memoize(repr(expectations), partial(with_files_loaded, expectations))
         seed = next((axis_value.seed for axis_value in axis_values if axis_value.seed is not None), None)
         return Trial(
             grid_index,
-            values,
-            cluster,
-            manifest_set,
+            axis_labels,
+            cluster_index,
+            manifest_set_index,
             question,
             expectations or _ALL_PODS_SCHEDULABLE,
             seed,
@@ -278,28 +303,28 @@ class _TrialBuilder:
         paths: tuple[str, ...],
         axis_values: Sequence[AxisValue],
         autoscaling: ScenarioAutoscaling,
-        allowed: tuple[str, ...],
+        allowed_caveats: tuple[str, ...],
     ) -> int:
         scheduler_values = [
             axis_value
             for axis_value in axis_values
             if axis_value.scheduler or axis_value.version or axis_value.weights
         ]
-        key = (
+        cache_key = (
             paths,
             autoscaling,
-            allowed,
+            allowed_caveats,
             *(
                 (axis_value.scheduler, axis_value.version, tuple(axis_value.weights.items()))
                 for axis_value in scheduler_values
             ),
         )
 
-        def make() -> int:
+        def compute_value() -> int:
             scheduler = self._scheduler
             for axis_value in scheduler_values:
                 if axis_value.scheduler:
-                    file_settings = self._cached(
+                    file_settings = self._memoize(
                         axis_value.scheduler, partial(read_scheduler_settings, axis_value.scheduler)
                     )
                     scheduler = replace(scheduler, path=file_settings.path, document=file_settings.document)
@@ -307,78 +332,87 @@ class _TrialBuilder:
                     scheduler = replace(scheduler, version=axis_value.version)
                 scheduler = replace(scheduler, weights={**scheduler.weights, **axis_value.weights})
             cluster = self._make_cluster(paths, scheduler)
-            for overrides in dict.fromkeys((self._base_scenario.autoscaling, autoscaling)):
-                cluster = with_scenario_autoscaling(cluster, overrides)
+            for autoscaling_overrides in dict.fromkeys((self._base_scenario.autoscaling, autoscaling)):
+                cluster = with_scenario_autoscaling(cluster, autoscaling_overrides)
             if cluster.transport is not None:
                 cluster = replace(cluster, transport=CountingTransport(cluster.transport))
             self.shared_inputs.clusters.append(
-                cluster.with_allowed_caveats(*self._base_scenario.allow_caveats, *allowed)
+                cluster.with_allowed_caveats(*self._base_scenario.allow_caveats, *allowed_caveats)
             )
             return len(self.shared_inputs.clusters) - 1
 
-        return self._cached(key, make)
+        return self._memoize(cache_key, compute_value)
 
-    def _manifest_set_index(self, paths: tuple[str, ...], namespace: str | None, cluster: int) -> int:
-        def make() -> int:
+    def _manifest_set_index(self, paths: tuple[str, ...], namespace: str | None, cluster_index: int) -> int:
+        def compute_value() -> int:
             manifest_set = read_manifests(
-                self.shared_inputs.clusters[cluster], paths, namespace=namespace, observer=self._observer
+                self.shared_inputs.clusters[cluster_index],
+                paths,
+                namespace=namespace,
+                observer=self._observer,
             )
             self.shared_inputs.manifest_sets.append(manifest_set)
             return len(self.shared_inputs.manifest_sets) - 1
 
         # The key includes the cluster, because pod group validation depends on its version.
-        return self._cached((paths, namespace, cluster if paths else None), make)
+        return self._memoize((paths, namespace, cluster_index if paths else None), compute_value)
 
     def _parse_changes(self, changes: Sequence[RawChange], context: ChangeContext) -> list[Change]:
-        def parse(kind: str, argument: str) -> list[Change]:
-            return parse_change(kind, argument, context)
+        def parse_one_change(change_kind: str, change_argument: str) -> list[Change]:
+            return parse_change(change_kind, change_argument, context)
 
-        parsed: list[Change] = []
-        for kind, argument in changes:
-            if isinstance(argument, str):
-                parsed += self._cached((kind, argument, context), partial(parse, kind, argument))
+        parsed_changes: list[Change] = []
+        for change_kind, change_argument in changes:
+            if isinstance(change_argument, str):
+                parsed_changes += self._memoize(
+                    (change_kind, change_argument, context),
+                    partial(parse_one_change, change_kind, change_argument),
+                )
             else:
-                parsed.append(context.patch(argument))
-        return parsed
+                parsed_changes.append(context.patch(change_argument))
+        return parsed_changes
 
-    def _cached(self, key: object, make: Callable[[], T]) -> T:
-        """Call `make` once per key, caching its result or its `KschedError`."""
-        if key not in self._cache:
+    def _memoize(self, cache_key: object, compute_value: Callable[[], T]) -> T:
+        """Call `compute_value` once per key, caching its result or its `KschedError`."""
+        if cache_key not in self._memoized_values:
             try:
-                self._cache[key] = make()
+                self._memoized_values[cache_key] = compute_value()
             except KschedError as error:
-                self._cache[key] = error
-        cached = self._cache[key]
-        if isinstance(cached, KschedError):
-            raise cached
-        return cast("T", cached)
+                self._memoized_values[cache_key] = error
+        cached_value = self._memoized_values[cache_key]
+        if isinstance(cached_value, KschedError):
+            raise cached_value
+        return cast("T", cached_value)
 
 
-def _extender_costs(shared: SharedInputs, trials: Sequence[Trial]) -> list[ExtenderCost]:
+def _extender_costs(shared_inputs: SharedInputs, trials: Sequence[Trial]) -> list[ExtenderCost]:
     """Estimate the number of requests to each extender. Invalid scenarios send none."""
-    cache: dict[object, dict[str, int]] = {}
+    estimates_cache: dict[object, dict[str, int]] = {}
     requests_by_url: dict[str, int] = {}
     for trial in trials:
-        cluster, manifest_set = shared.clusters[trial.cluster], shared.manifest_sets[trial.manifest_set_index]
-        key = (trial.cluster, trial.manifest_set_index, repr(trial.question.changes))
-        if key not in cache:
+        cluster, manifest_set = (
+            shared_inputs.clusters[trial.cluster],
+            shared_inputs.manifest_sets[trial.manifest_set_index],
+        )
+        cache_key = (trial.cluster, trial.manifest_set_index, repr(trial.question.changes))
+        if cache_key not in estimates_cache:
             try:
-                cache[key] = {
-                    extender.url_prefix: count
-                    for extender, count in extender_request_estimates(cluster, manifest_set, trial)
+                estimates_cache[cache_key] = {
+                    extender.url_prefix: request_count
+                    for extender, request_count in extender_request_estimates(cluster, manifest_set, trial)
                 }
             except KschedError:
-                cache[key] = {}
-        for url, count in cache[key].items():
-            requests_by_url[url] = requests_by_url.get(url, 0) + count
-    return [ExtenderCost(url=url, requests=count) for url, count in requests_by_url.items()]
+                estimates_cache[cache_key] = {}
+        for url, request_count in estimates_cache[cache_key].items():
+            requests_by_url[url] = requests_by_url.get(url, 0) + request_count
+    return [ExtenderCost(url=url, requests=request_count) for url, request_count in requests_by_url.items()]
 
 
-def _out_of_tree_modules(shared: SharedInputs) -> list[ModuleType]:
+def _out_of_tree_modules(shared_inputs: SharedInputs) -> list[ModuleType]:
     """Return the modules of out-of-tree plugins."""
     plugins = {
         plugin
-        for cluster in shared.clusters
+        for cluster in shared_inputs.clusters
         for name, plugin in cluster.scheduler.registry.items()
         if name not in IN_TREE
     }

@@ -44,21 +44,21 @@ class SweepResultsFile:
         self._file: BinaryIO | None = None
         if path is None:
             return
-        file = Path(path)
-        content = b""
+        results_path = Path(path)
+        file_bytes = b""
         try:
-            if file.exists() and file.stat().st_size:
+            if results_path.exists() and results_path.stat().st_size:
                 if not resume:
                     raise UsageError(
                         f"{path} already exists",
                         hint="Use --resume to continue from its results, or choose another file.",
                     )
-                content = file.read_bytes()
-            self.saved_results, complete_length = _parse_results(content, path)
-            self._file = file.open("ab")
+                file_bytes = results_path.read_bytes()
+            self.saved_results, complete_length = _parse_results(file_bytes, path)
+            self._file = results_path.open("ab")
             self._file.truncate(complete_length)
             if not complete_length:
-                self._write(msgspec.json.encode(_HEADER))
+                self._write_line(msgspec.json.encode(_HEADER))
         except OSError as error:
             raise _file_error(path, error) from error
 
@@ -66,49 +66,52 @@ class SweepResultsFile:
         return self
 
     def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+        self,
+        error_type: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
     ) -> None:
         if self._file is not None:
             self._file.close()
 
-    def save(self, result: TrialResult) -> None:
+    def save(self, trial_result: TrialResult) -> None:
         """Save a result, unless it has no key or is an error, which the next run should retry.
 
         Raises:
             InputError: The file cannot be written.
         """
-        if self._file is None or not result.key or result.trial.error is not None:
+        if self._file is None or not trial_result.key or trial_result.trial.error is not None:
             return
         try:
-            self._write(msgspec.json.encode(_ResultLine(result.key, result.trial)))
+            self._write_line(msgspec.json.encode(_ResultLine(trial_result.key, trial_result.trial)))
         except OSError as error:
             assert self._path is not None
             raise _file_error(self._path, error) from error
 
-    def _write(self, line: bytes) -> None:
+    def _write_line(self, line: bytes) -> None:
         assert self._file is not None
         self._file.write(line + b"\n")
         self._file.flush()
 
 
-def _parse_results(content: bytes, path: str) -> tuple[dict[str, SweepTrial], int]:
+def _parse_results(file_bytes: bytes, path: str) -> tuple[dict[str, SweepTrial], int]:
     """Return the results and the byte length of the complete lines. The last line may be truncated."""
-    complete_length = content.rfind(b"\n") + 1
-    results: dict[str, SweepTrial] = {}
-    for number, line in enumerate(content[:complete_length].splitlines(), 1):
+    complete_length = file_bytes.rfind(b"\n") + 1
+    trials_by_key: dict[str, SweepTrial] = {}
+    for line_number, line in enumerate(file_bytes[:complete_length].splitlines(), 1):
         try:
-            if number == 1:
+            if line_number == 1:
                 if msgspec.json.decode(line) != _HEADER:
                     raise InputError("not a sweep results file", place=Place(path), hint=_HINT)
                 continue
-            entry = msgspec.json.decode(line, type=_ResultLine)
+            result_line = msgspec.json.decode(line, type=_ResultLine)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            location = Place(path, line=number)
+            location = Place(path, line=line_number)
             raise InputError(f"invalid sweep result: {error}", place=location, hint=_HINT) from error
-        results[entry.key] = entry.trial
-    if content and not complete_length:
+        trials_by_key[result_line.key] = result_line.trial
+    if file_bytes and not complete_length:
         raise InputError("not a sweep results file", place=Place(path), hint=_HINT)
-    return results, complete_length
+    return trials_by_key, complete_length
 
 
 def _file_error(path: str, error: OSError) -> InputError:

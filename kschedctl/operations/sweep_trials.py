@@ -86,27 +86,29 @@ class TrialResult(Struct, frozen=True):
     trial: SweepTrial
 
 
-def run_trial(shared: SharedInputs, trial: Trial) -> TrialResult:
+def run_trial(shared_inputs: SharedInputs, trial: Trial) -> TrialResult:
     """Run a scenario, and return any error as its result."""
     try:
-        result = _run_scenario(
-            shared.clusters[trial.cluster], shared.manifest_sets[trial.manifest_set_index], trial
+        sweep_trial = _run_scenario(
+            shared_inputs.clusters[trial.cluster],
+            shared_inputs.manifest_sets[trial.manifest_set_index],
+            trial,
         )
     except KschedError as error:
-        result = error_result(trial.axis_labels, error)
+        sweep_trial = error_result(trial.axis_labels, error)
     except Exception as error:  # the other scenarios must still run
-        result = _error_trial(trial.axis_labels, f"internal error: {type(error).__name__}: {error}")
-    return TrialResult(trial.grid_index, trial.key, result)
+        sweep_trial = _error_trial(trial.axis_labels, f"internal error: {type(error).__name__}: {error}")
+    return TrialResult(trial.grid_index, trial.key, sweep_trial)
 
 
-def error_result(values: Sequence[str], error: KschedError) -> SweepTrial:
+def error_result(axis_labels: Sequence[str], error: KschedError) -> SweepTrial:
     """Return the result of a scenario that failed with an error."""
-    problems = error.problems if isinstance(error, InputErrors) else (error,)
-    return _error_trial(values, "; ".join(map(str, problems)))
+    input_errors = error.problems if isinstance(error, InputErrors) else (error,)
+    return _error_trial(axis_labels, "; ".join(map(str, input_errors)))
 
 
-def _error_trial(values: Sequence[str], message: str) -> SweepTrial:
-    return SweepTrial(values=list(values), passed=False, error=message, load={}, findings=[], caveats=[])
+def _error_trial(axis_labels: Sequence[str], message: str) -> SweepTrial:
+    return SweepTrial(values=list(axis_labels), passed=False, error=message, load={}, findings=[], caveats=[])
 
 
 def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> SweepTrial:
@@ -116,81 +118,96 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
         seeded_cluster = cluster.with_options(
             replace(cluster.options, tie_break=TieBreak.RANDOM, seed=trial.seed)
         )
-    result = simulate_without_report(seeded_cluster, trial.question, manifest_set)
-    inputs = ScenarioInputs(
+    simulation_result = simulate_without_report(seeded_cluster, trial.question, manifest_set)
+    scenario_inputs = ScenarioInputs(
         seeded_cluster.session,
         scheduling_options(seeded_cluster, trial.question),
         simulation_spec(trial.question, manifest_set),
     )
-    checks = check_expectations(trial.expectations, result, manifest_set, inputs)
-    prepared = PreparedSimulation(cluster, trial.question, manifest_set)
-    settled = prepared.settled(result, Effects(drains=trial.expectations.evicts_pods))
-    scenario = CheckedScenario(cluster.input, result, trial.expectations, checks)
-    caveats = prepared.checked(settled, scenario).cluster.caveats
-    blockers = [caveat.message for caveat in caveats if caveat.blocks]
-    is_met = all(check.passed for check in checks)
+    check_results = check_expectations(trial.expectations, simulation_result, manifest_set, scenario_inputs)
+    prepared_simulation = PreparedSimulation(cluster, trial.question, manifest_set)
+    settled_cluster = prepared_simulation.settled(
+        simulation_result, Effects(drains=trial.expectations.evicts_pods)
+    )
+    scenario = CheckedScenario(cluster.input, simulation_result, trial.expectations, check_results)
+    caveats = prepared_simulation.checked(settled_cluster, scenario).cluster.caveats
+    blocking_messages = [caveat.message for caveat in caveats if caveat.blocks]
+    meets_expectations = all(check_result.passed for check_result in check_results)
     has_errors = any(
-        tracked_pod.outcome in (Outcome.INVALID, Outcome.ERROR) for tracked_pod in result.unscheduled
+        tracked_pod.outcome in (Outcome.INVALID, Outcome.ERROR)
+        for tracked_pod in simulation_result.unscheduled
     )
     return SweepTrial(
         values=list(trial.axis_labels),
-        passed=is_met and not blockers,
+        passed=meets_expectations and not blocking_messages,
         error=None,
-        undecided=has_errors or (bool(settled.unevaluated) and not is_met),
-        nodes=result.session.cluster.nodes.count,
-        wanted=pod_count(result.pods_in_verdict),
-        placed=sum(tracked_pod.placed for tracked_pod in result.tasks),
-        evictions=len(result.evictions),
-        lost=len(result.lost_pods),
-        seconds=result.seconds,
+        undecided=has_errors or (bool(settled_cluster.unevaluated) and not meets_expectations),
+        nodes=simulation_result.session.cluster.nodes.count,
+        wanted=pod_count(simulation_result.pods_in_verdict),
+        placed=sum(tracked_pod.placed for tracked_pod in simulation_result.tasks),
+        evictions=len(simulation_result.evictions),
+        lost=len(simulation_result.lost_pods),
+        seconds=simulation_result.seconds,
         load={
-            name: round(usage.requested_fraction, 6)
-            for name, usage in result.utilization_after.total().items()
+            resource_name: round(usage.requested_fraction, 6)
+            for resource_name, usage in simulation_result.utilization_after.total().items()
         },
-        placements=_placements_digest(result),
+        placements=_placements_digest(simulation_result),
         requests=_requests_sent(cluster) - requests_before,
         findings=_truncate_findings(
-            [*blockers, *(finding.message for check in checks for finding in check.findings)]
+            [
+                *blocking_messages,
+                *(finding.message for check_result in check_results for finding in check_result.findings),
+            ]
         ),
-        only_already_pending=not blockers
-        and {f.already_pending for check in checks for f in check.findings} == {True},
+        only_already_pending=not blocking_messages
+        and {
+            violation.already_pending for check_result in check_results for violation in check_result.findings
+        }
+        == {True},
         caveats=caveats,
-        new_nodes=len(result.api_state.scale_up.nodes) if cluster.autoscales else None,
+        new_nodes=len(simulation_result.api_state.scale_up.nodes) if cluster.autoscales else None,
     )
 
 
 class CountingTransport:
     """Wraps an extender transport and counts its requests in `requests_sent`."""
 
-    def __init__(self, inner: Transport) -> None:
-        self._inner = inner
+    def __init__(self, wrapped_transport: Transport) -> None:
+        self._wrapped_transport = wrapped_transport
         self.requests_sent = 0
 
     def send(self, call: ExtenderCall) -> HttpReply:
         """Count and forward a request."""
         self.requests_sent += 1
-        return self._inner.send(call)
+        return self._wrapped_transport.send(call)
 
 
 def _requests_sent(cluster: Cluster) -> int:
     return cluster.transport.requests_sent if isinstance(cluster.transport, CountingTransport) else 0
 
 
-def _truncate_findings(texts: Sequence[str]) -> list[str]:
-    omitted_count = len(texts) - _MAX_FINDINGS
-    return [*texts[:_MAX_FINDINGS], f"and {omitted_count} more"] if omitted_count > 0 else list(texts)
+def _truncate_findings(finding_texts: Sequence[str]) -> list[str]:
+    omitted_count = len(finding_texts) - _MAX_FINDINGS
+    return (
+        [*finding_texts[:_MAX_FINDINGS], f"and {omitted_count} more"]
+        if omitted_count > 0
+        else list(finding_texts)
+    )
 
 
-def _placements_digest(result: SimulationResult) -> str:
+def _placements_digest(simulation_result: SimulationResult) -> str:
     """Return a digest of the placements and of each workload's number of pending pods."""
-    pairs = sorted(
-        (tracked_pod.name, tracked_pod.node) for tracked_pod in result.tasks if tracked_pod.node is not None
+    pod_node_pairs = sorted(
+        (tracked_pod.name, tracked_pod.node)
+        for tracked_pod in simulation_result.tasks
+        if tracked_pod.node is not None
     )
     pending_counts: Counter[str] = Counter()
-    for tracked_pod in result.tasks:
+    for tracked_pod in simulation_result.tasks:
         if not tracked_pod.placed:
             pending_counts[str(tracked_pod.workload)] += pod_count([tracked_pod])
-    return hashlib.sha256(repr((pairs, sorted(pending_counts.items()))).encode()).hexdigest()[:16]
+    return hashlib.sha256(repr((pod_node_pairs, sorted(pending_counts.items()))).encode()).hexdigest()[:16]
 
 
 def extender_request_estimates(
@@ -210,12 +227,12 @@ def extender_request_estimates(
         cluster.session, cluster.options, simulation_spec(trial.question, manifest_set)
     ).api_state
     pending_pods = [pod for pod in api_state.all(Pod) if not pod.spec.node_name and not pod.is_terminating]
-    admitted = map(cluster.session.admission.admit_candidate, pending_pods)
-    pods = [pod for pod in admitted if not isinstance(pod, AdmissionRejection)]
+    admission_results = map(cluster.session.admission.admit_candidate, pending_pods)
+    pods = [pod for pod in admission_results if not isinstance(pod, AdmissionRejection)]
     for extender in cluster.scheduler.extenders:
         client = ExtenderClient(extender, cluster.transport)
-        verbs = sum(map(client.supports, (ExtenderVerb.FILTER, ExtenderVerb.PRIORITIZE)))
-        yield extender, verbs * sum(map(client.is_interested, pods))
+        supported_verb_count = sum(map(client.supports, (ExtenderVerb.FILTER, ExtenderVerb.PRIORITIZE)))
+        yield extender, supported_verb_count * sum(map(client.is_interested, pods))
 
 
 class TrialKeys:
@@ -224,17 +241,17 @@ class TrialKeys:
     Out-of-tree plugins and extenders are assumed to behave the same in every run.
     """
 
-    def __init__(self, shared: SharedInputs) -> None:
-        objects: dict[int, str] = {}  # clusters from the same input share their objects
+    def __init__(self, shared_inputs: SharedInputs) -> None:
+        digest_by_objects_id: dict[int, str] = {}  # clusters from the same input share their objects
         self._cluster_digests = []
-        for cluster in shared.clusters:
-            if id(cluster.objects) not in objects:
-                absent = sorted(kind.__name__ for kind in cluster.absent)
-                objects[id(cluster.objects)] = _digest(
-                    _with_type_names(cluster.objects), cluster.headers, absent
+        for cluster in shared_inputs.clusters:
+            if id(cluster.objects) not in digest_by_objects_id:
+                absent_kind_names = sorted(kind.__name__ for kind in cluster.absent)
+                digest_by_objects_id[id(cluster.objects)] = _digest(
+                    _with_type_names(cluster.objects), cluster.headers, absent_kind_names
                 )
             self._cluster_digests.append(
-                _digest(objects[id(cluster.objects)], *_scheduler_key_parts(cluster))
+                _digest(digest_by_objects_id[id(cluster.objects)], *_scheduler_key_parts(cluster))
             )
         self._manifest_digests = [
             _digest(
@@ -243,7 +260,7 @@ class TrialKeys:
                 manifest_set.unknown_fields,
                 sorted(manifest_set.skipped_counts.items()),
             )
-            for manifest_set in shared.manifest_sets
+            for manifest_set in shared_inputs.manifest_sets
         ]
 
     def key(self, trial: Trial) -> str:
@@ -270,18 +287,22 @@ def _scheduler_key_parts(cluster: Cluster) -> Iterator[object]:
     yield from (scheduler.pod_initial_backoff_seconds, scheduler.pod_max_backoff_seconds)
     yield replace(cluster.options, timings=None)
     yield sorted(cluster.allowed_caveats), sorted(kind.__name__ for kind in cluster.unstored)
-    if (settings := cluster.autoscaling) is not None:
-        yield settings.enabled, settings.instance_types, settings.node_groups
+    if (autoscaling_settings := cluster.autoscaling) is not None:
+        yield (
+            autoscaling_settings.enabled,
+            autoscaling_settings.instance_types,
+            autoscaling_settings.node_groups,
+        )
 
 
 def _with_type_names(objects: Sequence[TopLevel]) -> Iterator[tuple[str, TopLevel]]:
-    return ((type(obj).__name__, obj) for obj in objects)
+    return ((type(api_object).__name__, api_object) for api_object in objects)
 
 
-def _digest(*parts: object) -> str:
+def _digest(*digest_inputs: object) -> str:
     hasher = hashlib.sha256()
-    for part in parts:
-        for item in part if isinstance(part, Iterator) else (part,):
-            hasher.update(_encode(item))
+    for digest_input in digest_inputs:
+        for hashed_value in digest_input if isinstance(digest_input, Iterator) else (digest_input,):
+            hasher.update(_encode(hashed_value))
             hasher.update(b"\n")
     return hasher.hexdigest()

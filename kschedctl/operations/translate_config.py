@@ -40,15 +40,19 @@ def translation_of(
         UsageError: A gate is unknown or locked.
     """
     target_version = DEFAULT if version is None else parse_version(version)
-    features = feature_gates(target_version, gates or {})
+    resolved_gates = feature_gates(target_version, gates or {})
     document = load_document(path, stdin)
-    text = policy_text(document.data)
-    policy = document if text is None else load_document(STDIN, BytesIO(text.encode()))
+    embedded_policy_text = policy_text(document.data)
+    policy_document = (
+        document
+        if embedded_policy_text is None
+        else load_document(STDIN, BytesIO(embedded_policy_text.encode()))
+    )
     try:
-        translation = translate(policy.data, target_version, features, registry)
-        load_configuration(translation.configuration, target_version, features, registry)
+        translation = translate(policy_document.data, target_version, resolved_gates, registry)
+        load_configuration(translation.configuration, target_version, resolved_gates, registry)
     except ConfigurationError as error:
-        field = field_path_from_error(error.message) if text is None else ("data",)
-        location = document.position.place_of_object(field)
+        error_field_path = field_path_from_error(error.message) if embedded_policy_text is None else ("data",)
+        location = document.position.place_of_object(error_field_path)
         raise ConfigurationError(error.message, place=location, hint=error.hint) from error
     return translation

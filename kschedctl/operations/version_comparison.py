@@ -27,13 +27,18 @@ def pending_requests_by_version(
     clusters: ClusterPair, namespace: str | None = None
 ) -> tuple[list[PodEvaluationRequest], list[PodEvaluationRequest]]:
     """Select the pending pods for each version, grouping those that are equivalent in both."""
-    sides = [requests_for_pending_pods(cluster, namespace) for cluster in clusters]
-    groups = [
-        {name: i for i, request in enumerate(side) for name in _covered_pod_names(request)} for side in sides
+    requests_by_version = [requests_for_pending_pods(cluster, namespace) for cluster in clusters]
+    group_index_by_pod = [
+        {
+            pod_name: request_index
+            for request_index, request in enumerate(version_requests)
+            for pod_name in _covered_pod_names(request)
+        }
+        for version_requests in requests_by_version
     ]
     names_by_group_pair: dict[tuple[int, int], list[str]] = {}
-    for name, group in groups[0].items():
-        names_by_group_pair.setdefault((group, groups[1][name]), []).append(name)
+    for pod_name, group_index in group_index_by_pod[0].items():
+        names_by_group_pair.setdefault((group_index, group_index_by_pod[1][pod_name]), []).append(pod_name)
     requests = [
         [_request_for_pods(cluster, pods) for pods in names_by_group_pair.values()] for cluster in clusters
     ]
@@ -41,13 +46,15 @@ def pending_requests_by_version(
 
 
 def _covered_pod_names(request: PodEvaluationRequest) -> list[str]:
-    return [request.pod.full_name, *(record.full_name for record in request.equivalent_pods)]
+    return [request.pod.full_name, *(pod_record.full_name for pod_record in request.equivalent_pods)]
 
 
-def _request_for_pods(cluster: Cluster, names: Sequence[str]) -> PodEvaluationRequest:
-    records = [cluster.session.find(*name.split("/", 1)) for name in names]
-    first, *equivalent = (record for record in records if record is not None)
-    return PodEvaluationRequest(cluster, first, cluster.place, equivalent_pods=equivalent)
+def _request_for_pods(cluster: Cluster, pod_names: Sequence[str]) -> PodEvaluationRequest:
+    pod_records = [cluster.session.find(*pod_name.split("/", 1)) for pod_name in pod_names]
+    representative_pod, *equivalent_pods = (
+        pod_record for pod_record in pod_records if pod_record is not None
+    )
+    return PodEvaluationRequest(cluster, representative_pod, cluster.place, equivalent_pods=equivalent_pods)
 
 
 def explain_in_versions(
@@ -61,31 +68,33 @@ def explain_in_versions(
         api_differences: Manifest content that one version does not accept. It is reported with the first pod.
     """
     unreported_changes: Sequence[ApiChange] = api_differences
-    reports = []
-    for before, after in zip(*requests, strict=True):
-        reports.append(
+    version_reports = []
+    for old_version_request, new_version_request in zip(*requests, strict=True):
+        version_reports.append(
             compare_explanations(
-                explain_request(before, with_node_capacities=False),
-                explain_request(after, with_node_capacities=False),
+                explain_request(old_version_request, with_node_capacities=False),
+                explain_request(new_version_request, with_node_capacities=False),
                 unreported_changes,
             )
         )
         unreported_changes = ()
-    return reports
+    return version_reports
 
 
 def simulate_in_versions(
     clusters: ClusterPair, question: SimulationQuestion, stdin: bytes = b"", observer: Observer = SILENT
 ) -> SimulationVersions:
     """Run `simulate` in two versions. `stdin` is the content for the path `-`."""
-    reports = []
+    version_reports = []
     for cluster in clusters:
         manifest_set = read_manifests(
             cluster, question.manifests, namespace=question.namespace, stdin=BytesIO(stdin), observer=observer
         )
-        reports.append(simulate_with_report(cluster, question, manifest_set, observer, BytesIO(stdin)).report)
-    changes = api_changes(manifest_set.objects, [cluster.scheduler.gates for cluster in clusters])
-    return compare_simulations(reports[0], reports[1], changes)
+        version_reports.append(
+            simulate_with_report(cluster, question, manifest_set, observer, BytesIO(stdin)).report
+        )
+    api_differences = api_changes(manifest_set.objects, [cluster.scheduler.gates for cluster in clusters])
+    return compare_simulations(version_reports[0], version_reports[1], api_differences)
 
 
 def manifest_api_changes(

@@ -70,58 +70,62 @@ IN_PROCESS: Final = Workers()
 
 
 def parallel_map(
-    work: Callable[[S, T], R],
-    shared: S,
-    items: Sequence[T],
+    work_function: Callable[[S, T], R],
+    shared_input: S,
+    work_items: Sequence[T],
     workers: Workers = IN_PROCESS,
     *,
-    by_value: Sequence[ModuleType] = (),
+    by_value_modules: Sequence[ModuleType] = (),
 ) -> Iterator[R]:
-    """Yield `work(shared, item)` for every item as results arrive, in no particular order.
+    """Yield `work_function(shared, item)` for every item as results arrive, in no particular order.
 
     Args:
-        work: A module-level function that workers can import. It must not raise.
-        shared: Data common to all items. Each worker loads it once.
-        items: The items to process.
+        work_function: A module-level function that workers can import. It must not raise.
+        shared_input: Data common to all items. Each worker loads it once.
+        work_items: The items to process.
         workers: Worker pool settings.
-        by_value: Modules to pickle by value because workers cannot import them.
+        by_value_modules: Modules to pickle by value because workers cannot import them.
 
     Raises:
         UsageError: A required library is not installed.
         WorkerError: A worker process exited, or the cluster is unreachable.
     """
-    remaining = list(items)
+    remaining_items = list(work_items)
     if workers.is_this_process:
-        yield from (work(shared, item) for item in remaining)
+        yield from (work_function(shared_input, work_item) for work_item in remaining_items)
         return
     if workers.jobs is None and workers.backend is Backend.LOKY:
         can_parallelize = workers.count > 1 and find_spec("joblib") is not None
-        deadline = monotonic() + _SERIAL_SECONDS_BEFORE_POOL
-        while remaining and not (can_parallelize and monotonic() > deadline):
-            yield work(shared, remaining.pop(0))
-    if remaining:
-        yield from _map_in_workers(work, shared, remaining, workers, by_value)
+        serial_deadline = monotonic() + _SERIAL_SECONDS_BEFORE_POOL
+        while remaining_items and not (can_parallelize and monotonic() > serial_deadline):
+            yield work_function(shared_input, remaining_items.pop(0))
+    if remaining_items:
+        yield from _map_in_workers(work_function, shared_input, remaining_items, workers, by_value_modules)
 
 
 def _map_in_workers(
-    work: Callable[[S, T], R], shared: S, items: Sequence[T], workers: Workers, by_value: Sequence[ModuleType]
+    work_function: Callable[[S, T], R],
+    shared_input: S,
+    work_items: Sequence[T],
+    workers: Workers,
+    by_value_modules: Sequence[ModuleType],
 ) -> Iterator[R]:
     _require_libraries(workers.backend)
-    job = PickledJob(work, shared, by_value)
+    pickled_job = PickledJob(work_function, shared_input, by_value_modules)
     max_in_flight = workers.jobs if workers.address and workers.jobs else _MAX_IN_FLIGHT
     match workers.backend:
         case Backend.LOKY:
             from kschedctl.parallel.loky_backend import run_on_loky
 
-            return run_on_loky(job, items, workers.count, workers.folder)
+            return run_on_loky(pickled_job, work_items, workers.count, workers.folder)
         case Backend.DASK:
             from kschedctl.parallel.dask_backend import run_on_dask
 
-            return run_on_dask(job, items, workers.address, workers.count, max_in_flight)
+            return run_on_dask(pickled_job, work_items, workers.address, workers.count, max_in_flight)
         case Backend.RAY:
             from kschedctl.parallel.ray_backend import run_on_ray
 
-            return run_on_ray(job, items, workers.address, workers.count, max_in_flight)
+            return run_on_ray(pickled_job, work_items, workers.address, workers.count, max_in_flight)
 
 
 def _require_libraries(backend: Backend) -> None:

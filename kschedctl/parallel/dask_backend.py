@@ -31,29 +31,35 @@ _MAX_WAIT_FOR_WORKERS: Final = 300.0
 
 
 def run_on_dask(
-    job: PickledJob, items: Sequence[object], address: str, processes: int, max_in_flight: int
+    pickled_job: PickledJob,
+    work_items: Sequence[object],
+    address: str,
+    process_count: int,
+    max_in_flight: int,
 ) -> Iterator[Any]:
-    """Yield the results as they arrive. Without an address, start a cluster of `processes` workers on loopback."""
-    with ExitStack() as stack:
-        stack.enter_context(dask.config.set({"distributed.admin.large-graph-warning-threshold": "1TB"}))
-        client = stack.enter_context(_connect(address or stack.enter_context(_local_cluster(processes))))
+    """Yield the results as they arrive. Without an address, start a cluster of `process_count` workers on loopback."""
+    with ExitStack() as exit_stack:
+        exit_stack.enter_context(dask.config.set({"distributed.admin.large-graph-warning-threshold": "1TB"}))
+        dask_client = exit_stack.enter_context(
+            _connect(address or exit_stack.enter_context(_local_cluster(process_count)))
+        )
         try:
-            yield from _stream_results(client, job, items, max_in_flight)
+            yield from _stream_results(dask_client, pickled_job, work_items, max_in_flight)
         except distributed.KilledWorker as error:
             raise worker_exited_error() from error
         except KschedError:
             raise
         except Exception as error:  # the exception for a closed client differs between Dask versions
-            if client.status != "running" or isinstance(error, CancelledError | OSError):
+            if dask_client.status != "running" or isinstance(error, CancelledError | OSError):
                 hint = "Use --results and --resume to continue an interrupted sweep."
                 raise WorkerError("lost the connection to the Dask scheduler", hint=hint) from error
             message = f"the Dask cluster cannot run the tasks: {error.__cause__ or error}"
             raise WorkerError(message, hint=INSTALL_HINT) from error
 
 
-def _local_cluster(processes: int) -> Any:
+def _local_cluster(process_count: int) -> Any:
     return distributed.LocalCluster(
-        n_workers=processes,
+        n_workers=process_count,
         threads_per_worker=1,
         host="127.0.0.1",
         dashboard_address=None,
@@ -76,32 +82,32 @@ def _connect(cluster: Any) -> Any:
 
 
 def _stream_results(
-    client: Any, job: PickledJob, items: Sequence[object], max_in_flight: int
+    dask_client: Any, pickled_job: PickledJob, work_items: Sequence[object], max_in_flight: int
 ) -> Iterator[Any]:
     # Scattered data is lost with its workers. The result of a task is computed again from the scheduler's copy.
-    remote_job = client.submit(copy, job, key=job.key)
-    waiting, running, done = iter(items), set[Any](), SimpleQueue[Any]()
-    last_active = monotonic()
+    remote_job = dask_client.submit(copy, pickled_job, key=pickled_job.key)
+    unsubmitted_items, running_futures, finished_futures = iter(work_items), set[Any](), SimpleQueue[Any]()
+    last_active_time = monotonic()
     while True:
-        for item in islice(waiting, max_in_flight - len(running)):
-            future = client.submit(PickledJob.run, remote_job, item, pure=False)
-            future.add_done_callback(done.put)
-            running.add(future)
-        if not running:
+        for work_item in islice(unsubmitted_items, max_in_flight - len(running_futures)):
+            future = dask_client.submit(PickledJob.run, remote_job, work_item, pure=False)
+            future.add_done_callback(finished_futures.put)
+            running_futures.add(future)
+        if not running_futures:
             return
         with suppress(Empty):
-            future = done.get(timeout=_POLL_INTERVAL)
+            future = finished_futures.get(timeout=_POLL_INTERVAL)
             if future.done():
                 yield future.result()
-                running.remove(future)
+                running_futures.remove(future)
             else:  # the result was lost with its worker, and is being computed again
-                future.add_done_callback(done.put)
-            last_active = monotonic()
+                future.add_done_callback(finished_futures.put)
+            last_active_time = monotonic()
             continue
-        if client.status != "running":
+        if dask_client.status != "running":
             raise ConnectionError
-        if client.nthreads():
-            last_active = monotonic()
-        elif monotonic() - last_active > _MAX_WAIT_FOR_WORKERS:
+        if dask_client.nthreads():
+            last_active_time = monotonic()
+        elif monotonic() - last_active_time > _MAX_WAIT_FOR_WORKERS:
             message = f"the Dask cluster has had no workers for {_MAX_WAIT_FOR_WORKERS:g}s"
             raise WorkerError(message, hint="Start workers with: dask worker ADDRESS")

@@ -43,23 +43,28 @@ class PickledJob:
     """A function and its shared data. They stay pickled until a worker runs the first item."""
 
     def __init__(
-        self, work: Callable[[Any, Any], Any], shared: object, by_value: Sequence[ModuleType]
+        self,
+        work_function: Callable[[Any, Any], Any],
+        shared_input: object,
+        by_value_modules: Sequence[ModuleType],
     ) -> None:
         import cloudpickle
 
         self.key, self._version = f"kschedctl-{os.urandom(16).hex()}", __version__
-        with ExitStack() as stack:
-            for module in by_value:
+        with ExitStack() as exit_stack:
+            for module in by_value_modules:
                 cloudpickle.register_pickle_by_value(module)
-                stack.callback(cloudpickle.unregister_pickle_by_value, module)
-            self._content: bytes = cloudpickle.dumps((work, shared), protocol=pickle.HIGHEST_PROTOCOL)
+                exit_stack.callback(cloudpickle.unregister_pickle_by_value, module)
+            self._content: bytes = cloudpickle.dumps(
+                (work_function, shared_input), protocol=pickle.HIGHEST_PROTOCOL
+            )
 
     def __getstate__(self) -> dict[str, object]:
         """Omit the unpickled data, because Dask copies a job from workers that are using it."""
         return {"key": self.key, "_version": self._version, "_content": self._content}
 
     @cached_property
-    def _loaded(self) -> Any:
+    def _unpickled_content(self) -> Any:
         if self._version != __version__:
             message = f"a worker has kschedctl {__version__}, but the client has {self._version}"
             raise WorkerError(message, hint=INSTALL_HINT)
@@ -68,11 +73,11 @@ class PickledJob:
         except (ImportError, AttributeError) as error:
             raise WorkerError(f"a worker cannot load its input: {error}", hint=INSTALL_HINT) from error
 
-    def run(self, item: object) -> Any:
+    def run(self, work_item: object) -> Any:
         """Process one item. A worker's threads take turns, because simulations modify the shared caches."""
         with _LOCK:
-            work, shared = self._loaded
-            return work(shared, item)
+            work_function, shared_input = self._unpickled_content
+            return work_function(shared_input, work_item)
 
 
 class JobCache:
@@ -81,8 +86,8 @@ class JobCache:
     _job: PickledJob | None = None
 
     @classmethod
-    def get(cls, key: str, fetch: Callable[[], PickledJob]) -> PickledJob:
-        """Return a job, calling `fetch` unless it is cached."""
-        if cls._job is None or cls._job.key != key:
-            cls._job = fetch()
+    def get(cls, job_key: str, fetch_job: Callable[[], PickledJob]) -> PickledJob:
+        """Return a job, calling `fetch_job` unless it is cached."""
+        if cls._job is None or cls._job.key != job_key:
+            cls._job = fetch_job()
         return cls._job

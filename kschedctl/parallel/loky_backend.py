@@ -15,22 +15,26 @@ from joblib.externals.loky.process_executor import BrokenProcessPool
 from kschedctl.parallel.job import JobCache, PickledJob, WorkerError, worker_exited_error
 
 
-def run_on_loky(job: PickledJob, items: Sequence[object], processes: int, folder: str) -> Iterator[Any]:
+def run_on_loky(
+    pickled_job: PickledJob, work_items: Sequence[object], process_count: int, folder: str
+) -> Iterator[Any]:
     """Yield the results as they arrive. The file is created in `folder`, or else in the temporary directory."""
-    with tempfile.TemporaryDirectory(prefix="kschedctl-", dir=folder or None) as directory:
-        path = Path(directory, job.key)
-        path.write_bytes(pickle.dumps(job))
-        parallel = joblib.Parallel(processes, backend="loky", return_as="generator_unordered")
+    with tempfile.TemporaryDirectory(prefix="kschedctl-", dir=folder or None) as temp_directory:
+        job_path = Path(temp_directory, pickled_job.key)
+        job_path.write_bytes(pickle.dumps(pickled_job))
+        worker_pool = joblib.Parallel(process_count, backend="loky", return_as="generator_unordered")
         try:
-            with closing(parallel(joblib.delayed(_run_item)(path, item) for item in items)) as results:
+            with closing(
+                worker_pool(joblib.delayed(_run_item)(job_path, work_item) for work_item in work_items)
+            ) as results:
                 yield from results
         except BrokenProcessPool as error:
             raise worker_exited_error() from error
 
 
-def _run_item(path: Path, item: object) -> Any:
+def _run_item(job_path: Path, work_item: object) -> Any:
     try:
-        job = JobCache.get(path.name, lambda: pickle.loads(path.read_bytes()))
+        pickled_job = JobCache.get(job_path.name, lambda: pickle.loads(job_path.read_bytes()))
     except OSError as error:
-        raise WorkerError(f"a worker cannot read {path}: {error.strerror}") from error
-    return job.run(item)
+        raise WorkerError(f"a worker cannot read {job_path}: {error.strerror}") from error
+    return pickled_job.run(work_item)

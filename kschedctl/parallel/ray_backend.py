@@ -29,24 +29,30 @@ _LOCAL_ENVIRONMENT: Final = {"RAY_USAGE_STATS_ENABLED": "0", "RAY_ENABLE_WINDOWS
 
 
 def run_on_ray(
-    job: PickledJob, items: Sequence[object], address: str, processes: int, max_in_flight: int
+    pickled_job: PickledJob,
+    work_items: Sequence[object],
+    address: str,
+    process_count: int,
+    max_in_flight: int,
 ) -> Iterator[Any]:
     """Yield the results as they arrive. Without an address, use this process's Ray or start one on loopback."""
-    with ExitStack() as stack:
+    with ExitStack() as exit_stack:
         if not ray.is_initialized():
-            stack.callback(ray.shutdown)
+            exit_stack.callback(ray.shutdown)
             if address in ("", "local"):
-                stack.enter_context(_loopback_only())
-                ray.init("local", num_cpus=processes, include_dashboard=False, **_QUIET_OPTIONS)
+                exit_stack.enter_context(_loopback_only())
+                ray.init("local", num_cpus=process_count, include_dashboard=False, **_QUIET_OPTIONS)
             else:
                 _connect(address)
         try:
-            yield from _stream_results(job, items, max_in_flight)
+            yield from _stream_results(pickled_job, work_items, max_in_flight)
         except ray.exceptions.RayTaskError as error:
             if isinstance(error.cause, KschedError):
                 raise error.cause from None
-            reason = str(error.cause).strip().rpartition("\n")[2]
-            raise WorkerError(f"the Ray cluster cannot run the tasks: {reason}", hint=INSTALL_HINT) from error
+            last_error_line = str(error.cause).strip().rpartition("\n")[2]
+            raise WorkerError(
+                f"the Ray cluster cannot run the tasks: {last_error_line}", hint=INSTALL_HINT
+            ) from error
         except (ray.exceptions.WorkerCrashedError, ray.exceptions.OutOfMemoryError) as error:
             raise worker_exited_error() from error
         except (ray.exceptions.RayError, ConnectionError) as error:
@@ -57,27 +63,27 @@ def run_on_ray(
 @contextmanager
 def _loopback_only() -> Iterator[None]:
     """Keep a new Ray cluster off the network. `ray.init` has no options for this."""
-    internals = ray._private
-    start_process = internals.services.start_ray_process
+    ray_internals = ray._private
+    start_process = ray_internals.services.start_ray_process
 
     def start_on_loopback(*args: Any, env_updates: dict[str, str] | None = None, **kwargs: Any) -> Any:
         return start_process(*args, env_updates=(env_updates or {}) | _LOCAL_ENVIRONMENT, **kwargs)
 
     with (
         # In cluster mode, Ray replaces 127.0.0.1 with the machine's network address.
-        patch.object(internals.ray_constants, "ENABLE_RAY_CLUSTER", False),
-        patch.object(internals.services, "start_ray_process", start_on_loopback),
+        patch.object(ray_internals.ray_constants, "ENABLE_RAY_CLUSTER", False),
+        patch.object(ray_internals.services, "start_ray_process", start_on_loopback),
         # The dashboard process queries cloud metadata servers even with the dashboard and usage statistics off.
-        patch.object(internals.node.Node, "start_api_server"),
+        patch.object(ray_internals.node.Node, "start_api_server"),
     ):
         yield
 
 
 def _connect(address: str) -> None:
     try:
-        target = urlsplit(f"//{host_and_port(address)}")
-        if target.port is not None:  # Ray itself retries for many minutes
-            socket.create_connection((target.hostname, target.port), CONNECT_TIMEOUT).close()
+        cluster_url = urlsplit(f"//{host_and_port(address)}")
+        if cluster_url.port is not None:  # Ray itself retries for many minutes
+            socket.create_connection((cluster_url.hostname, cluster_url.port), CONNECT_TIMEOUT).close()
         ray.init(address, **_QUIET_OPTIONS)
     except (OSError, ValueError, RuntimeError) as error:
         raise WorkerError(
@@ -86,19 +92,22 @@ def _connect(address: str) -> None:
         ) from error
 
 
-def _stream_results(job: PickledJob, items: Sequence[object], max_in_flight: int) -> Iterator[Any]:
+def _stream_results(
+    pickled_job: PickledJob, work_items: Sequence[object], max_in_flight: int
+) -> Iterator[Any]:
     # Ray would unpickle a top-level reference for every task, but leaves one in a list alone.
-    task, reference = ray.remote(_run_item), [ray.put(job)]
-    waiting, running = iter(items), list[Any]()
+    remote_task, job_reference = ray.remote(_run_item), [ray.put(pickled_job)]
+    unsubmitted_items, running_tasks = iter(work_items), list[Any]()
     while True:
-        running += [
-            task.remote(job.key, reference, item) for item in islice(waiting, max_in_flight - len(running))
+        running_tasks += [
+            remote_task.remote(pickled_job.key, job_reference, work_item)
+            for work_item in islice(unsubmitted_items, max_in_flight - len(running_tasks))
         ]
-        if not running:
+        if not running_tasks:
             return
-        done, running = ray.wait(running)
-        yield from ray.get(done)
+        finished_tasks, running_tasks = ray.wait(running_tasks)
+        yield from ray.get(finished_tasks)
 
 
-def _run_item(key: str, reference: Sequence[Any], item: object) -> Any:
-    return JobCache.get(key, lambda: ray.get(reference[0])).run(item)
+def _run_item(job_key: str, job_reference: Sequence[Any], work_item: object) -> Any:
+    return JobCache.get(job_key, lambda: ray.get(job_reference[0])).run(work_item)

@@ -38,26 +38,28 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
 
     def failure(self, workloads: Iterable[str] = (), source: SourcePlace | None = None) -> Caveat:
         """Return it as a finding."""
-        named = (
+        blocking_objects = (
             [NamedObject(kind=self.kind, namespace=self.namespace, name=self.name)]
             if self.kind and self.name
             else []
         )
-        return failure(self.code, self.message, self.stage, objects=named, workloads=workloads, source=source)
+        return failure(
+            self.code, self.message, self.stage, objects=blocking_objects, workloads=workloads, source=source
+        )
 
 
-def blocked_by(reason: BlockReason | None) -> BlockedBy | None:
+def blocked_by(block_reason: BlockReason | None) -> BlockedBy | None:
     """Convert an optional reason."""
-    if reason is None:
+    if block_reason is None:
         return None
-    kind, namespace, name = reason.blocker or (None, None, None)
+    kind, namespace, name = block_reason.blocker or (None, None, None)
     return BlockedBy(
-        stage=reason.stage.value,
-        code=str(reason.code),
+        stage=block_reason.stage.value,
+        code=str(block_reason.code),
         kind=kind,
         namespace=namespace or None,
         name=name,
-        message=reason.message,
+        message=block_reason.message,
     )
 
 
@@ -82,11 +84,11 @@ def pod_answer(outcome: str, cluster: ClusterSummary) -> SimulatedAnswer:
     return cluster.answer(outcome in ("Scheduled", "Preempts"))
 
 
-def pod_failure(outcome: str, message: str, pod: PodSummary, reason: BlockedBy | None) -> Caveat:
+def pod_failure(outcome: str, message: str, pod: PodSummary, block_reason: BlockedBy | None) -> Caveat:
     """Return why a single pod gets no node."""
     owner = pod.workload or NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
     workloads = [str(WorkloadKey(owner.kind, pod.namespace, owner.name))]
-    code = BlockCode.OTHER_SCHEDULER if outcome == "NoProfile" else BlockCode.UNSCHEDULABLE
-    return (reason or BlockedBy(stage="schedule", code=code.value, message=message)).failure(
+    block_code = BlockCode.OTHER_SCHEDULER if outcome == "NoProfile" else BlockCode.UNSCHEDULABLE
+    return (block_reason or BlockedBy(stage="schedule", code=block_code.value, message=message)).failure(
         workloads, pod.source
     )

@@ -139,15 +139,15 @@ class FactList(Struct, frozen=True):
 
     @classmethod
     def from_pairs(
-        cls, pairs: Iterable[tuple[str, str]], title: str = "", *, is_separate: bool = False
+        cls, label_text_pairs: Iterable[tuple[str, str]], title: str = "", *, is_separate: bool = False
     ) -> FactList:
         """Build a list from (label, text) pairs. An empty label continues the previous fact."""
         facts: list[Fact] = []
-        for label, text in pairs:
+        for label, fact_text in label_text_pairs:
             if label or not facts:
-                facts.append(Fact(label, [text]))
+                facts.append(Fact(label, [fact_text]))
             else:
-                facts[-1] = Fact(facts[-1].label, [*facts[-1].texts, text])
+                facts[-1] = Fact(facts[-1].label, [*facts[-1].texts, fact_text])
         return cls(facts, title, is_separate)
 
 
@@ -223,9 +223,11 @@ class HeatMap(Struct, frozen=True):
     def visible_rows(self, medium: OutputMedium) -> Sequence[int]:
         """Return the indexes of the rows to show, in their original order."""
         max_rows = self.limits.get(medium, len(self.rows))
-        heats = [max((cell.heat for cell in row if cell), default=0.0) for row in self.cells]
-        hottest = sorted(range(len(self.rows)), key=lambda index: -heats[index])[:max_rows]
-        return sorted(hottest)
+        max_heat_by_row = [max((cell.heat for cell in row if cell), default=0.0) for row in self.cells]
+        hottest_row_indexes = sorted(range(len(self.rows)), key=lambda index: -max_heat_by_row[index])[
+            :max_rows
+        ]
+        return sorted(hottest_row_indexes)
 
 
 class MediaSpecificBlock(Struct, frozen=True):
@@ -274,14 +276,14 @@ class ReportDocument(Struct, frozen=True):
     key_figures: Sequence[KeyFigure] = ()
 
 
-def capped_facts(rows: Iterable[tuple[str, str]], labels: Collection[str]) -> list[Block]:
+def capped_facts(rows: Iterable[tuple[str, str]], capped_labels: Collection[str]) -> list[Block]:
     """Lay out facts. Brief media show only the first few that have one of these labels."""
     rows, brief_rows = list(rows), []
-    for label, group in groupby(rows, key=lambda row: row[0]):
-        entries = list(group)
-        if label in labels and len(entries) > _MAX_FACTS + 1:
-            entries[_MAX_FACTS:] = [(label, f"{len(entries) - _MAX_FACTS:,} more, see -o wide")]
-        brief_rows += entries
+    for label, same_label_rows in groupby(rows, key=lambda row: row[0]):
+        label_rows = list(same_label_rows)
+        if label in capped_labels and len(label_rows) > _MAX_FACTS + 1:
+            label_rows[_MAX_FACTS:] = [(label, f"{len(label_rows) - _MAX_FACTS:,} more, see -o wide")]
+        brief_rows += label_rows
     return [
         MediaSpecificBlock(BRIEF_MEDIA, lambda: FactList.from_pairs(brief_rows)),
         MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs(rows)),
@@ -290,17 +292,17 @@ def capped_facts(rows: Iterable[tuple[str, str]], labels: Collection[str]) -> li
 
 def blocks_for_medium(blocks: Iterable[Block], medium: OutputMedium) -> Iterator[RenderableBlock]:
     """Yield the blocks for a medium, merging adjacent fact lists."""
-    facts: list[Fact] = []
+    merged_facts: list[Fact] = []
     for block in _resolve_blocks(blocks, medium):
-        if facts and (not isinstance(block, FactList) or block.is_separate or block.title):
-            yield FactList(facts)
-            facts = []
+        if merged_facts and (not isinstance(block, FactList) or block.is_separate or block.title):
+            yield FactList(merged_facts)
+            merged_facts = []
         if isinstance(block, FactList) and not block.title:
-            facts += block.facts
+            merged_facts += block.facts
         else:
             yield block
-    if facts:
-        yield FactList(facts)
+    if merged_facts:
+        yield FactList(merged_facts)
 
 
 def _resolve_blocks(blocks: Iterable[Block], medium: OutputMedium) -> Iterator[RenderableBlock]:

@@ -12,9 +12,9 @@ def follow_up_command(command: str, cluster: ClusterSummary) -> str:
 
     Adds no option for stdin or the default live cluster.
     """
-    files = cluster.source if cluster.live_context is None else cluster.source[:-1]
-    options = [f"-c {quote(file)}" for file in files if file != "-"]
+    cluster_files = cluster.source if cluster.live_context is None else cluster.source[:-1]
+    cluster_flags = [f"-c {quote(cluster_file)}" for cluster_file in cluster_files if cluster_file != "-"]
     if cluster.live_context:
-        options.append(f"--context {quote(cluster.live_context)}")
-    options += ["--autoscale"] if cluster.scale_up and cluster.scale_up.counted else []
-    return " ".join(["kschedctl", command, *options])
+        cluster_flags.append(f"--context {quote(cluster.live_context)}")
+    cluster_flags += ["--autoscale"] if cluster.scale_up and cluster.scale_up.counted else []
+    return " ".join(["kschedctl", command, *cluster_flags])

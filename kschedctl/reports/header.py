@@ -27,11 +27,13 @@ def header_line(
 ) -> str:
     """Return a line such as `kube-scheduler 1.36, cluster prod.json.gz, taken 4 min ago`."""
     scheduler = report.scheduler
-    profile = (
+    profile_clause = (
         f", profile {scheduler.profile}" if scheduler.profile not in (None, "", "default-scheduler") else ""
     )
-    source = ", ".join(filter(None, (*report.cluster.source, snapshot_age_text(report, now))))
-    return f"kube-scheduler {scheduler.version}{profile}" + (f", cluster {source}" if source else "")
+    source_text = ", ".join(filter(None, (*report.cluster.source, snapshot_age_text(report, now))))
+    return f"kube-scheduler {scheduler.version}{profile_clause}" + (
+        f", cluster {source_text}" if source_text else ""
+    )
 
 
 def cluster_facts(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[tuple[str, str]]:
@@ -43,9 +45,9 @@ def already_pending_facts(cluster: ClusterSummary, *, is_only_cause: bool = Fals
     """List the pods that were already pending. If they are the `is_only_cause` of a failure, suggest ignoring them."""
     if not cluster.already_pending:
         return []
-    hint = (
+    ignore_pending_hint = (
         ". Nothing else fails; use --ignore-pending to exclude such pods from the verdict."
         if is_only_cause
         else ""
     )
-    return [("already pending", format_names(cluster.already_pending) + hint)]
+    return [("already pending", format_names(cluster.already_pending) + ignore_pending_hint)]

@@ -29,29 +29,35 @@ def explain_key_figures(report: Explanation) -> list[KeyFigure]:
     if not report.feasible and not report.reasons:
         return []
     tone = Tone.PLAIN if report.feasible else Tone.NO
-    figures = [KeyFigure("Feasible nodes", f"{report.feasible} of {report.cluster.nodes}", tone)]
+    key_figures = [KeyFigure("Feasible nodes", f"{report.feasible} of {report.cluster.nodes}", tone)]
     if report.scored and report.nodes:
-        figures.append(_count_figure("Highest score", max(node.total or 0 for node in report.nodes)))
-    if not report.feasible and (eligible := eligible_nodes(report.reasons)):
-        figures.append(_count_figure("Otherwise eligible nodes", len(eligible)))
+        key_figures.append(_count_figure("Highest score", max(node.total or 0 for node in report.nodes)))
+    if not report.feasible and (eligible_node_names := eligible_nodes(report.reasons)):
+        key_figures.append(_count_figure("Otherwise eligible nodes", len(eligible_node_names)))
         for shortage in report.room:
             if shortage.largest_free < shortage.needs:
-                request, free = format_distinct_amounts(
+                request_text, free_text = format_distinct_amounts(
                     shortage.resource, (shortage.needs, shortage.largest_free)
                 )
-                figures.append(KeyFigure(f"Requested {shortage.resource}", request))
-                figures.append(KeyFigure(f"Most free {shortage.resource} on one of them", free, Tone.NO))
-    return figures
+                key_figures.append(KeyFigure(f"Requested {shortage.resource}", request_text))
+                key_figures.append(
+                    KeyFigure(f"Most free {shortage.resource} on one of them", free_text, Tone.NO)
+                )
+    return key_figures
 
 
 def preempt_key_figures(report: Preemption) -> list[KeyFigure]:
     """Count the victims and candidate nodes, if preemption was attempted."""
     if not (report.victims or report.no_candidates):
         return []
-    figures = [_count_figure("Victims", len(report.victims))]
+    key_figures = [_count_figure("Victims", len(report.victims))]
     if report.group is None:
-        figures.append(KeyFigure("Candidate nodes", f"{len(report.candidates)} of {report.cluster.nodes}"))
-    return figures + _problem_figure("PDB violations", sum(victim.breaks_budget for victim in report.victims))
+        key_figures.append(
+            KeyFigure("Candidate nodes", f"{len(report.candidates)} of {report.cluster.nodes}")
+        )
+    return key_figures + _problem_figure(
+        "PDB violations", sum(victim.breaks_budget for victim in report.victims)
+    )
 
 
 def simulate_key_figures(report: Simulation) -> list[KeyFigure]:
@@ -72,10 +78,10 @@ def simulate_key_figures(report: Simulation) -> list[KeyFigure]:
 
 def drain_key_figures(report: Drain) -> list[KeyFigure]:
     """Count evictions and blockers."""
-    to_evict = sum(pod.treatment in ("evict", "delete", "refuse") for pod in report.pods)
+    evictable_pod_count = sum(pod.treatment in ("evict", "delete", "refuse") for pod in report.pods)
     return [
         _count_figure("Nodes to drain", len(report.nodes)),
-        KeyFigure("Pods evicted", f"{len(report.evicted)} of {to_evict}"),
+        KeyFigure("Pods evicted", f"{len(report.evicted)} of {evictable_pod_count}"),
         *_problem_figure(
             "Pods blocked by PDBs",
             len({pod for blocking_pdb in report.deadlocks for pod in blocking_pdb.pods}),
@@ -88,9 +94,9 @@ def drain_key_figures(report: Drain) -> list[KeyFigure]:
 
 def capacity_key_figures(report: Capacity) -> list[KeyFigure]:
     """Count the additional pods and the nodes that take them."""
-    prefix = "" if report.limit is None else "at least "
+    bound_qualifier = "" if report.limit is None else "at least "
     return [
-        KeyFigure("Additional pods", f"{prefix}{sum(pod.fits for pod in report.pods)}"),
+        KeyFigure("Additional pods", f"{bound_qualifier}{sum(pod.fits for pod in report.pods)}"),
         KeyFigure("Nodes used", f"{sum(node.total > 0 for node in report.nodes)} of {len(report.nodes)}"),
         *_problem_figure("Short of the target", report.target.missing if report.target else 0),
         *_utilization_figures(report.load),
@@ -100,7 +106,7 @@ def capacity_key_figures(report: Capacity) -> list[KeyFigure]:
 def plan_key_figures(report: NodePlan) -> list[KeyFigure]:
     """Sum up the added nodes and their cost."""
     return [
-        _count_figure("Nodes to add", sum(added.count for added in report.nodes)),
+        _count_figure("Nodes to add", sum(added_nodes.count for added_nodes in report.nodes)),
         *([KeyFigure("Cost per hour", format_price(report.cost))] if report.priced else []),
         KeyFigure("Pods scheduled", f"{report.placed} of {report.pods}"),
         *_problem_figure("Pods preempted", len(report.evictions), Tone.MIXED),
@@ -147,18 +153,18 @@ def sweep_key_figures(report: SweepReport) -> list[KeyFigure]:
     return _scenario_figures(report, sum(trial.passed for trial in report.trials), report.scenarios)
 
 
-def _scenario_figures(report: Gate | SweepReport, passed: int, total: int) -> list[KeyFigure]:
+def _scenario_figures(report: Gate | SweepReport, passed_count: int, scenario_count: int) -> list[KeyFigure]:
     return [
-        KeyFigure("Scenarios passed", f"{passed} of {total}"),
+        KeyFigure("Scenarios passed", f"{passed_count} of {scenario_count}"),
         *_problem_figure("Failed", len(report.failed)),
         *_problem_figure("No result", len(report.errors), Tone.MIXED),
     ]
 
 
 def _pod_problem_figures(report: Simulation | Drain) -> list[KeyFigure]:
-    pending = sum(group.count for group in report.pending)
+    pending_pod_count = sum(group.count for group in report.pending)
     return [
-        *_problem_figure("Pods pending", pending - len(report.not_judged)),
+        *_problem_figure("Pods pending", pending_pod_count - len(report.not_judged)),
         *_problem_figure("Pods not evaluated", len(report.not_judged), Tone.MIXED),
         *_problem_figure("Pods rejected", sum(group.count for group in report.refused)),
         *_problem_figure("Pods not created", sum(group.count for group in report.not_created)),
@@ -166,11 +172,14 @@ def _pod_problem_figures(report: Simulation | Drain) -> list[KeyFigure]:
     ]
 
 
-def _utilization_figures(loads: Sequence[ResourceLoad]) -> list[KeyFigure]:
+def _utilization_figures(resource_loads: Sequence[ResourceLoad]) -> list[KeyFigure]:
     return [
-        KeyFigure(f"Cluster {load.resource} requested", f"{load.before.share:.0%} → {load.after.share:.0%}")
-        for load in loads
-        if load.resource in ("cpu", "memory") and load.before and load.after
+        KeyFigure(
+            f"Cluster {resource_load.resource} requested",
+            f"{resource_load.before.share:.0%} → {resource_load.after.share:.0%}",
+        )
+        for resource_load in resource_loads
+        if resource_load.resource in ("cpu", "memory") and resource_load.before and resource_load.after
     ]
 
 

@@ -14,32 +14,32 @@ _NEGLIGIBLE_GAP: Final = 0.005
 """A relative gap too small to report."""
 
 
-def round_lower_bound(bound: float | None, *, has_prices: bool) -> float | None:
+def round_lower_bound(lower_bound: float | None, *, has_prices: bool) -> float | None:
     """Round a bound for reporting. Node counts round up."""
-    if bound is None:
+    if lower_bound is None:
         return None
-    return round(bound, 6) if has_prices else float(math.ceil(bound - _TOLERANCE))
+    return round(lower_bound, 6) if has_prices else float(math.ceil(lower_bound - _TOLERANCE))
 
 
-def lower_bound_text(bound: float, *, has_prices: bool) -> str:
+def lower_bound_text(lower_bound: float, *, has_prices: bool) -> str:
     """Format a bound as a price or a node count."""
-    return f"{format_price(bound)} per hour" if has_prices else plural(round(bound), "node")
+    return f"{format_price(lower_bound)} per hour" if has_prices else plural(round(lower_bound), "node")
 
 
 def gap_to_lower_bound_text(
-    cost: float, bound: float, failure_tolerance: Mapping[str, int], *, has_prices: bool
+    cost: float, lower_bound: float, failure_tolerance: Mapping[str, int], *, has_prices: bool
 ) -> str | None:
     """Describe how far a cost is above its lower bound, or return None if the gap is negligible.
 
     `failure_tolerance` holds the required failure tolerance, which the bound ignores.
     """
-    if cost > _TOLERANCE > bound:
+    if cost > _TOLERANCE > lower_bound:
         return "not known to be the minimum (the lower bound is 0)"
-    relative_gap = cost / bound - 1 if bound else 0.0
+    relative_gap = cost / lower_bound - 1 if lower_bound else 0.0
     if relative_gap < _NEGLIGIBLE_GAP:
         return None
     failures_note = " (which ignores node failures)" if any(failure_tolerance.values()) else ""
     return (
         f"at most {relative_gap:.0%} above the lower bound of "
-        f"{lower_bound_text(bound, has_prices=has_prices)}{failures_note}"
+        f"{lower_bound_text(lower_bound, has_prices=has_prices)}{failures_note}"
     )

@@ -20,14 +20,19 @@ QUOTA_ADVICE: Final = (
 )
 
 
-def failure_command(failed: Sequence[str], zones: Container[str | None], fail_mode: str) -> str:
+def failure_command(failed_domains: Sequence[str], zones: Container[str | None], fail_mode: str) -> str:
     """Say how to simulate one failure of nodes, or of those names that are `zones`, to get its fixes."""
-    options = [
-        f"--fail-domain {quote(f'{ZONE}={name}')}" if name in zones else f"--remove-node {quote(name)}"
-        for name in failed
+    failure_flags = [
+        f"--fail-domain {quote(f'{ZONE}={domain_name}')}"
+        if domain_name in zones
+        else f"--remove-node {quote(domain_name)}"
+        for domain_name in failed_domains
     ]
-    options += [f"--fail-mode {fail_mode}"] if fail_mode != "gone" else []
-    return f"To search for fixes, run kschedctl simulate on the same cluster and manifests with {' '.join(options)}"
+    failure_flags += [f"--fail-mode {fail_mode}"] if fail_mode != "gone" else []
+    return (
+        "To search for fixes, run kschedctl simulate on the same cluster "
+        f"and manifests with {' '.join(failure_flags)}"
+    )
 
 
 def caveat_steps(caveats: Iterable[Caveat]) -> list[str]:

@@ -39,61 +39,70 @@ class NamedNode(Struct, frozen=True):
     zone: str | None = None
 
 
-def shared_suffix(names: Collection[str]) -> str:
+def shared_suffix(node_names: Collection[str]) -> str:
     """Return the most common DNS suffix, with its leading dot, or "" if dropping it would be ambiguous."""
-    suffixes = Counter(
-        name[name.index(".") :] for name in sorted(names) if "." in name and not name[-1].isdigit()
+    suffix_counts = Counter(
+        node_name[node_name.index(".") :]
+        for node_name in sorted(node_names)
+        if "." in node_name and not node_name[-1].isdigit()
     )
-    suffix = max(suffixes, key=suffixes.__getitem__, default="")
-    stays_unique = len({name.removesuffix(suffix) for name in names}) == len(set(names))
+    suffix = max(suffix_counts, key=suffix_counts.__getitem__, default="")
+    stays_unique = len({node_name.removesuffix(suffix) for node_name in node_names}) == len(set(node_names))
     return suffix if len(suffix) >= _MIN_SUFFIX and stays_unique else ""
 
 
-def nodes_phrase(names: Sequence[str]) -> str:
+def nodes_phrase(node_names: Sequence[str]) -> str:
     """Name one node or a few short ones, and otherwise count them: `n1 and n2`, `14 nodes`."""
-    if len(names) == 1:
-        return names[0]
-    if names and len(", ".join(names)) <= _MAX_LIST_WIDTH:
-        return f"{', '.join(names[:-1])} and {names[-1]}"
-    return plural(len(names), "node")
+    if len(node_names) == 1:
+        return node_names[0]
+    if node_names and len(", ".join(node_names)) <= _MAX_LIST_WIDTH:
+        return f"{', '.join(node_names[:-1])} and {node_names[-1]}"
+    return plural(len(node_names), "node")
 
 
-def failure_phrase(names: Sequence[str], nodes: Sequence[LocatedNode]) -> str:
+def failure_phrase(failed_domains: Sequence[str], nodes: Sequence[LocatedNode]) -> str:
     """Name failed nodes or zones: `n1 and n2`, `zone a`."""
     zones = {node.zone for node in nodes}
-    return " and ".join(f"zone {name}" if name in zones else name for name in names)
+    return " and ".join(
+        f"zone {domain_name}" if domain_name in zones else domain_name for domain_name in failed_domains
+    )
 
 
-def count_by_pool_or_zone(names: Collection[str], nodes: Sequence[LocatedNode], max_lines: int) -> list[str]:
+def count_by_pool_or_zone(
+    node_names: Collection[str], nodes: Sequence[LocatedNode], max_lines: int
+) -> list[str]:
     """Count the named nodes by pool or by zone, largest group first: `12 in pool general`.
 
     Uses the grouping that takes in the fewest other nodes, so a zonal cause reads as zones and a taint as pools.
     Returns no lines if the labels are missing.
     """
-    choices = []
-    for noun, group_by_node in (
-        ("pool", {n.name: n.pool for n in nodes}),
-        ("zone", {n.name: n.zone for n in nodes}),
+    grouping_options = []
+    for domain_noun, group_by_node in (
+        ("pool", {located_node.name: located_node.pool for located_node in nodes}),
+        ("zone", {located_node.name: located_node.zone for located_node in nodes}),
     ):
-        counts = Counter(group_by_node.get(name) for name in names)
-        if None not in counts:
-            covered_nodes = sum(group in counts for group in group_by_node.values())
-            choices.append(
+        node_count_by_group = Counter(group_by_node.get(node_name) for node_name in node_names)
+        if None not in node_count_by_group:
+            covered_nodes = sum(group in node_count_by_group for group in group_by_node.values())
+            grouping_options.append(
                 (
                     covered_nodes,
-                    len(counts),
-                    noun,
-                    sorted(counts.items(), key=lambda item: (-item[1], item[0])),
+                    len(node_count_by_group),
+                    domain_noun,
+                    sorted(
+                        node_count_by_group.items(),
+                        key=lambda group_and_count: (-group_and_count[1], group_and_count[0]),
+                    ),
                 )
             )
-    if not choices:
+    if not grouping_options:
         return []
-    *_, noun, groups = min(choices)
+    *_, domain_noun, groups = min(grouping_options)
     if len(groups) == 1:
-        return [f"in {noun} {groups[0][0]}"]
-    prefix = "pool " if noun == "pool" else ""
-    shown = groups if len(groups) <= max_lines else groups[: max_lines - 1]
-    lines = [f"{count} in {prefix}{group}" for group, count in shown]
-    if rest := groups[len(shown) :]:
-        lines.append(f"{sum(count for _, count in rest)} in other {noun}s")
-    return lines
+        return [f"in {domain_noun} {groups[0][0]}"]
+    prefix = "pool " if domain_noun == "pool" else ""
+    shown_groups = groups if len(groups) <= max_lines else groups[: max_lines - 1]
+    count_lines = [f"{node_count} in {prefix}{group}" for group, node_count in shown_groups]
+    if omitted_groups := groups[len(shown_groups) :]:
+        count_lines.append(f"{sum(node_count for _, node_count in omitted_groups)} in other {domain_noun}s")
+    return count_lines

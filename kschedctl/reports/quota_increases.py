@@ -23,42 +23,50 @@ class QuotaIncrease(ReportObject, frozen=True):
     needed: Annotated[str, doc("Its usage plus that of those pods. Later steps of a rollout can need more.")]
 
 
-def quota_increases(limits: Iterable[ExceededLimit]) -> list[QuotaIncrease]:
+def quota_increases(exceeded_limits: Iterable[ExceededLimit]) -> list[QuotaIncrease]:
     """Report the limits with exact quantities, because a rounded one might not be enough."""
     return [
-        QuotaIncrease(quota.full_name, limit.name, str(limit.hard), str(limit.used + limit.requested))
-        for quota, limit in limits
+        QuotaIncrease(
+            quota.full_name,
+            exceeded_limit.name,
+            str(exceeded_limit.hard),
+            str(exceeded_limit.used + exceeded_limit.requested),
+        )
+        for quota, exceeded_limit in exceeded_limits
     ]
 
 
 def increases_for_blocked_pods(
-    tracked_pods: Sequence[TrackedPod], quotas: QuotaLedger
+    tracked_pods: Sequence[TrackedPod], quota_ledger: QuotaLedger
 ) -> list[QuotaIncrease]:
     """Count the pods that a quota blocks, and the StatefulSet replicas that wait for them."""
     blocked_workloads = {tracked_pod.workload for tracked_pod in tracked_pods if tracked_pod.blocked_by_quota}
-    waiting = (
+    uncreated_pods = (
         tracked_pod
         for tracked_pod in tracked_pods
         if tracked_pod.not_created and tracked_pod.workload in blocked_workloads
     )
-    pods = [
+    pods_with_counts = [
         (tracked_pod.record.pod, 1 + tracked_pod.extra_copies)
-        for tracked_pod in waiting
+        for tracked_pod in uncreated_pods
         if tracked_pod.record is not None
     ]
-    return quota_increases(quotas.exceeded_limits(pods))
+    return quota_increases(quota_ledger.exceeded_limits(pods_with_counts))
 
 
 def quota_advice(increases: Sequence[QuotaIncrease], *, in_rollout: bool = False) -> str:
     """Return the next step. It is general if the limits are unknown, as for a quota on PVCs."""
     if not increases:
         return QUOTA_ADVICE
-    quotas = [
+    quota_texts = [
         f"ResourceQuota {quota} to at least "
-        + " and ".join(f"{limit.resource}: {limit.needed} (now {limit.hard})" for limit in limits)
-        for quota, limits in groupby(increases, lambda increase: increase.quota)
+        + " and ".join(
+            f"{limit_increase.resource}: {limit_increase.needed} (now {limit_increase.hard})"
+            for limit_increase in limit_increases
+        )
+        for quota, limit_increases in groupby(increases, lambda increase: increase.quota)
     ]
     rollout_note = (
         ". Later steps of the rollout can need more, so simulate the change first" if in_rollout else ""
     )
-    return f"Ask the quota's owner to raise {', and '.join(quotas)}, or change the pods to use less{rollout_note}"
+    return f"Ask the quota's owner to raise {', and '.join(quota_texts)}, or change the pods to use less{rollout_note}"

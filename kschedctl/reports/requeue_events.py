@@ -76,7 +76,10 @@ def requeue_event_texts(plugins: Iterable[AnyPlugin]) -> list[str]:
     """Describe the distinct events that the rejecting plugins wait for."""
     return list(
         dict.fromkeys(
-            text for plugin in plugins for i in plugin.interests() for text in _registered_event_texts(i)
+            event_text
+            for plugin in plugins
+            for plugin_interest in plugin.interests()
+            for event_text in _registered_event_texts(plugin_interest)
         )
     )
 
@@ -84,12 +87,12 @@ def requeue_event_texts(plugins: Iterable[AnyPlugin]) -> list[str]:
 def _registered_event_texts(interest: Interest) -> list[str]:
     if interest.resource is Resource.UNSCHEDULED_POD:
         return [_UNSCHEDULED_POD_EVENTS[Action.ADD].present_tense]
-    phrases = _EVENTS_BY_RESOURCE.get(interest.resource)
-    if phrases is None:
+    phrases_by_action = _EVENTS_BY_RESOURCE.get(interest.resource)
+    if phrases_by_action is None:
         return [f"{_kind_with_article(interest.resource)} is added or changes"]
     return [
         event.present_tense
-        for action, event in phrases.items()
+        for action, event in phrases_by_action.items()
         if event.present_tense and action in interest.actions
     ]
 
@@ -127,18 +130,25 @@ def _past_tense_by_event() -> Mapping[str, str]:
         UNSCHEDULABLE_TIMEOUT,
     )
 
-    texts = {
+    text_by_event_name = {
         BACKOFF_COMPLETE: "its backoff expired",
         "AssignedPodResize": "its resize was deferred",
         FORCE_ACTIVATE: "its group or a plugin activated it",
         UNSCHEDULABLE_TIMEOUT.name: "the five-minute timeout expired",
     }
     for version_facts in (version.facts for version in SUPPORTED):
-        names = ClusterEventFactory(version_facts.target_pod_event, version_facts.unscheduled_pod_event)
+        event_factory = ClusterEventFactory(
+            version_facts.target_pod_event, version_facts.unscheduled_pod_event
+        )
         for resource in Resource:
-            phrases = _EVENTS_BY_RESOURCE.get(resource) or _generic_phrases(_kind_with_article(resource))
-            texts |= {names.name(resource, action): event.past_tense for action, event in phrases.items()}
-    return texts
+            phrases_by_action = _EVENTS_BY_RESOURCE.get(resource) or _generic_phrases(
+                _kind_with_article(resource)
+            )
+            text_by_event_name |= {
+                event_factory.name(resource, action): event.past_tense
+                for action, event in phrases_by_action.items()
+            }
+    return text_by_event_name
 
 
 def _generic_phrases(kind: str) -> Mapping[Action, _EventPhrases]:

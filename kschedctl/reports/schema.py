@@ -12,9 +12,11 @@ from kschedctl.reports.model import API_VERSION, ReportObject
 _DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 
 
-def generate_schema(report: type[ReportObject]) -> dict[str, Any]:
+def generate_schema(report_type: type[ReportObject]) -> dict[str, Any]:
     """Generate the schema of `-o json` output: one report, or a List of them."""
-    (report_schema,), definitions = msgspec.json.schema_components([report], ref_template="#/$defs/{name}")
+    (report_schema,), definitions = msgspec.json.schema_components(
+        [report_type], ref_template="#/$defs/{name}"
+    )
     for definition in definitions.values():
         definition["required"] = list(definition["properties"])  # every key is always written
     list_schema = {
@@ -28,16 +30,16 @@ def generate_schema(report: type[ReportObject]) -> dict[str, Any]:
     }
     return {
         "$schema": _DIALECT,
-        "$id": f"https://{API_VERSION}/{report.__name__.lower()}.schema.json",
-        "title": report.__name__,
+        "$id": f"https://{API_VERSION}/{report_type.__name__.lower()}.schema.json",
+        "title": report_type.__name__,
         "anyOf": [report_schema, list_schema],
         "$defs": definitions,
     }
 
 
-def shipped_schema(report: type[ReportObject]) -> dict[str, Any]:
+def shipped_schema(report_type: type[ReportObject]) -> dict[str, Any]:
     """Load the packaged schema."""
-    name = f"{report.__name__.lower()}.schema.json"
-    text = files("kschedctl.reports").joinpath("schemas", name).read_bytes()
-    schema: dict[str, Any] = msgspec.json.decode(text)
+    schema_file_name = f"{report_type.__name__.lower()}.schema.json"
+    schema_bytes = files("kschedctl.reports").joinpath("schemas", schema_file_name).read_bytes()
+    schema: dict[str, Any] = msgspec.json.decode(schema_bytes)
     return schema

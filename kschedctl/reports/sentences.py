@@ -63,29 +63,32 @@ def subject_text(pod: PodSummary) -> str:
         "StatefulSet",
     ):
         return f"An additional replica of {workload.kind} {workload.namespace}/{workload.name}"
-    name = f"A pod of {workload.kind} {workload.namespace}/{workload.name}"
+    pod_description = f"A pod of {workload.kind} {workload.namespace}/{workload.name}"
     if workload.pods is None:
-        return name
-    return f"{name} ({f'{workload.pods} in parallel' if workload.kind == 'Job' else plural(workload.pods, 'replica')})"
+        return pod_description
+    return (
+        f"{pod_description} "
+        f"({f'{workload.pods} in parallel' if workload.kind == 'Job' else plural(workload.pods, 'replica')})"
+    )
 
 
 def pod_notes(
     pod: PodSummary, cluster: ClusterSummary, *, show_all: bool = False, in_group: bool = False
 ) -> list[tuple[str, str]]:
     """Return labeled notes on equivalent pods, other replicas and the pod's current node."""
-    rows = []
+    note_rows = []
     if pod.equal_pods:
         equivalent_text = join_names(pod.equal_pods, len(pod.equal_pods) if show_all else _MAX_NAMES)
-        rows.append(("same for", f"{equivalent_text} (each evaluated alone)"))
+        note_rows.append(("same for", f"{equivalent_text} (each evaluated alone)"))
     if (
         pod.workload is not None
         and not in_group
-        and (hint := _other_replicas_hint(pod, pod.workload, cluster)) is not None
+        and (replicas_hint := _other_replicas_hint(pod, pod.workload, cluster)) is not None
     ):
-        rows.append(("note", hint))
+        note_rows.append(("note", replicas_hint))
     if pod.running_on:
-        rows.append(("note", f"Already bound to {pod.running_on}; evaluated as if it were recreated"))
-    return rows
+        note_rows.append(("note", f"Already bound to {pod.running_on}; evaluated as if it were recreated"))
+    return note_rows
 
 
 def _other_replicas_hint(pod: PodSummary, workload: WorkloadSummary, cluster: ClusterSummary) -> str | None:
@@ -95,20 +98,23 @@ def _other_replicas_hint(pod: PodSummary, workload: WorkloadSummary, cluster: Cl
             "Each eligible node was checked. This is the first pod that does not fit, or else the first pod."
         )
     if workload.from_cluster:
-        command = f"capacity {workload.kind.lower()}/{workload.name} -n {workload.namespace}"
-        return f"One additional replica was evaluated. To see how many fit: {follow_up_command(command, cluster)}"
+        capacity_command = f"capacity {workload.kind.lower()}/{workload.name} -n {workload.namespace}"
+        return (
+            "One additional replica was evaluated. To see how many fit: "
+            f"{follow_up_command(capacity_command, cluster)}"
+        )
     if workload.pods is not None and workload.pods <= 1:
         return None
-    file = quote(pod.source.file) if pod.source and pod.source.file else "FILE"
+    manifest_file = quote(pod.source.file) if pod.source and pod.source.file else "FILE"
     return (
         "Only one replica was evaluated. To schedule all of them: "
-        f"{follow_up_command(f'simulate -f {file}', cluster)}"
+        f"{follow_up_command(f'simulate -f {manifest_file}', cluster)}"
     )
 
 
-def schedulable_count_text(placed: int, pods: int) -> str:
+def schedulable_count_text(schedulable_count: int, pod_count: int) -> str:
     """Summarize how many pods are schedulable."""
-    return f"{placed} of {plural(pods, 'pod')} can be scheduled individually"
+    return f"{schedulable_count} of {plural(pod_count, 'pod')} can be scheduled individually"
 
 
 def snapshot_age_text(report: ClusterReport, now: datetime | None) -> str:
@@ -118,15 +124,15 @@ def snapshot_age_text(report: ClusterReport, now: datetime | None) -> str:
         return ""
     if now is None:
         return f"taken {taken_at}"
-    seconds = max(0, int((now - datetime.fromisoformat(taken_at)).total_seconds()))
-    return f"taken {format_duration(seconds)} ago"
+    age_seconds = max(0, int((now - datetime.fromisoformat(taken_at)).total_seconds()))
+    return f"taken {format_duration(age_seconds)} ago"
 
 
 def format_duration(seconds: int) -> str:
     """Format a duration in its largest unit: `9 d`, `3 h`."""
-    for size, unit in _DURATION_UNITS:
-        if seconds >= size:
-            return f"{seconds // size} {unit}"
+    for unit_seconds, unit in _DURATION_UNITS:
+        if seconds >= unit_seconds:
+            return f"{seconds // unit_seconds} {unit}"
     return "0 s"
 
 
@@ -136,10 +142,10 @@ def join_names(names: Sequence[str], max_names: int = _MAX_NAMES, unnamed_count:
     `unnamed_count` adds items that have no name.
     """
     if len(names) <= max_names and not unnamed_count:
-        shown = list(names)
+        shown_names = list(names)
     else:
-        shown = [
+        shown_names = [
             *names[: max_names - 1],
             f"{len(names) - min(max_names - 1, len(names)) + unnamed_count:,} more",
         ]
-    return shown[0] if len(shown) == 1 else f"{', '.join(shown[:-1])} and {shown[-1]}"
+    return shown_names[0] if len(shown_names) == 1 else f"{', '.join(shown_names[:-1])} and {shown_names[-1]}"

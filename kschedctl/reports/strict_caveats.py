@@ -15,24 +15,28 @@ from kschedctl.reports.verdicts import allow_flags
 
 def strict_documents(
     reports: Iterable[Report],
-    layout: Callable[[Iterable[Report]], Iterable[ReportDocument]],
+    build_documents: Callable[[Iterable[Report]], Iterable[ReportDocument]],
     allowed_codes: Collection[str],
 ) -> Iterator[ReportDocument]:
     """Lay out reports. A document passes only if the reports that were read for it have no unknown."""
-    unknowns: list[Caveat] = []
+    open_caveats: list[Caveat] = []
 
     def track_caveats() -> Iterator[Report]:
         for report in reports:
-            unknowns.extend(c for c in report.all_caveats() if c.is_open and c.code not in allowed_codes)
+            open_caveats.extend(
+                report_caveat
+                for report_caveat in report.all_caveats()
+                if report_caveat.is_open and report_caveat.code not in allowed_codes
+            )
             yield report
 
-    for document in layout(track_caveats()):
+    for document in build_documents(track_caveats()):
         yield (
-            _without_verdict(document, unknowns)
-            if unknowns and document.verdict.tone is Tone.YES
+            _without_verdict(document, open_caveats)
+            if open_caveats and document.verdict.tone is Tone.YES
             else document
         )
-        unknowns.clear()
+        open_caveats.clear()
 
 
 def is_mistake(caveat: Caveat) -> bool:
@@ -41,10 +45,12 @@ def is_mistake(caveat: Caveat) -> bool:
     return check is not None and check.is_mistake
 
 
-def _without_verdict(document: ReportDocument, unknowns: Collection[Caveat]) -> ReportDocument:
-    steps = list(dict.fromkeys(caveat.next_step for caveat in unknowns if is_mistake(caveat)))
-    if flags := allow_flags(caveat for caveat in unknowns if not is_mistake(caveat)):
-        steps.append(f"Resolve the {'other ' if steps else ''}caveats below, or accept them with {flags}")
+def _without_verdict(document: ReportDocument, open_caveats: Collection[Caveat]) -> ReportDocument:
+    next_step_texts = list(dict.fromkeys(caveat.next_step for caveat in open_caveats if is_mistake(caveat)))
+    if allow_flags_text := allow_flags(caveat for caveat in open_caveats if not is_mistake(caveat)):
+        next_step_texts.append(
+            f"Resolve the {'other ' if next_step_texts else ''}caveats below, or accept them with {allow_flags_text}"
+        )
     return replace(
         document,
         verdict=Headline(
@@ -53,8 +59,8 @@ def _without_verdict(document: ReportDocument, unknowns: Collection[Caveat]) -> 
             f"No verdict (--strict-caveats). If the caveats are accepted: {document.verdict.text}",
         ),
         lead_lines=[
-            f"Next step: {'. '.join(steps)}",
-            f"{'If accepted' if flags else 'As written'}: {document.verdict.text}",
+            f"Next step: {'. '.join(next_step_texts)}",
+            f"{'If accepted' if allow_flags_text else 'As written'}: {document.verdict.text}",
             *document.lead_lines,
         ],
     )

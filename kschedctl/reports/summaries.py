@@ -66,7 +66,7 @@ def cluster_summary(
     )
 
 
-def caveat_of(finding: Finding, allowed: Collection[str] = ()) -> Caveat:
+def caveat_of(finding: Finding, allowed_caveat_ids: Collection[str] = ()) -> Caveat:
     """Convert a finding, given the ids that the user accepts."""
     is_note = finding.weight is Weight.NOTE
     return Caveat(
@@ -74,7 +74,7 @@ def caveat_of(finding: Finding, allowed: Collection[str] = ()) -> Caveat:
         message=finding.message,
         may_change_answer=not is_note,
         weight=finding.weight.value,
-        accepted=finding.check.id in allowed,
+        accepted=finding.check.id in allowed_caveat_ids,
         stage=finding.check.stage.value,
         objects=[
             NamedObject(kind=kind, namespace=namespace or None, name=name)
@@ -89,16 +89,16 @@ def caveat_of(finding: Finding, allowed: Collection[str] = ()) -> Caveat:
 
 def with_caveats(cluster: ClusterSummary, *caveats: Caveat | None) -> ClusterSummary:
     """Return the summary with more caveats, the gravest first. Of those with the same text, the gravest stays."""
-    distinct: dict[tuple[str, str], Caveat] = {}
+    unique_caveats: dict[tuple[str, str], Caveat] = {}
     for caveat in sorted(filter(None, (*cluster.caveats, *caveats)), key=_rank):
-        distinct.setdefault((caveat.code, caveat.message), caveat)
-    return replace(cluster, caveats=list(distinct.values()))
+        unique_caveats.setdefault((caveat.code, caveat.message), caveat)
+    return replace(cluster, caveats=list(unique_caveats.values()))
 
 
 def _rank(caveat: Caveat) -> tuple[int, bool, int]:
     """Order by weight, and blockers by stage, since the earliest one is the cause."""
-    stage = get_args(StageName).index(caveat.stage) if caveat.blocks else 0
-    return get_args(WeightName).index(caveat.weight), caveat.accepted, stage
+    stage_index = get_args(StageName).index(caveat.stage) if caveat.blocks else 0
+    return get_args(WeightName).index(caveat.weight), caveat.accepted, stage_index
 
 
 def pod_summary(
@@ -125,11 +125,11 @@ def pod_summary(
 
 def workload_summary(workload: Workload, *, from_cluster: bool) -> WorkloadSummary:
     """Summarize the workload whose replica is evaluated."""
-    key = user_facing_key(workload)
+    workload_key = user_facing_key(workload)
     return WorkloadSummary(
-        kind=key.kind,
-        namespace=key.namespace,
-        name=key.name,
+        kind=workload_key.kind,
+        namespace=workload_key.namespace,
+        name=workload_key.name,
         pods=concurrent_pods(workload) if isinstance(workload, Job) else replica_count(workload),
         from_cluster=from_cluster,
     )

@@ -18,37 +18,58 @@ _MAX_CLAUSES: Final = 2
 
 def with_findings(document: ReportDocument, caveats: Sequence[Caveat]) -> ReportDocument:
     """Lead with the blockers, if there are any. Otherwise, qualify a success by what limits it."""
-    simulated = document.verdict
+    simulated_headline = document.verdict
     if not (blockers := list(dict.fromkeys(caveat for caveat in caveats if caveat.blocks))):
-        return replace(document, verdict=qualified(simulated, caveats))
-    lead = [f"{_capitalized(label)}: {text}" for label, text in blocker_facts(blockers)]
-    if simulated.tone is Tone.NO:
-        headline = replace(simulated, text=f"{simulated.text}; {_clauses(blockers)}")
-        return replace(document, verdict=headline, lead_lines=[*lead, *document.lead_lines])
-    summary = _capitalized(_clauses(blockers))
-    headline = Headline(Tone.NO, summary, f"{summary}. If accepted: {simulated.text}")
-    lead.append(f"If accepted ({allow_flags(blockers)}): {simulated.text}")
-    return replace(document, verdict=headline, lead_lines=[*lead, *document.lead_lines])
+        return replace(document, verdict=qualified(simulated_headline, caveats))
+    cause_lines = [f"{_capitalized(label)}: {text}" for label, text in blocker_facts(blockers)]
+    if simulated_headline.tone is Tone.NO:
+        headline = replace(
+            simulated_headline, text=f"{simulated_headline.text}; {_summary_clauses_text(blockers)}"
+        )
+        return replace(document, verdict=headline, lead_lines=[*cause_lines, *document.lead_lines])
+    summary = _capitalized(_summary_clauses_text(blockers))
+    headline = Headline(Tone.NO, summary, f"{summary}. If accepted: {simulated_headline.text}")
+    cause_lines.append(f"If accepted ({allow_flags(blockers)}): {simulated_headline.text}")
+    return replace(document, verdict=headline, lead_lines=[*cause_lines, *document.lead_lines])
 
 
 def blocker_facts(blockers: Sequence[Caveat]) -> list[tuple[str, str]]:
     """Return the cause and the next step of the first few blockers."""
-    shown, rest = blockers[:_MAX_CAUSES], blockers[_MAX_CAUSES:]
+    shown_blockers, omitted_blockers = blockers[:_MAX_CAUSES], blockers[_MAX_CAUSES:]
     return [
-        *(("cause", caveat.message) for caveat in shown),
-        *([("cause", f"{plural(len(rest), 'more blocker')}, see -o json")] if rest else []),
-        *(("next step", step) for step in dict.fromkeys(caveat.next_step for caveat in shown) if step),
+        *(("cause", caveat.message) for caveat in shown_blockers),
+        *(
+            [("cause", f"{plural(len(omitted_blockers), 'more blocker')}, see -o json")]
+            if omitted_blockers
+            else []
+        ),
+        *(
+            ("next step", next_step_text)
+            for next_step_text in dict.fromkeys(caveat.next_step for caveat in shown_blockers)
+            if next_step_text
+        ),
     ]
 
 
 def qualified(headline: Headline, caveats: Iterable[Caveat]) -> Headline:
     """Extend a headline by the unknowns, or else by the notes that it would mislead without."""
-    limiting = [c for c in caveats if c.is_open or (c.weight == "note" and c.summary and not c.accepted)]
-    if headline.tone is Tone.NO or not limiting:
+    limiting_caveats = [
+        caveat
+        for caveat in caveats
+        if caveat.is_open or (caveat.weight == "note" and caveat.summary and not caveat.accepted)
+    ]
+    if headline.tone is Tone.NO or not limiting_caveats:
         return headline
     # The checks of the operation run after those of the input, and say more.
-    clause = f"{'uncertain:' if any(c.is_open for c in limiting) else 'but'} {_clauses(reversed(limiting))}"
-    text = f"{headline.text}, {clause}" if headline.text.endswith(")") else f"{headline.text} ({clause})"
+    caveat_clause = (
+        f"{'uncertain:' if any(caveat.is_open for caveat in limiting_caveats) else 'but'} "
+        f"{_summary_clauses_text(reversed(limiting_caveats))}"
+    )
+    text = (
+        f"{headline.text}, {caveat_clause}"
+        if headline.text.endswith(")")
+        else f"{headline.text} ({caveat_clause})"
+    )
     return replace(headline, text=text, is_qualified=True)
 
 
@@ -57,15 +78,17 @@ def _capitalized(text: str) -> str:
     return text if "/" in text.partition(" ")[0] else text[:1].upper() + text[1:]
 
 
-def _clauses(caveats: Iterable[Caveat]) -> str:
+def _summary_clauses_text(caveats: Iterable[Caveat]) -> str:
     clauses = list(dict.fromkeys(caveat.summary or f"see caveat {caveat.code}" for caveat in caveats))
-    more = len(clauses) - _MAX_CLAUSES
-    return "; ".join(clauses[:_MAX_CLAUSES]) + (f"; {more} more" if more > 0 else "")
+    omitted_count = len(clauses) - _MAX_CLAUSES
+    return "; ".join(clauses[:_MAX_CLAUSES]) + (f"; {omitted_count} more" if omitted_count > 0 else "")
 
 
 def allow_flags(caveats: Iterable[Caveat]) -> str:
     """Return the options that accept these caveats."""
-    return " ".join(f"--allow-caveat {code}" for code in dict.fromkeys(caveat.code for caveat in caveats))
+    return " ".join(
+        f"--allow-caveat {caveat_code}" for caveat_code in dict.fromkeys(caveat.code for caveat in caveats)
+    )
 
 
 def caveat_facts(caveats: Iterable[Caveat]) -> list[tuple[str, str]]:

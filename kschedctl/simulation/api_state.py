@@ -126,14 +126,14 @@ class ApiState(Store):
         self.uncreated_pods: dict[Key, bool] = {}
         self.max_equivalent_pods: int | None = None
         self.loaded = self.snapshot()
-        self._reset()
+        self._reset_run_state()
 
     @classmethod
     def of_cache(cls, cluster: ClusterState) -> ApiState:
         """Return the objects of a scheduler's cache, without its pending pods. Bound pods are read on demand."""
         return cls([*cluster.nodes_by_addition(), *cluster.objects], partial(_bound_pods, cluster))
 
-    def _reset(self) -> None:
+    def _reset_run_state(self) -> None:
         self.watch = WatchEvents()
         self.scale_up = ScaleUp()
         self.tracked_pods: dict[TrackedPod, None] = {}
@@ -160,13 +160,16 @@ class ApiState(Store):
     def forked(self) -> ApiState:
         """Return a view of the same objects whose writes can be undone, with an empty history."""
         assert self.session is not None
-        fork = copy(self)
-        fork._reset()
-        fork.scale_up.unmodeled = self.scale_up.unmodeled  # a verdict may rest on a fork
-        fork.watch.terminating = dict(self.watch.terminating)
-        fork._deletions = {key: copy(self._deletions[key]) for key in self.watch.terminating}
-        fork.journal, fork.uncreated_pods = self.session.cluster.journal, dict(self.uncreated_pods)
-        return fork
+        forked_state = copy(self)
+        forked_state._reset_run_state()
+        forked_state.scale_up.unmodeled = self.scale_up.unmodeled  # a verdict may rest on a fork
+        forked_state.watch.terminating = dict(self.watch.terminating)
+        forked_state._deletions = {key: copy(self._deletions[key]) for key in self.watch.terminating}
+        forked_state.journal, forked_state.uncreated_pods = (
+            self.session.cluster.journal,
+            dict(self.uncreated_pods),
+        )
+        return forked_state
 
     @property
     def original(self) -> Store:
@@ -191,26 +194,30 @@ class ApiState(Store):
 
     def put(self, obj: TopLevel) -> None:
         """Create or update an object as it is. Use `create_pod` for a pod that needs scheduling."""
-        self._update(type(obj), object_key(obj), obj)
+        self._write_and_notify(type(obj), object_key(obj), obj)
 
     def drop(self, obj: TopLevel) -> None:
         """Delete an object as it is. Use `evict_pod` or `delete_pod` for a pod."""
-        self._update(type(obj), object_key(obj), None)
+        self._write_and_notify(type(obj), object_key(obj), None)
 
-    def _update(self, kind: type[TopLevel], key: Key, new: TopLevel | None) -> None:
-        old = self._write(kind, key, new)
+    def _write_and_notify(self, kind: type[TopLevel], object_ref: Key, new_object: TopLevel | None) -> None:
+        old_object = self._write_journaled(kind, object_ref, new_object)
         if kind is not Pod:
-            self.watch.objects.setdefault((kind, key), old)
-            if isinstance(old, Node):
-                self.changed_nodes.setdefault(old.name, old)
+            self.watch.objects.setdefault((kind, object_ref), old_object)
+            if isinstance(old_object, Node):
+                self.changed_nodes.setdefault(old_object.name, old_object)
             return
-        tracked_pod = self.tracked_by_key.get(key)
-        if key not in self.uncreated_pods:
+        tracked_pod = self.tracked_by_key.get(object_ref)
+        if object_ref not in self.uncreated_pods:
             self.watch.pods.append(
-                (old, new, None if tracked_pod is None or tracked_pod.placed else tracked_pod.record)  # type: ignore[arg-type]
+                (
+                    old_object,
+                    new_object,
+                    None if tracked_pod is None or tracked_pod.placed else tracked_pod.record,
+                )  # type: ignore[arg-type]
             )
-        elif tracked_pod is not None and isinstance(new, Pod):
-            tracked_pod.pod, tracked_pod.record = replace(tracked_pod.pod, spec=new.spec), None
+        elif tracked_pod is not None and isinstance(new_object, Pod):
+            tracked_pod.pod, tracked_pod.record = replace(tracked_pod.pod, spec=new_object.spec), None
 
     def create(self, obj: TopLevel) -> None:
         """Create an object that pods depend on. An existing PVC keeps its volume."""
@@ -223,54 +230,54 @@ class ApiState(Store):
         """Store a PVC, bound to an available or a new volume unless it waits for a pod."""
         claim, volume = sync_unbound_claim(self, claim, provision=provision)
         if volume is not None and self.find(PersistentVolume, volume.name) is None:
-            note = (
+            binding_note = (
                 f"StorageClass {volume.spec.storage_class_name} has volumeBindingMode Immediate; assuming that "
                 "new volumes are reachable from every node that it allows"
             )
-            self.notes += [] if note in self.notes else [note]
+            self.notes += [] if binding_note in self.notes else [binding_note]
         if self.find(PersistentVolumeClaim, claim.name, claim.namespace) is not claim:
             self.put(claim)
         if volume is not None:
             self.put(volume)
 
     def create_pod(
-        self, pod: Pod, origin: PodOrigin = PodOrigin.NEW, *, admitted: bool = False
+        self, pod: Pod, origin: PodOrigin = PodOrigin.NEW, *, is_admitted: bool = False
     ) -> TrackedPod:
         """Request a pod. It is created once admission, quota and its controller allow it (see `pod_creation`).
 
         Args:
             pod: The pod as its controller submits it.
             origin: Why it is created.
-            admitted: Whether its spec comes from an existing pod.
+            is_admitted: Whether its spec comes from an existing pod.
         """
         self._new_pod_count += 1
         check_generated_pod_count(self._new_pod_count)
         tracked_pod = TrackedPod(pod, None, self.workload_of(pod), origin)
-        self._request_pod(tracked_pod, pod, admitted=admitted)
+        self._request_pod(tracked_pod, pod, is_admitted=is_admitted)
         return tracked_pod
 
-    def _request_pod(self, tracked_pod: TrackedPod, pod: Pod, *, admitted: bool) -> None:
+    def _request_pod(self, tracked_pod: TrackedPod, pod: Pod, *, is_admitted: bool) -> None:
         key = tracked_pod.key = pod_key(pod)
         self.tracked_pods[tracked_pod] = None
         if pod.name and key in self._pods and not self._pods[key].is_terminal:
-            text = f"the old pod {pod.name} to finish terminating"
+            wait_text = f"the old pod {pod.name} to finish terminating"
             tracked_pod.blocked = BlockReason(
-                Stage.CREATE, BlockCode.OLD_POD_TERMINATING, WorkloadKey("Pod", *key), text
+                Stage.CREATE, BlockCode.OLD_POD_TERMINATING, WorkloadKey("Pod", *key), wait_text
             )
             self._waiting_for_name[key] = tracked_pod
             return
-        stored = self.create_generated_claims(pod)
+        pod_with_claims = self.create_generated_claims(pod)
         if tracked_pod.pod is pod:
-            tracked_pod.pod = stored
-        self._write(Pod, key, stored)
-        self.tracked_by_key[key], self.uncreated_pods[key] = tracked_pod, admitted
+            tracked_pod.pod = pod_with_claims
+        self._write_journaled(Pod, key, pod_with_claims)
+        self.tracked_by_key[key], self.uncreated_pods[key] = tracked_pod, is_admitted
         tracked_pod.record = tracked_pod.blocked = None
         self.watch.created.append(tracked_pod)
 
-    def enqueue(self, pod: Pod, record: PodRecord | None) -> TrackedPod:
+    def enqueue(self, pod: Pod, pod_record: PodRecord | None) -> TrackedPod:
         """Have the scheduler try a pod that is already pending."""
         tracked_pod = TrackedPod(
-            self.get_or_add_pod(pod), record, self.workload_of(pod), PodOrigin.PENDING, key=pod_key(pod)
+            self.get_or_add_pod(pod), pod_record, self.workload_of(pod), PodOrigin.PENDING, key=pod_key(pod)
         )
         self.tracked_pods[tracked_pod], self.tracked_by_key[tracked_pod.key] = None, tracked_pod
         self.watch.created.append(tracked_pod)
@@ -278,14 +285,18 @@ class ApiState(Store):
 
     def track(self, pod: Pod) -> TrackedPod:
         """Store a requested pod that the caller creates itself. It replaces any pod of the same name."""
-        task = TrackedPod(pod, None, self.workload_of(pod), PodOrigin.NEW, key=pod_key(pod))
-        self._write(Pod, task.key, pod)
-        self.tracked_pods[task], self.tracked_by_key[task.key], self.uncreated_pods[task.key] = (
+        tracked_pod = TrackedPod(pod, None, self.workload_of(pod), PodOrigin.NEW, key=pod_key(pod))
+        self._write_journaled(Pod, tracked_pod.key, pod)
+        (
+            self.tracked_pods[tracked_pod],
+            self.tracked_by_key[tracked_pod.key],
+            self.uncreated_pods[tracked_pod.key],
+        ) = (
             None,
-            task,
+            tracked_pod,
             False,
         )
-        return task
+        return tracked_pod
 
     def create_generated_claims(self, pod: Pod) -> Pod:
         """Create the PVCs and ResourceClaims that are generated for a pod, and return the pod that uses them."""
@@ -295,23 +306,23 @@ class ApiState(Store):
                 self.create(claim)
         return pod
 
-    def bind(self, tracked_pod: TrackedPod, record: PodRecord, node: str) -> None:
+    def bind(self, tracked_pod: TrackedPod, pod_record: PodRecord, node: str) -> None:
         """Record that the scheduler bound a pod."""
         tracked_pod.outcome, tracked_pod.node, tracked_pod.message, tracked_pod.record = (
             Outcome.SCHEDULED,
             node,
             "",
-            record,
+            pod_record,
         )
-        self._write(Pod, tracked_pod.key, running_pod(record.pod, node))
-        for owner in record.pod.metadata.owner_references:
+        self._write_journaled(Pod, tracked_pod.key, running_pod(pod_record.pod, node))
+        for owner in pod_record.pod.metadata.owner_references:
             if owner.kind == "StatefulSet":
                 self.watch.bound.append(tracked_pod)
 
-    def assign(self, tracked_pod: TrackedPod, record: PodRecord, node: str) -> None:
+    def assign(self, tracked_pod: TrackedPod, pod_record: PodRecord, node: str) -> None:
         """Hand a pending pod to a node's kubelet, as a scheduler other than kube-scheduler does."""
-        self._update(Pod, tracked_pod.key, None)
-        self._request_pod(tracked_pod, running_pod(record.pod, node), admitted=True)
+        self._write_and_notify(Pod, tracked_pod.key, None)
+        self._request_pod(tracked_pod, running_pod(pod_record.pod, node), is_admitted=True)
 
     def evict_pod(
         self,
@@ -351,12 +362,18 @@ class ApiState(Store):
         ):
             return deletion
         if is_deleted:
-            self._remove(key, pod)
+            self._remove_pod_and_claims(key, pod)
         else:
             self._deletions[key] = deletion
-            timestamp = OVERDUE_TIMESTAMP if shutdown is ShutdownMode.STUCK else _TERMINATING_TIMESTAMP
-            terminating_pod = replace(pod, metadata=replace(pod.metadata, deletion_timestamp=timestamp))
-            (self._update if shutdown is ShutdownMode.STUCK else self._write)(Pod, key, terminating_pod)
+            deletion_timestamp = (
+                OVERDUE_TIMESTAMP if shutdown is ShutdownMode.STUCK else _TERMINATING_TIMESTAMP
+            )
+            terminating_pod = replace(
+                pod, metadata=replace(pod.metadata, deletion_timestamp=deletion_timestamp)
+            )
+            (self._write_and_notify if shutdown is ShutdownMode.STUCK else self._write_journaled)(
+                Pod, key, terminating_pod
+            )
             if shutdown is ShutdownMode.GRACEFUL:
                 self.watch.terminating[key] = pod, grace_period
         if (tracked_pod := self.tracked_by_key.pop(key, None)) is not None:
@@ -368,8 +385,12 @@ class ApiState(Store):
             if deletion.origin is None or (origin is PodOrigin.DISPLACED and pod.metadata.controller is None):
                 tracked_pod.withdrawn = True
                 self.tracked_pods.pop(tracked_pod, None)
-        if is_deleted and (waiting := self._waiting_for_name.pop(key, None)) is not None:
-            self._request_pod(waiting, waiting.pod, admitted=waiting.origin is not PodOrigin.NEW)
+        if is_deleted and (pod_awaiting_name := self._waiting_for_name.pop(key, None)) is not None:
+            self._request_pod(
+                pod_awaiting_name,
+                pod_awaiting_name.pod,
+                is_admitted=pod_awaiting_name.origin is not PodOrigin.NEW,
+            )
         elif deletion.origin is not None:
             # A replacement that waits for a stuck pod is requested now, so that reports show it as not created.
             is_replacement_due = is_deleted or (
@@ -390,7 +411,7 @@ class ApiState(Store):
 
     def finish_pod(self, pod: Pod) -> None:
         """Remove a pod that has reached its end time. Its task keeps its result."""
-        self._remove(pod_key(pod), pod)
+        self._remove_pod_and_claims(pod_key(pod), pod)
         self.tracked_by_key.pop(pod_key(pod), None)
 
     def remove(self, pod: Pod) -> None:
@@ -410,32 +431,34 @@ class ApiState(Store):
         """Evict a victim of a pod or a pod group. `violates_pdb` tells whether that violates a PDB."""
         pod = self.get_or_add_pod(running_pod(victim.pod, node))
         deletion = self.evict_pod(pod, shutdown, PodOrigin.PREEMPTED)
-        name = pod.full_name if deletion.tracked_pod is None else deletion.tracked_pod.name
+        victim_name = pod.full_name if deletion.tracked_pod is None else deletion.tracked_pod.name
         if isinstance(preemptor, TrackedPod):
-            preemptor.victims.append(name)
+            preemptor.victims.append(victim_name)
             preemptor = preemptor.name
         if deletion.tracked_pod is not None and not deletion.tracked_pod.placed:
             deletion.tracked_pod.message = f"preempted by {preemptor}"
         self.evictions.append(
-            PreemptedPod(name, self.workload_of(pod), victim, preemptor, deletion, violates_pdb)
+            PreemptedPod(victim_name, self.workload_of(pod), victim, preemptor, deletion, violates_pdb)
         )
 
-    def _create_replacement(self, deletion: Deletion, new: Pod, origin: PodOrigin) -> None:
-        old, tracked_pod = deletion.pod, deletion.tracked_pod
-        rebuilt = rebuild_from_template(self, self.loaded, new)
-        new = rebuilt or new
+    def _create_replacement(self, deletion: Deletion, new_pod: Pod, origin: PodOrigin) -> None:
+        deleted_pod, tracked_pod = deletion.pod, deletion.tracked_pod
+        rebuilt_pod = rebuild_from_template(self, self.loaded, new_pod)
+        new_pod = rebuilt_pod or new_pod
         if tracked_pod is None:
             reported_pod = (
-                new if new.name == old.name else replace(new, metadata=replace(new.metadata, name=old.name))
+                new_pod
+                if new_pod.name == deleted_pod.name
+                else replace(new_pod, metadata=replace(new_pod.metadata, name=deleted_pod.name))
             )
-            tracked_pod = TrackedPod(reported_pod, None, self.workload_of(old), origin)
+            tracked_pod = TrackedPod(reported_pod, None, self.workload_of(deleted_pod), origin)
         if tracked_pod is not deletion.tracked_pod or origin is PodOrigin.DISPLACED:
-            tracked_pod.running_on = old.spec.node_name
+            tracked_pod.running_on = deleted_pod.spec.node_name
         deletion.replacement = tracked_pod
-        self._request_pod(tracked_pod, new, admitted=rebuilt is None)
+        self._request_pod(tracked_pod, new_pod, is_admitted=rebuilt_pod is None)
 
-    def _remove(self, key: Key, pod: Pod) -> None:
-        self._update(Pod, key, None)
+    def _remove_pod_and_claims(self, key: Key, pod: Pod) -> None:
+        self._write_and_notify(Pod, key, None)
         self.uncreated_pods.pop(key, None)
         self._deletions.pop(key, None)
         self.watch.terminating.pop(key, None)
@@ -445,13 +468,13 @@ class ApiState(Store):
         if not (has_volumes or spec.resource_claims or pod.status.extended_resource_claim_status):
             return
         self.commit_claims()
-        for released in released_claims(pod, self.find):
-            self.put(released)
+        for released_claim in released_claims(pod, self.find):
+            self.put(released_claim)
         for claim in owned_generated_claims(pod, self.find):
             self.drop(claim)
             # The replacement's PVC may get the same name, and must not bind to the old volume.
-            name = claim.spec.volume_name if isinstance(claim, PersistentVolumeClaim) else ""
-            if (volume := self.find(PersistentVolume, name)) is not None:
+            volume_name = claim.spec.volume_name if isinstance(claim, PersistentVolumeClaim) else ""
+            if (volume := self.find(PersistentVolume, volume_name)) is not None:
                 self.drop(volume)
 
     def commit_claims(self) -> None:
@@ -463,20 +486,20 @@ class ApiState(Store):
             return
         cluster = self.session.cluster
         self._committed_revision = cluster.journal.revision
-        updates: dict[tuple[type[TopLevel], Key], TopLevel | None] = {}
+        object_updates: dict[tuple[type[TopLevel], Key], TopLevel | None] = {}
         objects = list(assumed_volume_objects(self, cluster))
-        if self._kinds[ResourceClaim] or self._kinds[DeviceClass]:
+        if self._objects_by_kind[ResourceClaim] or self._objects_by_kind[DeviceClass]:
             from kschedctl.scheduler.dra.cluster_devices import ClusterDevices  # slow to import
 
-            updates = {(ResourceClaim, key): None for key in self._kinds[ResourceClaim]}
+            object_updates = {(ResourceClaim, key): None for key in self._objects_by_kind[ResourceClaim]}
             objects += ClusterDevices.for_cluster(cluster).claims()
-        updates |= {(type(obj), object_key(obj)): obj for obj in objects}
-        for (kind, key), obj in updates.items():
-            if (kind, key) not in self.watch.objects and self._kinds[kind].get(key) is not obj:
-                self._update(kind, key, obj)
+        object_updates |= {(type(obj), object_key(obj)): obj for obj in objects}
+        for (kind, key), obj in object_updates.items():
+            if (kind, key) not in self.watch.objects and self._objects_by_kind[kind].get(key) is not obj:
+                self._write_and_notify(kind, key, obj)
 
 
 def _bound_pods(cluster: ClusterState) -> Iterator[Pod]:
-    rows, names = cluster.pods.node, cluster.nodes.names
-    for index in np.flatnonzero(rows >= 0).tolist():
-        yield running_pod(cluster.pods.records[index].pod, names[rows[index]])
+    node_row_by_pod, node_names = cluster.pods.node, cluster.nodes.names
+    for index in np.flatnonzero(node_row_by_pod >= 0).tolist():
+        yield running_pod(cluster.pods.records[index].pod, node_names[node_row_by_pod[index]])

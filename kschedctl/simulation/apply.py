@@ -39,9 +39,9 @@ def apply_object(world: ApiState, obj: TopLevel, rollout: RolloutMode = RolloutM
             _apply_pod(world, obj)
         case Node():
             put_node(world, default_node(obj))
-        case PersistentVolume() if (old := world.find(PersistentVolume, obj.name)) is not None:
-            spec = replace(obj.spec, claim_ref=old.spec.claim_ref or obj.spec.claim_ref)
-            world.put(obj if obj.status.phase else replace(obj, spec=spec, status=old.status))
+        case PersistentVolume() if (old_volume := world.find(PersistentVolume, obj.name)) is not None:
+            spec = replace(obj.spec, claim_ref=old_volume.spec.claim_ref or obj.spec.claim_ref)
+            world.put(obj if obj.status.phase else replace(obj, spec=spec, status=old_volume.status))
         case PersistentVolume() if not obj.status.phase:
             world.put(replace(obj, status=replace(obj.status, phase="Available")))
         case PersistentVolumeClaim():
@@ -49,8 +49,8 @@ def apply_object(world: ApiState, obj: TopLevel, rollout: RolloutMode = RolloutM
                 world.sync_claim(obj)
         case PodDisruptionBudget() | ResourceQuota():
             # The API server ignores a manifest's status.
-            live = world.find(type(obj), obj.name, obj.namespace)
-            world.put(replace(obj, status=(live or type(obj)()).status))
+            live_object = world.find(type(obj), obj.name, obj.namespace)
+            world.put(replace(obj, status=(live_object or type(obj)()).status))
         case _ if isinstance(obj, WORKLOAD_TYPES):
             _apply_workload(world, obj, rollout)
         case _:
@@ -81,91 +81,105 @@ def delete_workload(world: ApiState, workload: Workload) -> None:
 
 def delete_old_pods(api_state: ApiState, workload: Workload) -> None:
     """Delete the pods that an applied workload replaces all at once."""
-    delete = api_state.remove if replica_count(workload) == 0 else api_state.delete_pod
+    delete_pod = api_state.remove if replica_count(workload) == 0 else api_state.delete_pod
     for pod in () if is_paused(workload) else _old_pods(api_state, workload):
-        delete(pod)
+        delete_pod(pod)
 
 
 def _old_pods(api_state: ApiState, workload: Workload) -> list[Pod]:
     """Return a workload's pods. For a custom resource return all, as the template that each came from is unknown."""
-    keys = user_facing_key(workload), workload_key(workload)
-    if keys[0] == keys[1]:
+    owner_keys = user_facing_key(workload), workload_key(workload)
+    if owner_keys[0] == owner_keys[1]:
         return api_state.pods_of(workload)
-    return list({pod.name: pod for key in keys for pod in api_state.descendant_pods(key)}.values())
+    return list({pod.name: pod for key in owner_keys for pod in api_state.descendant_pods(key)}.values())
 
 
 def _apply_pod(api_state: ApiState, pod: Pod) -> None:
     if not pod.name and pod.metadata.generate_name:
-        name = next(generated_names(pod.metadata.generate_name, api_state.pod_names_in(pod.namespace)))
-        pod = replace(pod, metadata=replace(pod.metadata, name=name))
-    old = api_state.find(Pod, pod.name, pod.namespace)
-    if old is not None:
-        api_state.delete_pod(old)
+        generated_name = next(
+            generated_names(pod.metadata.generate_name, api_state.pod_names_in(pod.namespace))
+        )
+        pod = replace(pod, metadata=replace(pod.metadata, name=generated_name))
+    old_pod = api_state.find(Pod, pod.name, pod.namespace)
+    if old_pod is not None:
+        api_state.delete_pod(old_pod)
     api_state.create_pod(pod)
 
 
-def _apply_workload(api_state: ApiState, workload: Workload, rollout: RolloutMode) -> None:
-    old = api_state.ownership.workload(workload_key(workload))
-    if old is not None and old.metadata.uid and not workload.metadata.uid:
-        workload = replace(workload, metadata=replace(workload.metadata, uid=old.metadata.uid))
-    if isinstance(old, Deployment):
-        old = with_effective_template(old, api_state.replica_sets_of(old))
-        old = with_rollback_template(old, pod_template(workload), api_state.replica_sets_of(old))
-    workload = _with_live_state(workload, old)
+def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: RolloutMode) -> None:
+    old_workload = api_state.ownership.workload(workload_key(workload))
+    if old_workload is not None and old_workload.metadata.uid and not workload.metadata.uid:
+        workload = replace(workload, metadata=replace(workload.metadata, uid=old_workload.metadata.uid))
+    if isinstance(old_workload, Deployment):
+        old_workload = with_effective_template(old_workload, api_state.replica_sets_of(old_workload))
+        old_workload = with_rollback_template(
+            old_workload, pod_template(workload), api_state.replica_sets_of(old_workload)
+        )
+    workload = _with_live_state(workload, old_workload)
     display_key, pods = user_facing_key(workload), _old_pods(api_state, workload)
-    if rollout is RolloutMode.ROLLING and (
-        display_key != workload_key(workload) or _needs_recreating(workload, old)
+    if rollout_mode is RolloutMode.ROLLING and (
+        display_key != workload_key(workload) or _needs_recreating(workload, old_workload)
     ):
-        rollout = RolloutMode.RECREATE
+        rollout_mode = RolloutMode.RECREATE
     earlier_apply = api_state.deployed.get(workload_key(workload))
-    old = earlier_apply.before if earlier_apply is not None and earlier_apply.rolls else old
-    starts_rollout = rollout is RolloutMode.ROLLING and _starts_rollout(workload, old)
-    unchanged = rollout is RolloutMode.ROLLING and bool(pods) and not starts_rollout
-    comparable = isinstance(workload, ROLLOUT_KINDS) and isinstance(old, ROLLOUT_KINDS)
-    if unchanged and comparable and template_changed(old.spec.template, workload.spec.template) is None:  # type: ignore[union-attr]
+    old_workload = earlier_apply.before if earlier_apply is not None and earlier_apply.rolls else old_workload
+    starts_rollout = rollout_mode is RolloutMode.ROLLING and _starts_rollout(workload, old_workload)
+    is_unchanged = rollout_mode is RolloutMode.ROLLING and bool(pods) and not starts_rollout
+    can_compare_templates = isinstance(workload, ROLLOUT_KINDS) and isinstance(old_workload, ROLLOUT_KINDS)
+    if (
+        is_unchanged
+        and can_compare_templates
+        and template_changed(old_workload.spec.template, workload.spec.template) is None
+    ):  # type: ignore[union-attr]
         api_state.maybe_changed_workloads.append(workload_key(workload))
     deferred_keys = (
-        workload_key(obj) for step in api_state.release_steps for obj in step if not is_hook(obj)
+        workload_key(obj)
+        for release_step in api_state.release_steps
+        for obj in release_step
+        if not is_hook(obj)
     )
-    if rollout is RolloutMode.RECREATE and workload_key(workload) not in deferred_keys:
+    if rollout_mode is RolloutMode.RECREATE and workload_key(workload) not in deferred_keys:
         delete_old_pods(api_state, workload)
     api_state.put(workload)
-    applied = api_state.deployed[workload_key(workload)] = AppliedWorkload(
-        rollout, old, tuple(pods) if starts_rollout else (), starts_rollout
+    applied_workload = api_state.deployed[workload_key(workload)] = AppliedWorkload(
+        rollout_mode, old_workload, tuple(pods) if starts_rollout else (), starts_rollout
     )
-    unchanged = unchanged and not pods_left_to_roll(api_state, workload, applied)
-    if note := _no_op_reason(api_state, workload, rolling=unchanged):
-        api_state.notes.append(f"{workload_key(workload)}: {note}")
+    is_unchanged = is_unchanged and not pods_left_to_roll(api_state, workload, applied_workload)
+    if no_op_note := _no_op_reason(api_state, workload, is_unchanged_rollout=is_unchanged):
+        api_state.notes.append(f"{workload_key(workload)}: {no_op_note}")
 
 
-def pods_left_to_roll(api_state: ApiState, workload: Workload, applied: AppliedWorkload) -> list[Pod]:
+def pods_left_to_roll(
+    api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload
+) -> list[Pod]:
     """Return the pods that an unfinished rollout of the applied template has yet to replace."""
-    if applied.rollout is not RolloutMode.ROLLING:
+    if applied_workload.rollout is not RolloutMode.ROLLING:
         return []
-    if isinstance(workload, StatefulSet) and isinstance(applied.before, StatefulSet):
-        workload = replace(workload, status=applied.before.status)
+    if isinstance(workload, StatefulSet) and isinstance(applied_workload.before, StatefulSet):
+        workload = replace(workload, status=applied_workload.before.status)
     return outdated_pods(workload, api_state.replica_sets_of(workload), api_state.pods_of)
 
 
-def _needs_recreating(workload: Workload, old: Workload | None) -> bool:
+def _needs_recreating(workload: Workload, old_workload: Workload | None) -> bool:
     """Return whether a Job's template changed. It is immutable, so a deployment tool has to replace the Job."""
-    if not isinstance(workload, Job) or not isinstance(old, Job):
+    if not isinstance(workload, Job) or not isinstance(old_workload, Job):
         return False
     return not is_same_template(
-        replace(workload.spec.template, metadata=old.spec.template.metadata), old.spec.template
+        replace(workload.spec.template, metadata=old_workload.spec.template.metadata),
+        old_workload.spec.template,
     )
 
 
-def _starts_rollout(workload: Workload, old: Workload | None) -> bool:
+def _starts_rollout(workload: Workload, old_workload: Workload | None) -> bool:
     """Return whether the controller replaces running pods with pods from the new template."""
     if is_paused(workload) or not isinstance(workload, ROLLOUT_KINDS):
         return False
-    return not isinstance(old, ROLLOUT_KINDS) or not is_same_template(
-        workload.spec.template, old.spec.template
+    return not isinstance(old_workload, ROLLOUT_KINDS) or not is_same_template(
+        workload.spec.template, old_workload.spec.template
     )
 
 
-def _no_op_reason(api_state: ApiState, workload: Workload, *, rolling: bool) -> str:
+def _no_op_reason(api_state: ApiState, workload: Workload, *, is_unchanged_rollout: bool) -> str:
     """Explain why applying a workload replaces or creates no pods. Return "" if that is no surprise."""
     if isinstance(workload, Job) and (reason := idle_reason(workload)):
         return f"no pods, as {reason}"
@@ -173,7 +187,7 @@ def _no_op_reason(api_state: ApiState, workload: Workload, *, rolling: bool) -> 
         return "no pods before its first rollout, as it is paused"
     if is_paused(workload):
         return "no rollout, as it is paused"
-    if not rolling:
+    if not is_unchanged_rollout:
         return ""
     if workload_key(workload) in api_state.maybe_changed_workloads:
         return "assuming no rollout; the cluster input does not show whether env, args or probes changed"
@@ -182,14 +196,14 @@ def _no_op_reason(api_state: ApiState, workload: Workload, *, rolling: bool) -> 
     return "no rollout, as its controller never replaces running pods"
 
 
-def _with_live_state(workload: Workload, old: Workload | None) -> Workload:
+def _with_live_state(workload: Workload, old_workload: Workload | None) -> Workload:
     """Keep the live replica count if the manifest omits it, a Job's status, and a paused workload's template."""
-    if isinstance(workload, Job) and isinstance(old, Job):
-        return replace(workload, status=old.status)
-    if not isinstance(workload, ReplicatedWorkload) or not isinstance(old, ReplicatedWorkload):
+    if isinstance(workload, Job) and isinstance(old_workload, Job):
+        return replace(workload, status=old_workload.status)
+    if not isinstance(workload, ReplicatedWorkload) or not isinstance(old_workload, ReplicatedWorkload):
         return workload
-    replicas = old.spec.replicas if workload.spec.replicas is None else workload.spec.replicas
-    template = old.spec.template if is_paused(workload) else workload.spec.template
+    replicas = old_workload.spec.replicas if workload.spec.replicas is None else workload.spec.replicas
+    template = old_workload.spec.template if is_paused(workload) else workload.spec.template
     return replace(workload, spec=replace(workload.spec, replicas=replicas, template=template))
 
 

@@ -63,19 +63,22 @@ class PdbState(Struct, eq=False):
         spec = self.source.spec
         if spec.max_unavailable is None and spec.min_available is None:
             return "it sets neither minAvailable nor maxUnavailable"
-        rule = f"minAvailable {spec.min_available}"
-        rule = rule if spec.max_unavailable is None else f"maxUnavailable {spec.max_unavailable}"
+        budget_rule = f"minAvailable {spec.min_available}"
+        budget_rule = (
+            budget_rule if spec.max_unavailable is None else f"maxUnavailable {spec.max_unavailable}"
+        )
         if not self.expected_pods:
-            return f"it cannot count its pods (expectedPods: 0), so it cannot apply {rule}"
+            return f"it cannot count its pods (expectedPods: 0), so it cannot apply {budget_rule}"
         if self.healthy > self.desired_healthy:
             return "its status reports disruptionsAllowed: 0"
-        state = (
-            f"{self.healthy} of {self.expected_pods} pods healthy, {self.desired_healthy} needed by {rule}"
+        health_summary = (
+            f"{self.healthy} of {self.expected_pods} pods healthy, "
+            f"{self.desired_healthy} needed by {budget_rule}"
         )
         return (
-            f"{state}, which never allows an eviction"
+            f"{health_summary}, which never allows an eviction"
             if self.desired_healthy >= self.expected_pods
-            else state
+            else health_summary
         )
 
 
@@ -84,36 +87,36 @@ class DisruptionBudgets:
 
     def __init__(self, api_state: ApiState) -> None:
         self._api_state = api_state
-        self._states: dict[str, PdbState] = {}
+        self._pdb_state_by_name: dict[str, PdbState] = {}
         self._pdbs_by_labels: dict[object, list[PdbState]] = {}
-        self._up_to_date: set[PdbState] = set()
-        self._inputs: dict[PdbState, object] = {}
+        self._synced_pdbs: set[PdbState] = set()
+        self._last_status_inputs: dict[PdbState, object] = {}
 
     @property
     def all(self) -> list[PdbState]:
         """Every PDB."""
         return [self._sync_status(self._state_for(pdb)) for pdb in self._api_state.all(PodDisruptionBudget)]
 
-    def by_names(self, names: Container[str]) -> list[PdbState]:
+    def by_names(self, pdb_names: Container[str]) -> list[PdbState]:
         """Return the PDBs with the given `namespace/name`s."""
         pdbs = self._api_state.all(PodDisruptionBudget)
-        return [self._sync_status(self._state_for(pdb)) for pdb in pdbs if pdb.full_name in names]
+        return [self._sync_status(self._state_for(pdb)) for pdb in pdbs if pdb.full_name in pdb_names]
 
     def _state_for(self, pdb: PodDisruptionBudget) -> PdbState:
-        if (name := pdb.full_name) not in self._states:
-            self._states[name] = PdbState(pdb, _pdb_selector(pdb))
-        return self._states[name]
+        if (pdb_name := pdb.full_name) not in self._pdb_state_by_name:
+            self._pdb_state_by_name[pdb_name] = PdbState(pdb, _pdb_selector(pdb))
+        return self._pdb_state_by_name[pdb_name]
 
     def refresh(self) -> None:
         """Let the disruption controller count the pods again."""
-        self._up_to_date.clear()
+        self._synced_pdbs.clear()
 
     def unchanged(self, pdb_states: Iterable[PdbState]) -> set[PdbState]:
         """Return the PDBs whose pods and workloads are as they were when their status was last computed."""
         return {
             pdb_state
             for pdb_state in pdb_states
-            if self._inputs.get(pdb_state) == self._status_inputs(pdb_state)
+            if self._last_status_inputs.get(pdb_state) == self._status_inputs(pdb_state)
         }
 
     def _status_inputs(self, pdb_state: PdbState) -> object:
@@ -130,15 +133,18 @@ class DisruptionBudgets:
         if pod.is_terminating or pod.status.phase in ("Pending", "Succeeded", "Failed"):
             return []
         labels = pod.metadata.labels.items()
-        if (key := (pod.namespace, *labels)) not in self._pdbs_by_labels:
-            index = self._api_state.index(PodDisruptionBudget, _required_label)
-            candidates = (
-                self._state_for(pdb) for label in (None, *labels) for pdb in index[key[0], label].values()
+        if (labels_key := (pod.namespace, *labels)) not in self._pdbs_by_labels:
+            pdbs_by_label = self._api_state.index(PodDisruptionBudget, _required_label)
+            candidate_pdbs = (
+                self._state_for(pdb)
+                for label in (None, *labels)
+                for pdb in pdbs_by_label[labels_key[0], label].values()
             )
-            self._pdbs_by_labels[key] = sorted(
-                (b for b in candidates if b.selects(pod)), key=lambda pdb_state: pdb_state.name
+            self._pdbs_by_labels[labels_key] = sorted(
+                (candidate_pdb for candidate_pdb in candidate_pdbs if candidate_pdb.selects(pod)),
+                key=lambda pdb_state: pdb_state.name,
             )
-        return [self._sync_status(pdb_state) for pdb_state in self._pdbs_by_labels[key]]
+        return [self._sync_status(pdb_state) for pdb_state in self._pdbs_by_labels[labels_key]]
 
     def refusing(self, pod: Pod) -> list[PdbState]:
         """Return the PDBs that block a pod's eviction. The Eviction API always rejects a pod that has several."""
@@ -159,46 +165,49 @@ class DisruptionBudgets:
 
     def _sync_status(self, pdb_state: PdbState) -> PdbState:
         """Believe a reported status, and adjust it only by what the simulation has changed since."""
-        if pdb_state in self._up_to_date:
+        if pdb_state in self._synced_pdbs:
             return pdb_state
-        self._up_to_date.add(pdb_state)
-        self._inputs[pdb_state] = self._status_inputs(pdb_state)
+        self._synced_pdbs.add(pdb_state)
+        self._last_status_inputs[pdb_state] = self._status_inputs(pdb_state)
         api_state, pdb, status = self._api_state, pdb_state.source, pdb_state.source.status
-        counts = _PodCounts.for_selector(
+        status_counts = _PodCounts.for_selector(
             api_state, pdb.namespace, pdb_state.selector, api_state.uncreated_pods
         ).status_counts(api_state, pdb)
-        loaded = (
+        loaded_pdb = (
             api_state.loaded.find(PodDisruptionBudget, pdb.name, pdb.namespace)
             if status.is_reported
             else None
         )
-        correction = 0
-        if loaded is not None:
-            if (key := (PodDisruptionBudget, pdb_state.name)) not in api_state.loaded.shared_cache:
+        allowed_correction = 0
+        if loaded_pdb is not None:
+            if (cache_key := (PodDisruptionBudget, pdb_state.name)) not in api_state.loaded.shared_cache:
                 pod_counts = _PodCounts.for_selector(
-                    api_state.loaded, pdb.namespace, _pdb_selector(loaded), {}
+                    api_state.loaded, pdb.namespace, _pdb_selector(loaded_pdb), {}
                 )
-                api_state.loaded.shared_cache[key] = (
+                api_state.loaded.shared_cache[cache_key] = (
                     pod_counts.total > 0,
-                    pod_counts.status_counts(api_state.loaded, loaded),
+                    pod_counts.status_counts(api_state.loaded, loaded_pdb),
                 )
-            had_pods, before = api_state.loaded.shared_cache[key]
-            reported = (status.expected_pods, status.desired_healthy, status.current_healthy)
-            if any(reported) or status.disruptions_allowed:
-                reported = reported if any(reported) else before
-                counts = tuple(
-                    r + now - original for r, now, original in zip(reported, counts, before, strict=True)
+            had_pods, loaded_counts = api_state.loaded.shared_cache[cache_key]
+            reported_counts = (status.expected_pods, status.desired_healthy, status.current_healthy)
+            if any(reported_counts) or status.disruptions_allowed:
+                reported_counts = reported_counts if any(reported_counts) else loaded_counts
+                status_counts = tuple(
+                    reported_count + current_count - loaded_count
+                    for reported_count, current_count, loaded_count in zip(
+                        reported_counts, status_counts, loaded_counts, strict=True
+                    )
                 )
-                spare = reported[2] - reported[1]
-                correction = status.disruptions_allowed - (
-                    spare if status.disruptions_allowed else max(spare, 0)
+                spare_healthy_pods = reported_counts[2] - reported_counts[1]
+                allowed_correction = status.disruptions_allowed - (
+                    spare_healthy_pods if status.disruptions_allowed else max(spare_healthy_pods, 0)
                 )
-            elif had_pods and loaded.spec == pdb.spec:
-                counts = (0, 0, 0)  # upstream failSafe: the controller cannot sync this PDB
-        pdb_state.expected_pods, pdb_state.desired_healthy, pdb_state.healthy = counts
-        synced = pdb_state.expected_pods > 0 or (loaded is not None and status.disruptions_allowed > 0)
+            elif had_pods and loaded_pdb.spec == pdb.spec:
+                status_counts = (0, 0, 0)  # upstream failSafe: the controller cannot sync this PDB
+        pdb_state.expected_pods, pdb_state.desired_healthy, pdb_state.healthy = status_counts
+        is_synced = pdb_state.expected_pods > 0 or (loaded_pdb is not None and status.disruptions_allowed > 0)
         pdb_state.disruptions_allowed = (
-            max(pdb_state.healthy - pdb_state.desired_healthy + correction, 0) if synced else 0
+            max(pdb_state.healthy - pdb_state.desired_healthy + allowed_correction, 0) if is_synced else 0
         )
         return pdb_state
 
@@ -224,62 +233,78 @@ class _PodCounts:
     """Counts of the pods that a selector matches. An update inspects only the pods that have changed."""
 
     def __init__(self) -> None:
-        self.total = self._healthy = 0
-        self._by_id: dict[int, Pod] = {}
-        self._by_owner: dict[object, tuple[Pod, int]] = {}
+        self.total = self._healthy_count = 0
+        self._pods_by_id: dict[int, Pod] = {}
+        self._pod_count_by_owner: dict[object, tuple[Pod, int]] = {}
 
     def __reduce__(self) -> tuple[type[_PodCounts], tuple[()]]:
         return _PodCounts, ()  # `id()` keys are process-specific
 
     @classmethod
     def for_selector(
-        cls, store: Store, namespace: str, selector: Selector, uncreated: Mapping[Key, object]
+        cls, store: Store, namespace: str, selector: Selector, uncreated_pods: Mapping[Key, object]
     ) -> _PodCounts:
         pod_counts: _PodCounts = store.shared_cache.get((namespace, selector)) or cls()
         store.shared_cache[namespace, selector] = pod_counts
         pods = store.candidate_pods(namespace, selector)
-        old, new = pod_counts._by_id, dict(zip(map(id, pods.values()), pods.values(), strict=True))
-        for key in pods.keys() & uncreated.keys():
-            del new[id(pods[key])]
-        for changed in old.keys() ^ new.keys():
-            pod, sign = (new[changed], 1) if changed in new else (old[changed], -1)
+        old_pods_by_id, new_pods_by_id = (
+            pod_counts._pods_by_id,
+            dict(zip(map(id, pods.values()), pods.values(), strict=True)),
+        )
+        for key in pods.keys() & uncreated_pods.keys():
+            del new_pods_by_id[id(pods[key])]
+        for changed_pod_id in old_pods_by_id.keys() ^ new_pods_by_id.keys():
+            pod, sign = (
+                (new_pods_by_id[changed_pod_id], 1)
+                if changed_pod_id in new_pods_by_id
+                else (old_pods_by_id[changed_pod_id], -1)
+            )
             if not pod.is_terminal and selector.matches(pod.metadata.labels):
                 pod_counts.total += sign
-                pod_counts._healthy += sign * is_healthy(pod)
+                pod_counts._healthy_count += sign * is_healthy(pod)
                 owner = pod.metadata.owner_references, pod.metadata.labels.get(HASH_LABEL)
-                pod_counts._by_owner[owner] = pod, pod_counts._by_owner.get(owner, (pod, 0))[1] + sign
-        pod_counts._by_id = new
+                pod_counts._pod_count_by_owner[owner] = (
+                    pod,
+                    pod_counts._pod_count_by_owner.get(owner, (pod, 0))[1] + sign,
+                )
+        pod_counts._pods_by_id = new_pods_by_id
         return pod_counts
 
     def status_counts(self, store: Store, pdb: PodDisruptionBudget) -> tuple[int, int, int]:
         """Return expectedPods, desiredHealthy and currentHealthy, as upstream trySync computes them."""
         spec = pdb.spec
         if spec.max_unavailable is not None:
-            expected = self._get_expected_scale(store)
+            expected_pods = self._get_expected_scale(store)
             return (
-                expected,
-                max(expected - scaled_value(spec.max_unavailable, expected, round_up=True), 0),
-                self._healthy,
+                expected_pods,
+                max(expected_pods - scaled_value(spec.max_unavailable, expected_pods, round_up=True), 0),
+                self._healthy_count,
             )
         if spec.min_available is None:
             # Upstream expects no pods if neither limit is set, so such a PDB allows no disruption.
-            return 0, 0, self._healthy
-        expected = self.total if isinstance(spec.min_available, int) else self._get_expected_scale(store)
-        return expected, scaled_value(spec.min_available, expected, round_up=True), self._healthy
+            return 0, 0, self._healthy_count
+        expected_pods = self.total if isinstance(spec.min_available, int) else self._get_expected_scale(store)
+        return (
+            expected_pods,
+            scaled_value(spec.min_available, expected_pods, round_up=True),
+            self._healthy_count,
+        )
 
     def _get_expected_scale(self, store: Store) -> int:
         """Sum the replicas of the pods' workloads, or return 0 if one has no scale subresource.
 
         A workload that is not in the input counts by its pods. A pod without a controller does not count.
         """
-        workloads: dict[object, int] = {}
-        for pod, count in self._by_owner.values():
-            if not count or pod.metadata.controller is None:
+        scale_by_workload: dict[object, int] = {}
+        for pod, pod_count in self._pod_count_by_owner.values():
+            if not pod_count or pod.metadata.controller is None:
                 continue
-            key = store.ownership.scale_owner(pod)
-            if key.kind in ("Job", "DaemonSet"):
+            owner_key = store.ownership.scale_owner(pod)
+            if owner_key.kind in ("Job", "DaemonSet"):
                 return 0
-            workload = store.ownership.workload(key)
+            workload = store.ownership.workload(owner_key)
             replicas = None if workload is None else replica_count(workload)
-            workloads[key] = workloads.get(key, 0) + count if replicas is None else replicas
-        return sum(workloads.values())
+            scale_by_workload[owner_key] = (
+                scale_by_workload.get(owner_key, 0) + pod_count if replicas is None else replicas
+            )
+        return sum(scale_by_workload.values())

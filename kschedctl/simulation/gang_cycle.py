@@ -34,38 +34,41 @@ def evaluate_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]
 
     The caller undoes those placements.
     """
-    cluster, key = session.cluster, workload_gang_key(pod)
-    assert key is not None
-    min_count = _min_count(session, key)
+    cluster, gang_key = session.cluster, workload_gang_key(pod)
+    assert gang_key is not None
+    min_count = _min_count(session, gang_key)
     if min_count is None:
         yield session.scheduler.decide(pod, cluster)
         return
-    running, pending = (
-        len(GroupMembers.for_cluster(cluster).scheduled_pod_ids(key)),
+    running_count, pending_members = (
+        len(GroupMembers.for_cluster(cluster).scheduled_pod_ids(gang_key)),
         pending_gang_members(session, pod),
     )
     with cluster.fork():
-        member_results = [_schedule_member(session, record) for record in pending]
+        member_results = [_schedule_member(session, pod_record) for pod_record in pending_members]
     has_quorum = (
-        running + sum(member_result.node is not None for member_result in member_results) >= min_count
+        running_count + sum(member_result.node is not None for member_result in member_results) >= min_count
     )
     message = "" if has_quorum else REASON_TOO_FEW_AT_PERMIT
-    group = GroupSummary(
+    group_summary = GroupSummary(
         kind="Workload",
-        name="/".join(part for part in key if part),
+        name="/".join(key_segment for key_segment in gang_key if key_segment),
         exists=True,
         minimum=min_count,
         topology_key=None,
-        member_count=running + len(member_results),
-        running_count=running,
+        member_count=running_count + len(member_results),
+        running_count=running_count,
         outcome=(GroupOutcome.SCHEDULED if has_quorum else GroupOutcome.UNSCHEDULABLE).value,
         message=message,
         members=tuple(
-            a if a.node is None else replace(a, bound=has_quorum, text=message) for a in member_results
+            member_summary
+            if member_summary.node is None
+            else replace(member_summary, bound=has_quorum, text=message)
+            for member_summary in member_results
         ),
     )
-    for earlier in takewhile(lambda record: record.id != pod.id, pending):
-        _schedule_member(session, earlier)
+    for earlier_member in takewhile(lambda pod_record: pod_record.id != pod.id, pending_members):
+        _schedule_member(session, earlier_member)
     decision = session.scheduler.decide(pod, cluster)
     if decision.outcome is Outcome.SCHEDULED and not has_quorum:
         decision = decision.updated(
@@ -75,24 +78,26 @@ def evaluate_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]
             tied=None,
             scores=None,
         )
-    yield decision.updated(group=group)
+    yield decision.updated(group=group_summary)
 
 
-def _min_count(session: Session, key: GangKey) -> int | None:
+def _min_count(session: Session, gang_key: GangKey) -> int | None:
     """Return minCount, or None if the group has no gang policy."""
-    workload = session.cluster.objects.find(Workload, key[1], key[0])
-    groups = () if workload is None else workload.spec.pod_groups
-    policy = next((group.policy for group in groups if group.name == key[2]), None)
-    return None if policy is None or policy.gang is None else policy.gang.min_count
+    workload = session.cluster.objects.find(Workload, gang_key[1], gang_key[0])
+    pod_groups = () if workload is None else workload.spec.pod_groups
+    group_policy = next((pod_group.policy for pod_group in pod_groups if pod_group.name == gang_key[2]), None)
+    return None if group_policy is None or group_policy.gang is None else group_policy.gang.min_count
 
 
 def pending_gang_members(session: Session, pod: PodRecord) -> list[PodRecord]:
     """Return the pending members of a pod's gang, if it has one, in scheduling order."""
-    if (key := workload_gang_key(pod)) is None:
+    if (gang_key := workload_gang_key(pod)) is None:
         return []
     members = GroupMembers.for_cluster(session.cluster)
-    pending = set(members.known_pod_ids(key)).difference(members.scheduled_pod_ids(key))
-    return sorted((session.cluster.pods.records[i] for i in pending), key=lambda r: (-r.priority, r.id))
+    pending_pod_ids = set(members.known_pod_ids(gang_key)).difference(members.scheduled_pod_ids(gang_key))
+    return sorted(
+        (session.cluster.pods.records[i] for i in pending_pod_ids), key=lambda r: (-r.priority, r.id)
+    )
 
 
 def _schedule_member(session: Session, pod: PodRecord) -> MemberSummary:
@@ -101,5 +106,7 @@ def _schedule_member(session: Session, pod: PodRecord) -> MemberSummary:
     node = None
     if decision.outcome is Outcome.SCHEDULED and place_pod(decision) is None:
         node = decision.selected_node
-    text = "" if node is not None else decision.event or decision.message
-    return MemberSummary(pod.full_name, pod.pod.spec.pod_group, node, bound=False, tried=True, text=text)
+    failure_text = "" if node is not None else decision.event or decision.message
+    return MemberSummary(
+        pod.full_name, pod.pod.spec.pod_group, node, bound=False, tried=True, text=failure_text
+    )

@@ -43,21 +43,26 @@ def evaluate_new_member(
     """
     with session.cluster.fork():
         pods = new_pods if pod in new_pods else (*new_pods, pod)
-        records = NewPods(session).enter(pods)
-        if not isinstance(own := records[pods.index(pod)], PodRecord):
-            yield own.updated() if isinstance(own, BlockedDecision) else own
+        pod_records = NewPods(session).enter(pods)
+        if not isinstance(own_record := pod_records[pods.index(pod)], PodRecord):
+            yield own_record.updated() if isinstance(own_record, BlockedDecision) else own_record
             return
-        for record in records:
-            if isinstance(record, PodRecord):
-                GroupMembers.for_cluster(session.cluster).add_queued_pod(record)
-        blocked = [
-            d
-            for d in records
-            if isinstance(d, BlockedDecision) and d.pod.pod.spec.pod_group == own.pod.spec.pod_group
+        for pod_record in pod_records:
+            if isinstance(pod_record, PodRecord):
+                GroupMembers.for_cluster(session.cluster).add_queued_pod(pod_record)
+        blocked_decisions = [
+            sibling_result
+            for sibling_result in pod_records
+            if isinstance(sibling_result, BlockedDecision)
+            and sibling_result.pod.pod.spec.pod_group == own_record.pod.spec.pod_group
         ]
-        with evaluate_member(session, own) as decision:
+        with evaluate_member(session, own_record) as decision:
             # A group that lacks members is kept out of the queue by whatever blocks them.
-            yield blocked[0].updated(pod=own) if blocked and decision.outcome is Outcome.GATED else decision
+            yield (
+                blocked_decisions[0].updated(pod=own_record)
+                if blocked_decisions and decision.outcome is Outcome.GATED
+                else decision
+            )
 
 
 @contextmanager
@@ -95,20 +100,20 @@ def _is_not_queued(session: Session, pod: PodRecord) -> bool:
 
 def pending_members(session: Session, pod: PodRecord) -> list[PodRecord]:
     """Return the pending pods of a pod's gang or top-level group, including the pod."""
-    if (key := pod_group_key(pod)) is None:
+    if (own_group_key := pod_group_key(pod)) is None:
         return pending_gang_members(session, pod)
     cluster, members = session.cluster, GroupMembers.for_cluster(session.cluster)
-    root = group_and_ancestors(cluster, key)[-1:]
+    root_group = group_and_ancestors(cluster, own_group_key)[-1:]
     with cluster.fork():
         members.add_queued_pod(pod)
         return [
-            record
-            for record in cluster.pods.records
-            if (group_key := pod_group_key(record)) is not None
-            and (group_key == key or group_and_ancestors(cluster, group_key)[-1:] == root)
-            if record.id in members.known_pod_ids(group_key)
-            and cluster.pods.node[record.id] < 0
-            and not record.pod.node_name
+            pod_record
+            for pod_record in cluster.pods.records
+            if (group_key := pod_group_key(pod_record)) is not None
+            and (group_key == own_group_key or group_and_ancestors(cluster, group_key)[-1:] == root_group)
+            if pod_record.id in members.known_pod_ids(group_key)
+            and cluster.pods.node[pod_record.id] < 0
+            and not pod_record.pod.node_name
         ]
 
 
@@ -116,28 +121,30 @@ def _decide_for_group(session: Session, pod: PodRecord) -> GroupDecision | None:
     """Decide for a pod's group, ignoring other pending pods. Return None if the group is not attempted."""
     if pod_group_key(pod) is None:
         return None
-    run = QueueRun(session.scheduler, session.cluster)
-    for record in pending_members(session, pod):
-        if session.scheduler.framework(record.pod.spec.scheduler_name) is not None:
-            run.add(record)
-    entity = run.pop()
-    if not isinstance(entity, QueuedGroup) or all(member.id != pod.id for member in entity.pods()):
+    queue_run = QueueRun(session.scheduler, session.cluster)
+    for pod_record in pending_members(session, pod):
+        if session.scheduler.framework(pod_record.pod.spec.scheduler_name) is not None:
+            queue_run.add(pod_record)
+    queued_entity = queue_run.pop()
+    if not isinstance(queued_entity, QueuedGroup) or all(
+        member.id != pod.id for member in queued_entity.pods()
+    ):
         return None
-    decision = run.decide(entity)
+    decision = queue_run.decide(queued_entity)
     return decision if isinstance(decision, GroupDecision) else None
 
 
-def _member_decision(member: MemberDecision, group: GroupDecision) -> Decision:
+def _member_decision(member: MemberDecision, group_decision: GroupDecision) -> Decision:
     """Return a member's decision, adjusted for the outcome of its group."""
     if member.attempt is None:
         outcome = Outcome.ERROR if member.error else Outcome.UNSCHEDULABLE
         message = member.message if member.error else ""
         return Decision(
             member.pod,
-            group.cluster,
+            group_decision.cluster,
             outcome,
             message,
-            group.framework,
+            group_decision.framework,
             event="" if message else member.message,
         )
     decision = member.attempt.decision
@@ -152,18 +159,22 @@ def _member_decision(member: MemberDecision, group: GroupDecision) -> Decision:
 
 def summarize_group(decision: GroupDecision) -> GroupSummary:
     """Summarize a group's scheduling attempt."""
-    root, names, records = decision.root, decision.cluster.nodes.names, decision.cluster.pods.records
+    root_group, node_names, pod_records = (
+        decision.root,
+        decision.cluster.nodes.names,
+        decision.cluster.pods.records,
+    )
     members = GroupMembers.for_cluster(decision.cluster)
-    leaves = list(root.leaves())
-    waiting = any(verdict.outcome is GroupOutcome.WAITING for verdict in decision.verdicts)
+    leaf_pod_groups = list(root_group.leaves())
+    is_group_waiting = any(verdict.outcome is GroupOutcome.WAITING for verdict in decision.verdicts)
     return GroupSummary(
-        kind="CompositePodGroup" if root.is_composite else "PodGroup",
-        name=root.full_name,
-        exists=root.api_object is not None,
-        minimum=root.min_count if _enforces_min_count(decision) else None,
-        topology_key=root.topology_key,
-        member_count=sum(len(members.known_pod_ids(leaf.key)) for leaf in leaves),
-        running_count=sum(len(members.scheduled_pod_ids(leaf.key)) for leaf in leaves),
+        kind="CompositePodGroup" if root_group.is_composite else "PodGroup",
+        name=root_group.full_name,
+        exists=root_group.api_object is not None,
+        minimum=root_group.min_count if _enforces_min_count(decision) else None,
+        topology_key=root_group.topology_key,
+        member_count=sum(len(members.known_pod_ids(leaf_group.key)) for leaf_group in leaf_pod_groups),
+        running_count=sum(len(members.scheduled_pod_ids(leaf_group.key)) for leaf_group in leaf_pod_groups),
         outcome=decision.root_verdict.outcome.value,
         message=decision.root_verdict.message,
         placement=decision.root_verdict.placement,
@@ -174,11 +185,11 @@ def summarize_group(decision: GroupDecision) -> GroupSummary:
             for placement in decision.root_verdict.placements
         ),
         members=tuple(
-            _summarize_member(member, verdict.group, names, waiting=waiting)
+            _summarize_member(member, verdict.group, node_names, is_group_waiting=is_group_waiting)
             for verdict in decision.verdicts
             for member in verdict.members
         ),
-        victims=tuple(sorted(records[pod].full_name for pod in decision.victims)),
+        victims=tuple(sorted(pod_records[pod].full_name for pod in decision.victims)),
     )
 
 
@@ -188,17 +199,17 @@ def _enforces_min_count(decision: GroupDecision) -> bool:
 
 
 def _summarize_member(
-    member: MemberDecision, group: QueuedGroup, names: Sequence[str], *, waiting: bool
+    member: MemberDecision, group: QueuedGroup, node_names: Sequence[str], *, is_group_waiting: bool
 ) -> MemberSummary:
     attempt = member.attempt
-    row = member.selected_row
-    if row is None and attempt is not None:
-        row = attempt.placed_row
-    node = None if row is None else names[row]
+    node_row = member.selected_row
+    if node_row is None and attempt is not None:
+        node_row = attempt.placed_row
+    node = None if node_row is None else node_names[node_row]
     return MemberSummary(
         pod=member.pod.full_name,
         group=group.full_name,
-        node=member.nomination or node if waiting else node,
+        node=member.nomination or node if is_group_waiting else node,
         bound=member.selected_row is not None,
         tried=attempt is not None,
         text="" if member.selected_row is not None else member.message,
@@ -208,32 +219,32 @@ def _summarize_member(
 def _gated_decision(session: Session, pod: PodRecord) -> Decision:
     """Return the decision for a member whose group is not attempted because it or another member is gated."""
     decision = session.scheduler.decide(pod, session.cluster)
-    key = pod_group_key(pod)
-    if key is None or decision.outcome in (Outcome.NO_PROFILE, Outcome.TERMINATING):
+    group_key = pod_group_key(pod)
+    if group_key is None or decision.outcome in (Outcome.NO_PROFILE, Outcome.TERMINATING):
         return decision
     if decision.outcome is not Outcome.GATED:
         decision = Decision(pod, session.cluster, Outcome.GATED, GROUP_GATED_MESSAGE, decision.framework)
-    return replace(decision, group=_summarize_gated_group(session.cluster, key, decision.message))
+    return replace(decision, group=_summarize_gated_group(session.cluster, group_key, decision.message))
 
 
-def _summarize_gated_group(cluster: ClusterState, key: GroupKey, text: str) -> GroupSummary:
+def _summarize_gated_group(cluster: ClusterState, group_key: GroupKey, gated_message: str) -> GroupSummary:
     """Summarize a gated group: its topmost existing ancestor, or the group itself if it is missing."""
     members = GroupMembers.for_cluster(cluster)
-    ancestors = group_and_ancestors(cluster, key)
-    root = ancestors[-1] if ancestors else None
-    leaves = list(leaf_groups(cluster, root)) if root is not None else []
-    keys = [(leaf.namespace, leaf.name) for leaf in leaves] or [key]
-    composite = isinstance(root, CompositePodGroup)
+    ancestor_groups = group_and_ancestors(cluster, group_key)
+    root_group = ancestor_groups[-1] if ancestor_groups else None
+    leaf_pod_groups = list(leaf_groups(cluster, root_group)) if root_group is not None else []
+    leaf_keys = [(leaf_group.namespace, leaf_group.name) for leaf_group in leaf_pod_groups] or [group_key]
+    is_composite = isinstance(root_group, CompositePodGroup)
     return GroupSummary(
-        kind="CompositePodGroup" if composite else "PodGroup",
-        name="/".join(key) if root is None else root.full_name,
-        exists=root is not None,
-        minimum=None if root is None else _min_count(root),
-        topology_key=None if root is None else root.spec.topology_key,
-        member_count=sum(len(members.known_pod_ids(leaf_key)) for leaf_key in keys),
-        running_count=sum(len(members.scheduled_pod_ids(leaf_key)) for leaf_key in keys),
+        kind="CompositePodGroup" if is_composite else "PodGroup",
+        name="/".join(group_key) if root_group is None else root_group.full_name,
+        exists=root_group is not None,
+        minimum=None if root_group is None else _min_count(root_group),
+        topology_key=None if root_group is None else root_group.spec.topology_key,
+        member_count=sum(len(members.known_pod_ids(leaf_key)) for leaf_key in leaf_keys),
+        running_count=sum(len(members.scheduled_pod_ids(leaf_key)) for leaf_key in leaf_keys),
         outcome=GroupOutcome.GATED.value,
-        message=text,
+        message=gated_message,
     )
 
 

@@ -47,109 +47,143 @@ class Informer:
 
     def sync(self) -> None:
         """Deliver all writes, and create the pods that can be created."""
-        api_state, watch = self.api_state, self.api_state.watch
-        while watch.objects or watch.pods or watch.created or watch.bound:
-            if any(kind is not Node for kind, _ in watch.objects):
+        api_state, watch_events = self.api_state, self.api_state.watch
+        while watch_events.objects or watch_events.pods or watch_events.created or watch_events.bound:
+            if any(kind is not Node for kind, _ in watch_events.objects):
                 api_state.commit_claims()
-            changes = [
-                (old, api_state.find(kind, key[1], key[0])) for (kind, key), old in watch.objects.items()
+            object_changes = [
+                (old_object, api_state.find(kind, key[1], key[0]))
+                for (kind, key), old_object in watch_events.objects.items()
             ]
-            changes = [(old, new) for old, new in changes if old is not new]
-            pods, created, bound = watch.pods, watch.created, watch.bound
-            watch.objects, watch.pods, watch.created, watch.bound = {}, [], [], []
-            retried = [
+            object_changes = [
+                (old_object, new_object)
+                for old_object, new_object in object_changes
+                if old_object is not new_object
+            ]
+            pods, created_pods, bound_pods = watch_events.pods, watch_events.created, watch_events.bound
+            watch_events.objects, watch_events.pods, watch_events.created, watch_events.bound = {}, [], [], []
+            pods_to_retry = [
                 replica
-                for tracked_pod in bound
+                for tracked_pod in bound_pods
                 for replica in self.pod_creation.next_replica(tracked_pod.pod)
             ]
-            self._put_nodes([default_node(new) for _, new in changes if isinstance(new, Node)])
-            for old, new, pending in pods:
-                self._write_pod(old, new, pending)
-                retried += self.pod_creation.on_write(old, new, pending)
-            self._remove_nodes({old.name for old, new in changes if isinstance(old, Node) and new is None})
-            self._write_objects([(old, new) for old, new in changes if not isinstance(old or new, Node)])
-            if self.run is not None and changes:
-                self.run.requeue_for_changes(changes)
-            self.pod_creation.create(created, retried)
+            self._put_nodes(
+                [default_node(new_object) for _, new_object in object_changes if isinstance(new_object, Node)]
+            )
+            for old_object, new_object, pending_record in pods:
+                self._write_pod(old_object, new_object, pending_record)
+                pods_to_retry += self.pod_creation.on_write(old_object, new_object, pending_record)
+            self._remove_nodes(
+                {
+                    old_object.name
+                    for old_object, new_object in object_changes
+                    if isinstance(old_object, Node) and new_object is None
+                }
+            )
+            self._write_objects(
+                [
+                    (old_object, new_object)
+                    for old_object, new_object in object_changes
+                    if not isinstance(old_object or new_object, Node)
+                ]
+            )
+            if self.run is not None and object_changes:
+                self.run.requeue_for_changes(object_changes)
+            self.pod_creation.create(created_pods, pods_to_retry)
 
     def find_record(self, pod: Pod) -> PodRecord | None:
         """Return a bound pod from the scheduler's cache, or None if it or its node is not in the cache."""
-        cluster, name = self.session.cluster, pod.metadata.name
-        row, records = cluster.nodes.row_of.get(pod.spec.node_name), cluster.pods.records
-        for index in () if row is None else cluster.usage.pods[row]:
-            if records[index].pod.metadata.name == name and records[index].namespace == pod.namespace:
-                return records[index]
+        cluster, pod_name = self.session.cluster, pod.metadata.name
+        node_row, pod_records = cluster.nodes.row_of.get(pod.spec.node_name), cluster.pods.records
+        for pod_id in () if node_row is None else cluster.usage.pods[node_row]:
+            if (
+                pod_records[pod_id].pod.metadata.name == pod_name
+                and pod_records[pod_id].namespace == pod.namespace
+            ):
+                return pod_records[pod_id]
         return None
 
     def deferred_resizes(self) -> Iterator[PodRecord]:
         """Yield the pods among `resizing_pods` that are still running and whose resize has not been found to fit."""
-        for record in map(self.find_record, self.resizing_pods):
-            if record is not None and record.pod.awaits_resize_evaluation and not record.pod.is_terminating:
-                yield record
+        for pod_record in map(self.find_record, self.resizing_pods):
+            if (
+                pod_record is not None
+                and pod_record.pod.awaits_resize_evaluation
+                and not pod_record.pod.is_terminating
+            ):
+                yield pod_record
 
-    def _write_pod(self, old: Pod | None, new: Pod | None, pending: PodRecord | None) -> None:
-        if new is None and old is not None and pod_key(old) in self.terminated:
-            self.terminated.remove(pod_key(old))
+    def _write_pod(self, old_pod: Pod | None, new_pod: Pod | None, pending_record: PodRecord | None) -> None:
+        if new_pod is None and old_pod is not None and pod_key(old_pod) in self.terminated:
+            self.terminated.remove(pod_key(old_pod))
             return
         cluster = self.session.cluster
-        record = pending or (None if old is None else self.find_record(old))
-        if record is not None and (self.run is None or not self.run.remove(record)):
-            if record.pod.spec.pod_group:
-                GroupMembers.for_cluster(cluster).remove_pod(record)
-            if pending is not None:
-                cluster.drop_nomination(record.id)
-            if cluster.pods.node[record.id] >= 0:
-                cluster.remove(record.id, for_good=new is None)
-        if new is None or new.is_terminal:
+        pod_record = pending_record or (None if old_pod is None else self.find_record(old_pod))
+        if pod_record is not None and (self.run is None or not self.run.remove(pod_record)):
+            if pod_record.pod.spec.pod_group:
+                GroupMembers.for_cluster(cluster).remove_pod(pod_record)
+            if pending_record is not None:
+                cluster.drop_nomination(pod_record.id)
+            if cluster.pods.node[pod_record.id] >= 0:
+                cluster.remove(pod_record.id, for_good=new_pod is None)
+        if new_pod is None or new_pod.is_terminal:
             return
-        record = cluster.add_pending(self.session.admission.admit_existing(new))
-        if cluster.row_of(new.spec.node_name) is not None:
-            self._assume(record)
+        pod_record = cluster.add_pending(self.session.admission.admit_existing(new_pod))
+        if cluster.row_of(new_pod.spec.node_name) is not None:
+            self._assume_pod(pod_record)
         elif (
-            tracked_pod := self.api_state.tracked_by_key.get(pod_key(new))
-        ) is not None and not new.spec.node_name:
-            tracked_pod.record = record
-            GroupMembers.for_cluster(cluster).add_queued_pod(record)
+            tracked_pod := self.api_state.tracked_by_key.get(pod_key(new_pod))
+        ) is not None and not new_pod.spec.node_name:
+            tracked_pod.record = pod_record
+            GroupMembers.for_cluster(cluster).add_queued_pod(pod_record)
             self.pod_creation.schedulable.append(tracked_pod)
 
-    def _start_on_node(self, tracked_pod: TrackedPod, record: PodRecord) -> None:
-        self._assume(record)
-        self.bind(tracked_pod, record, record.pod.node_name)
+    def _start_on_node(self, tracked_pod: TrackedPod, pod_record: PodRecord) -> None:
+        self._assume_pod(pod_record)
+        self.bind(tracked_pod, pod_record, pod_record.pod.node_name)
 
-    def _assume(self, record: PodRecord) -> None:
+    def _assume_pod(self, pod_record: PodRecord) -> None:
         if self.run is not None:
-            self.run.add(record)
+            self.run.add(pod_record)
         else:
-            self.session.cluster.assume(record.id, self.session.cluster.nodes.row_of[record.pod.node_name])
+            self.session.cluster.assume(
+                pod_record.id, self.session.cluster.nodes.row_of[pod_record.pod.node_name]
+            )
 
     def _put_nodes(self, nodes: Sequence[Node]) -> None:
         cluster = self.session.cluster
-        if updated := [node for node in nodes if cluster.row_of(node.name) is not None]:
-            cluster.patch_nodes(updated)
-        if added := [node for node in nodes if cluster.row_of(node.name) is None]:
-            cluster.set_nodes([*cluster.nodes_by_addition(), *added])
+        if updated_nodes := [node for node in nodes if cluster.row_of(node.name) is not None]:
+            cluster.patch_nodes(updated_nodes)
+        if added_nodes := [node for node in nodes if cluster.row_of(node.name) is None]:
+            cluster.set_nodes([*cluster.nodes_by_addition(), *added_nodes])
 
-    def _remove_nodes(self, names: set[str]) -> None:
+    def _remove_nodes(self, node_names: set[str]) -> None:
         cluster = self.session.cluster
-        if names and self.api_state.journal is not None:
+        if node_names and self.api_state.journal is not None:
             # Masking the rows keeps the per-node caches valid for the next fork.
-            cluster.lose_nodes(sorted(cluster.nodes.row_of[name] for name in names))
-        elif names:
-            cluster.set_nodes([node for node in cluster.nodes_by_addition() if node.name not in names])
+            cluster.lose_nodes(sorted(cluster.nodes.row_of[name] for name in node_names))
+        elif node_names:
+            cluster.set_nodes([node for node in cluster.nodes_by_addition() if node.name not in node_names])
 
-    def _write_objects(self, changes: Sequence[_Change]) -> None:
-        if changes:
-            admit = self.session.admission.admit_object
-            upserted = [admit(new) for _, new in changes if new is not None]
-            deleted = [old for old, new in changes if old is not None and new is None]
+    def _write_objects(self, object_changes: Sequence[_Change]) -> None:
+        if object_changes:
+            admit_object = self.session.admission.admit_object
+            upserted_objects = [
+                admit_object(new_object) for _, new_object in object_changes if new_object is not None
+            ]
+            deleted_objects = [
+                old_object
+                for old_object, new_object in object_changes
+                if old_object is not None and new_object is None
+            ]
             quotas, api_state = self.session.quotas, self.api_state
-            untracked = {
-                q.namespace
-                for q in upserted
-                if isinstance(q, ResourceQuota) and not quotas.quotas_in(q.namespace)
+            untracked_namespaces = {
+                quota.namespace
+                for quota in upserted_objects
+                if isinstance(quota, ResourceQuota) and not quotas.quotas_in(quota.namespace)
             }
-            self.session.set_objects(self.session.cluster.objects.updated(upserted, deleted))
-            for namespace in untracked:
+            self.session.set_objects(self.session.cluster.objects.updated(upserted_objects, deleted_objects))
+            for namespace in untracked_namespaces:
                 pods = (
                     p
                     for p in api_state.pods_in(namespace)

@@ -64,42 +64,46 @@ class Kubelet:
         self._configuration = configuration
 
     @cached_property
-    def _filters(self) -> list[AnyPlugin]:
+    def _filter_plugins(self) -> list[AnyPlugin]:
         version, gates = self._configuration.version, self._configuration.gates
-        (defaults,) = load_configuration(None, version, gates, self._configuration.registry).profiles
+        (default_profile,) = load_configuration(None, version, gates, self._configuration.registry).profiles
         return [
-            plugin_type(PluginContext(version.facts, gates, defaults.args(plugin_type.spec.name)))
+            plugin_type(PluginContext(version.facts, gates, default_profile.args(plugin_type.spec.name)))
             for plugin_type in _FILTERS
         ]
 
     def rejection(self, pod: PodRecord, cluster: ClusterState) -> KubeletRejection | None:
         """Return why the kubelet rejects a pod, or None. The pod must not be counted on its node yet."""
-        row = cluster.row_of(pod.pod.node_name)
-        if row is None:
+        node_row = cluster.row_of(pod.pod.node_name)
+        if node_row is None:
             return KubeletRejection("NodeNotFound", f"node {pod.pod.node_name} is not in the cluster")
-        return next(self._rejections(pod, cluster, row), None)
+        return next(self._rejections(pod, cluster, node_row), None)
 
-    def _rejections(self, pod: PodRecord, cluster: ClusterState, row: int) -> Iterator[KubeletRejection]:
-        rows, node = Rows(cluster, np.array([row])), cluster.nodes.objects[row]
-        for plugin in self._filters:
-            result = plugin.pre_filter(pod, cluster)
-            if result.status is not None:
-                yield KubeletRejection(plugin.name, result.status.message)
+    def _rejections(self, pod: PodRecord, cluster: ClusterState, node_row: int) -> Iterator[KubeletRejection]:
+        rows, node = Rows(cluster, np.array([node_row])), cluster.nodes.objects[node_row]
+        for plugin in self._filter_plugins:
+            pre_filter_result = plugin.pre_filter(pod, cluster)
+            if pre_filter_result.status is not None:
+                yield KubeletRejection(plugin.name, pre_filter_result.status.message)
                 continue
-            verdicts = None if result.skip else plugin.filter(result.state, rows)
-            if verdicts is None or verdicts.codes is None:
+            filter_verdicts = None if pre_filter_result.skip else plugin.filter(pre_filter_result.state, rows)
+            if filter_verdicts is None or filter_verdicts.codes is None:
                 continue
-            details = {d.reason: d for d in reversed(plugin.details(result.state, rows, 0))}
-            for reason in verdicts.reasons_of(0):
-                detail = details.get(reason)
-                if detail is None or detail.cause.code not in _INSUFFICIENT_CODES:
-                    yield KubeletRejection(plugin.name, reason if detail is None else detail.text)
-                elif not _is_missing_extended_resource(detail.cause.key, node):
-                    yield KubeletRejection(f"OutOf{detail.cause.key}", detail.text)
-        comparison = self._configuration.gates.enabled("TaintTolerationComparisonOperators")
+            detail_by_reason = {
+                d.reason: d for d in reversed(plugin.details(pre_filter_result.state, rows, 0))
+            }
+            for reason in filter_verdicts.reasons_of(0):
+                filter_detail = detail_by_reason.get(reason)
+                if filter_detail is None or filter_detail.cause.code not in _INSUFFICIENT_CODES:
+                    yield KubeletRejection(
+                        plugin.name, reason if filter_detail is None else filter_detail.text
+                    )
+                elif not _is_missing_extended_resource(filter_detail.cause.key, node):
+                    yield KubeletRejection(f"OutOf{filter_detail.cause.key}", filter_detail.text)
+        allow_comparison = self._configuration.gates.enabled("TaintTolerationComparisonOperators")
         for taint in node.spec.taints:
             if taint.effect == "NoExecute" and not is_tolerated(
-                pod.pod.spec.tolerations, taint, allow_comparison=comparison
+                pod.pod.spec.tolerations, taint, allow_comparison=allow_comparison
             ):
                 yield KubeletRejection("TaintToleration", f"taint {taint} is not tolerated")
 

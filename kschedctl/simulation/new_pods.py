@@ -28,20 +28,20 @@ class NewPods:
 
     def __init__(self, session: Session) -> None:
         self._session, self._controllers = session, hook_controllers()
-        self._tasks: dict[tuple[str, str], TrackedPod] = {}
+        self._tracked_pods: dict[tuple[str, str], TrackedPod] = {}
 
     @cached_property
-    def _world(self) -> ApiState:
-        world = ApiState.of_cache(self._session.cluster)
-        world.session = self._session
-        return world
+    def _api_state(self) -> ApiState:
+        api_state = ApiState.of_cache(self._session.cluster)
+        api_state.session = self._session
+        return api_state
 
     @cached_property
-    def _hooks(self) -> PodHooks:
-        controllers = [make() for make in self._controllers]
+    def _pod_hooks(self) -> PodHooks:
+        controllers = [controller_type() for controller_type in self._controllers]
         for controller in controllers:
-            controller.reconcile(self._world)
-        return PodHooks(self._world, controllers)
+            controller.reconcile(self._api_state)
+        return PodHooks(self._api_state, controllers)
 
     def selects(self, pod: AdmittedPod) -> bool:
         """Return whether a hook applies to a pod. Shortcuts that treat its copies alike must then fall back."""
@@ -49,43 +49,57 @@ class NewPods:
 
     def enter(self, pods: Sequence[Pod]) -> list[PodRecord | AdmissionRejection | BlockedDecision]:
         """Admit pods that are created together, and add them to the pod table, unbound."""
-        entered = [self._session.add_candidate(pod) for pod in pods]
-        results = iter(self.admit([record for record in entered if isinstance(record, PodRecord)]))
-        return [next(results) if isinstance(record, PodRecord) else record for record in entered]
+        candidate_records = [self._session.add_candidate(pod) for pod in pods]
+        admission_results = iter(
+            self.admit([pod_record for pod_record in candidate_records if isinstance(pod_record, PodRecord)])
+        )
+        return [
+            next(admission_results) if isinstance(pod_record, PodRecord) else pod_record
+            for pod_record in candidate_records
+        ]
 
-    def admit(self, records: Sequence[PodRecord]) -> list[PodRecord | BlockedDecision]:
+    def admit(self, pod_records: Sequence[PodRecord]) -> list[PodRecord | BlockedDecision]:
         """Pass unbound pods that are created together through the hooks. A changed pod gets a new record."""
-        results: list[PodRecord | BlockedDecision] = list(records)
+        admission_results: list[PodRecord | BlockedDecision] = list(pod_records)
         if not self._controllers:
-            return results
-        waiting = [index for index, record in enumerate(records) if self.selects(record.pod)]
-        for index in waiting:
-            task = self._world.track(to_api_pod(records[index].pod))
-            self._tasks[task.key] = task
-        while waiting:
-            for index in waiting:
-                results[index] = self._ask(records[index])
-            if blocked := [index for index in waiting if isinstance(results[index], BlockedDecision)]:
-                self._hooks.run_until_idle()
-                for index in blocked:
-                    results[index] = self._ask(records[index])
-            blocked = [index for index in blocked if isinstance(results[index], BlockedDecision)]
-            waiting = blocked if len(blocked) < len(waiting) else []
-        return results
+            return admission_results
+        waiting_indexes = [
+            index for index, pod_record in enumerate(pod_records) if self.selects(pod_record.pod)
+        ]
+        for index in waiting_indexes:
+            tracked_pod = self._api_state.track(to_api_pod(pod_records[index].pod))
+            self._tracked_pods[tracked_pod.key] = tracked_pod
+        while waiting_indexes:
+            for index in waiting_indexes:
+                admission_results[index] = self._run_admission_hooks(pod_records[index])
+            if blocked_indexes := [
+                index for index in waiting_indexes if isinstance(admission_results[index], BlockedDecision)
+            ]:
+                self._pod_hooks.run_until_idle()
+                for index in blocked_indexes:
+                    admission_results[index] = self._run_admission_hooks(pod_records[index])
+            blocked_indexes = [
+                index for index in blocked_indexes if isinstance(admission_results[index], BlockedDecision)
+            ]
+            waiting_indexes = blocked_indexes if len(blocked_indexes) < len(waiting_indexes) else []
+        return admission_results
 
-    def bind(self, record: PodRecord, node: str) -> None:
+    def bind(self, pod_record: PodRecord, node: str) -> None:
         """Let the controllers see that a pod was scheduled."""
-        if (task := self._tasks.get((record.namespace, record.name))) is not None:
-            self._world.bind(task, record, node)
+        if (tracked_pod := self._tracked_pods.get((pod_record.namespace, pod_record.name))) is not None:
+            self._api_state.bind(tracked_pod, pod_record, node)
 
-    def _ask(self, record: PodRecord) -> PodRecord | BlockedDecision:
-        cluster, task = self._session.cluster, self._tasks[record.namespace, record.name]
-        result = self._hooks.admit(record.pod)
-        if isinstance(result, BlockReason):
-            task.block(result)
-            outcome = Outcome.GATED if result.stage is Stage.HOLD else Outcome.NOT_CREATED
-            return BlockedDecision(record, cluster, outcome, result.message, reason=result)
-        task.unblock()
-        del self._world.uncreated_pods[task.key]
-        task.record = record if result is record.pod else cluster.add_pod(result)
-        return task.record
+    def _run_admission_hooks(self, pod_record: PodRecord) -> PodRecord | BlockedDecision:
+        cluster, tracked_pod = (
+            self._session.cluster,
+            self._tracked_pods[pod_record.namespace, pod_record.name],
+        )
+        hook_result = self._pod_hooks.admit(pod_record.pod)
+        if isinstance(hook_result, BlockReason):
+            tracked_pod.block(hook_result)
+            outcome = Outcome.GATED if hook_result.stage is Stage.HOLD else Outcome.NOT_CREATED
+            return BlockedDecision(pod_record, cluster, outcome, hook_result.message, reason=hook_result)
+        tracked_pod.unblock()
+        del self._api_state.uncreated_pods[tracked_pod.key]
+        tracked_pod.record = pod_record if hook_result is pod_record.pod else cluster.add_pod(hook_result)
+        return tracked_pod.record

@@ -32,11 +32,13 @@ def without_taint(node: Node, taint: Taint) -> Node:
     return replace(node, spec=replace(node.spec, taints=other_taints))
 
 
-def with_label(node: Node, key: str, value: str | None) -> Node:
+def with_label(node: Node, label_name: str, new_value: str | None) -> Node:
     """Set a label, or remove it if the value is None."""
     labels = {
-        label_key: label_value for label_key, label_value in node.metadata.labels.items() if label_key != key
+        label_key: label_value
+        for label_key, label_value in node.metadata.labels.items()
+        if label_key != label_name
     }
-    if value is not None:
-        labels[key] = value
+    if new_value is not None:
+        labels[label_name] = new_value
     return replace(node, metadata=replace(node.metadata, labels=labels))

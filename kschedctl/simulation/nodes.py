@@ -44,18 +44,22 @@ UNREACHABLE_NO_EXECUTE: Final = Taint(key=UNREACHABLE_TAINT, effect="NoExecute")
 _NOT_READY: Final = (Condition(type="Ready", status="False"),)
 
 
-def add_nodes(api_state: ApiState, template: Node, count: int, source_node: Node | None = None) -> list[Node]:
+def add_nodes(
+    api_state: ApiState, node_template: Node, node_count: int, source_node: Node | None = None
+) -> list[Node]:
     """Add copies of a node.
 
     Args:
         api_state: The world to change.
-        template: The node template.
-        count: The number of nodes. Without `source_node`, a single node keeps the template's name if it is unused.
-        source_node: The existing node that `template` is based on. Its DaemonSet pods, static pods, CSI drivers and
+        node_template: The node template.
+        node_count: The number of nodes. Without `source_node`, a single node keeps the template's name if it is
+            unused.
+        source_node: The existing node that `node_template` is based on. Its DaemonSet pods, static pods, CSI
+            drivers and
             devices are copied too, but not its images.
     """
-    names = _new_node_names(api_state, template.name, count, keep_name=source_node is None)
-    nodes = [_copy_node(template, name, is_clone=source_node is not None) for name in names]
+    node_names = _new_node_names(api_state, node_template.name, node_count, keep_name=source_node is None)
+    nodes = [_copy_node(node_template, name, is_clone=source_node is not None) for name in node_names]
     for node in nodes:
         api_state.put(node)
         if source_node is not None:
@@ -64,24 +68,27 @@ def add_nodes(api_state: ApiState, template: Node, count: int, source_node: Node
     return nodes
 
 
-def launch_nodes(api_state: ApiState, requests: Sequence[NewNode]) -> list[NewNode]:
+def launch_nodes(api_state: ApiState, requested_nodes: Sequence[NewNode]) -> list[NewNode]:
     """Add the nodes that an autoscaler asks for, and return them with their final names."""
-    counts = Counter(new_node.node.name for new_node in requests)
-    names = {
-        base: iter(_new_node_names(api_state, base, count, keep_name=False)) for base, count in counts.items()
+    count_by_base_name = Counter(new_node.node.name for new_node in requested_nodes)
+    names_by_base = {
+        base_name: iter(_new_node_names(api_state, base_name, node_count, keep_name=False))
+        for base_name, node_count in count_by_base_name.items()
     }
-    launched = [
-        replace(new_node, node=_copy_node(new_node.node, next(names[new_node.node.name]), is_clone=False))
-        for new_node in requests
+    launched_nodes = [
+        replace(
+            new_node, node=_copy_node(new_node.node, next(names_by_base[new_node.node.name]), is_clone=False)
+        )
+        for new_node in requested_nodes
     ]
-    start_nodes(api_state, launched)
-    return launched
+    start_nodes(api_state, launched_nodes)
+    return launched_nodes
 
 
-def start_nodes(api_state: ApiState, launched: Sequence[NewNode]) -> None:
+def start_nodes(api_state: ApiState, launched_nodes: Sequence[NewNode]) -> None:
     """Create an autoscaler's nodes under the names that they have, with their DaemonSet pods."""
     by_source_node: dict[str, list[Node]] = {}
-    for new_node in launched:
+    for new_node in launched_nodes:
         api_state.put(new_node.node)
         by_source_node.setdefault(new_node.like_node, []).append(new_node.node)
         # The kubelet always creates a CSINode, which requeues the pods that are at an attachment limit.
@@ -97,79 +104,91 @@ def start_nodes(api_state: ApiState, launched: Sequence[NewNode]) -> None:
             _copy_local_objects(api_state, api_state.original, source_node, new_node.node)
         for obj in new_node.objects:
             api_state.put(replace(obj, metadata=replace(obj.metadata, name=new_node.node.name)))
-    for name, nodes in by_source_node.items():
-        _start_all_daemon_pods(api_state, nodes, api_state.original.find(Node, name), api_state.original)
+    for source_node_name, nodes in by_source_node.items():
+        _start_all_daemon_pods(
+            api_state, nodes, api_state.original.find(Node, source_node_name), api_state.original
+        )
 
 
-def fail_domain(api_state: ApiState, key: str, value: str, nodes: Sequence[Node], mode: FailMode) -> None:
+def fail_domain(
+    api_state: ApiState, label_key: str, label_value: str, nodes: Sequence[Node], fail_mode: FailMode
+) -> None:
     """Fail the nodes of a zone or another domain, and keep autoscalers from replacing them there."""
-    is_zone = key.endswith(("/zone", "/zone-id"))
+    is_zone = label_key.endswith(("/zone", "/zone-id"))
     zones = {node.metadata.first_label((ZONE, BETA_ZONE)) for node in nodes} if is_zone else set()
-    api_state.fail_domains([(key, value), *((ZONE, zone) for zone in zones if zone)])
-    remove_nodes(api_state, [node for node in nodes if api_state.find(Node, node.name) is not None], mode)
+    api_state.fail_domains([(label_key, label_value), *((ZONE, zone) for zone in zones if zone)])
+    remove_nodes(
+        api_state, [node for node in nodes if api_state.find(Node, node.name) is not None], fail_mode
+    )
 
 
 def put_node(api_state: ApiState, node: Node) -> None:
     """Create a node with its DaemonSet pods, or update it and evict pods for its new NoExecute taints."""
-    old = api_state.find(Node, node.name)
+    old_node = api_state.find(Node, node.name)
     api_state.put(node)
-    if old is None:
+    if old_node is None:
         _start_all_daemon_pods(api_state, [node], None)
         return
     for taint in node.spec.taints:
-        if taint.effect == "NoExecute" and taint not in old.spec.taints:
+        if taint.effect == "NoExecute" and taint not in old_node.spec.taints:
             evict_intolerant_pods(api_state, [node.name], taint, ShutdownMode.IMMEDIATE)
 
 
-def _new_node_names(api_state: ApiState, base_name: str, count: int, *, keep_name: bool) -> list[str]:
+def _new_node_names(api_state: ApiState, base_name: str, node_count: int, *, keep_name: bool) -> list[str]:
     used_names = {node.name for node in api_state.all(Node)}
-    if keep_name and count == 1 and base_name not in used_names:
+    if keep_name and node_count == 1 and base_name not in used_names:
         return [base_name]
-    names = (f"{base_name}-new-{number}" for number in range(1, len(used_names) + count + 1))
-    return list(islice((name for name in names if name not in used_names), max(count, 0)))
+    node_names = (f"{base_name}-new-{number}" for number in range(1, len(used_names) + node_count + 1))
+    return list(islice((name for name in node_names if name not in used_names), max(node_count, 0)))
 
 
-def _copy_node(template: Node, name: str, *, is_clone: bool) -> Node:
-    own_names = (template.name, template.metadata.labels.get(HOSTNAME)) if is_clone else ()
+def _copy_node(node_template: Node, node_name: str, *, is_clone: bool) -> Node:
+    own_names = (node_template.name, node_template.metadata.labels.get(HOSTNAME)) if is_clone else ()
     labels = {
-        key: name if value in own_names and key.endswith(_NODE_NAME_LABELS) else value
-        for key, value in template.metadata.labels.items()
+        label_key: node_name
+        if label_value in own_names and label_key.endswith(_NODE_NAME_LABELS)
+        else label_value
+        for label_key, label_value in node_template.metadata.labels.items()
     }
-    if _needs_hostname_label(template, name, is_clone=is_clone):
-        labels[HOSTNAME] = name
-    metadata = replace(template.metadata, name=name, labels=labels, uid="", resource_version="")
+    if _needs_hostname_label(node_template, node_name, is_clone=is_clone):
+        labels[HOSTNAME] = node_name
+    metadata = replace(node_template.metadata, name=node_name, labels=labels, uid="", resource_version="")
     if not is_clone:
-        return replace(template, metadata=metadata)
-    taints = tuple(t for t in template.spec.taints if not t.key.startswith(_TRANSIENT_TAINTS))
-    spec = replace(template.spec, unschedulable=False, taints=taints, provider_id="")
-    return replace(template, metadata=metadata, spec=spec, status=replace(template.status, images=()))
+        return replace(node_template, metadata=metadata)
+    taints = tuple(t for t in node_template.spec.taints if not t.key.startswith(_TRANSIENT_TAINTS))
+    spec = replace(node_template.spec, unschedulable=False, taints=taints, provider_id="")
+    return replace(
+        node_template, metadata=metadata, spec=spec, status=replace(node_template.status, images=())
+    )
 
 
-def _needs_hostname_label(template: Node, name: str, *, is_clone: bool) -> bool:
+def _needs_hostname_label(node_template: Node, name: str, *, is_clone: bool) -> bool:
     """Return whether to set the hostname label to the node's name, as the kubelet does.
 
     A copy of an existing node gets the label only if the original has it. A template that keeps its name also
     keeps its own hostname label.
     """
-    has_label = HOSTNAME in template.metadata.labels
-    return has_label if is_clone else not has_label or name != template.name
+    has_label = HOSTNAME in node_template.metadata.labels
+    return has_label if is_clone else not has_label or name != node_template.name
 
 
-def _copy_local_objects(api_state: ApiState, source: Store, source_node: Node, node: Node) -> None:
-    csi_node = source.find(CsiNode, source_node.name)
+def _copy_local_objects(api_state: ApiState, source_store: Store, source_node: Node, node: Node) -> None:
+    csi_node = source_store.find(CsiNode, source_node.name)
     if csi_node is not None:
         api_state.put(replace(csi_node, metadata=replace(csi_node.metadata, name=node.name)))
-    for device_slice in source.all(ResourceSlice):
+    for device_slice in source_store.all(ResourceSlice):
         if device_slice.spec.node_name == source_node.name:
             api_state.put(_copy_resource_slice(device_slice, source_node.name, node.name))
-    for pod in source.pods_on([source_node.name]):
+    for pod in source_store.pods_on([source_node.name]):
         if is_static_pod(pod):
-            name = (
+            static_pod_name = (
                 pod.name.replace(source_node.name, node.name)
                 if source_node.name in pod.name
                 else f"{pod.name}-{node.name}"
             )
-            api_state.put(replace(replacement_pod(pod, name), spec=replace(pod.spec, node_name=node.name)))
+            api_state.put(
+                replace(replacement_pod(pod, static_pod_name), spec=replace(pod.spec, node_name=node.name))
+            )
 
 
 def _copy_resource_slice(device_slice: ResourceSlice, old_node: str, new_node: str) -> ResourceSlice:
@@ -184,7 +203,7 @@ def _copy_resource_slice(device_slice: ResourceSlice, old_node: str, new_node: s
 
 
 def _start_all_daemon_pods(
-    api_state: ApiState, nodes: Sequence[Node], source_node: Node | None, source: Store | None = None
+    api_state: ApiState, nodes: Sequence[Node], source_node: Node | None, source_store: Store | None = None
 ) -> None:
     """Create the DaemonSet pods of new nodes. If a DaemonSet is not in the input, copy its pod from `source_node`."""
     daemon_sets = api_state.all(DaemonSet)
@@ -194,19 +213,21 @@ def _start_all_daemon_pods(
         return
     daemon_set_keys = {
         (daemon_set.namespace, daemon_set.name)
-        for daemon_set in (source or api_state).all(DaemonSet) + daemon_sets
+        for daemon_set in (source_store or api_state).all(DaemonSet) + daemon_sets
     }
-    for pod in (source or api_state).pods_on([source_node.name]):
+    for pod in (source_store or api_state).pods_on([source_node.name]):
         owner = pod.metadata.controller
         if (
             is_daemon_set_pod(pod)
             and owner is not None
             and (pod.namespace, owner.name) not in daemon_set_keys
         ):
-            names = generated_names(f"{owner.name}-", api_state.pod_names_in(pod.namespace))
-            for node, name in zip(nodes, names, strict=False):
+            pod_names = generated_names(f"{owner.name}-", api_state.pod_names_in(pod.namespace))
+            for node, pod_name in zip(nodes, pod_names, strict=False):
                 pinned_pod = replace(pod, spec=pin_to_node(pod.spec, node.name))
-                api_state.create_pod(replacement_pod(pinned_pod, name), PodOrigin.DAEMON, admitted=True)
+                api_state.create_pod(
+                    replacement_pod(pinned_pod, pod_name), PodOrigin.DAEMON, is_admitted=True
+                )
 
 
 def start_daemon_pods(api_state: ApiState, daemon_set: DaemonSet, nodes: Sequence[Node]) -> None:
@@ -226,7 +247,7 @@ def daemon_pods(api_state: ApiState, nodes: Collection[str]) -> list[Pod]:
 
 def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMode.GONE) -> None:
     """Delete nodes or make them unreachable, and evict their pods."""
-    names = {node.name for node in nodes}
+    node_names = {node.name for node in nodes}
     if mode is FailMode.UNREACHABLE:
         for node in nodes:
             world.put(
@@ -235,21 +256,23 @@ def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMo
                     UNREACHABLE_NO_EXECUTE,
                 )
             )
-        evict_intolerant_pods(world, names, UNREACHABLE_NO_EXECUTE, ShutdownMode.STUCK)
-        staying = [
+        evict_intolerant_pods(world, node_names, UNREACHABLE_NO_EXECUTE, ShutdownMode.STUCK)
+        tolerating_pods = [
             p
-            for p in world.pods_on(names)
+            for p in world.pods_on(node_names)
             if not (p.is_terminating or is_daemon_set_pod(p) or is_static_pod(p))
         ]
-        for pod in staying:
+        for pod in tolerating_pods:
             world.put(replace(pod, status=replace(pod.status, conditions=_NOT_READY)))
-        if staying:
-            pods = format_names([pod.full_name for pod in staying])
-            world.notes.append(f"not replaced, because of a toleration for unreachable nodes: {pods}")
+        if tolerating_pods:
+            pod_names_text = format_names([pod.full_name for pod in tolerating_pods])
+            world.notes.append(
+                f"not replaced, because of a toleration for unreachable nodes: {pod_names_text}"
+            )
         return
-    for pod in world.pods_on([*names, ""]):
+    for pod in world.pods_on([*node_names, ""]):
         if is_daemon_set_pod(pod) or is_static_pod(pod):
-            if pod.spec.node_name or pinned_node(pod) in names:
+            if pod.spec.node_name or pinned_node(pod) in node_names:
                 world.delete_pod(pod)
         elif pod.spec.node_name:
             world.evict_pod(pod)

@@ -36,7 +36,7 @@ class PodCreation:
     Args:
         api_state: Holds the requests.
         session: The scheduler's cache.
-        start: Starts a pod on the node in its `spec.nodeName`.
+        start_on_node: Starts a pod on the node in its `spec.nodeName`.
 
     Attributes:
         schedulable: The created pods that have not entered the scheduling queue yet.
@@ -44,251 +44,276 @@ class PodCreation:
     """
 
     def __init__(
-        self, api_state: ApiState, session: Session, start: Callable[[TrackedPod, PodRecord], None]
+        self, api_state: ApiState, session: Session, start_on_node: Callable[[TrackedPod, PodRecord], None]
     ) -> None:
-        self._api_state, self._session, self._start_on_node = api_state, session, start
+        self._api_state, self._session, self._start_on_node = api_state, session, start_on_node
         self.schedulable: list[TrackedPod] = []
         self.hooks = PodHooks(api_state)
-        self._blocked_by_hook: dict[TrackedPod, None] = {}
-        self._over_quota: dict[str, list[TrackedPod]] = {}
-        self._delayed: dict[WorkloadKey, str] = {}
+        self._hook_blocked_pods: dict[TrackedPod, None] = {}
+        self._over_quota_pods: dict[str, list[TrackedPod]] = {}
+        self._quota_delay_reasons: dict[WorkloadKey, str] = {}
         self._quota_freed_by: dict[str, dict[WorkloadKey, None]] = {}
         """For each namespace, the workloads whose pods terminated while others waited for quota."""
-        self._rejected: list[TrackedPod] = []
+        self._rejected_pods: list[TrackedPod] = []
         self._waiting_replicas: dict[Key, TrackedPod] = {}
-        self._replicas: dict[WorkloadKey, deque[Key]] = {}
+        self._replica_keys_by_owner: dict[WorkloadKey, deque[Key]] = {}
         """For each ordered StatefulSet, its pods by ordinal, starting with the first that may not be ready."""
 
-    def on_write(self, old: Pod | None, new: Pod | None, pending: PodRecord | None) -> list[TrackedPod]:
+    def on_write(
+        self, old_pod: Pod | None, new_pod: Pod | None, pending_record: PodRecord | None
+    ) -> list[TrackedPod]:
         """Update quota usage for a changed or deleted pod, and return the requests that are worth retrying."""
-        pod, quotas, admit = old or new, self._session.quotas, self._session.admission.admit_existing
+        pod, quotas, admit_existing = (
+            old_pod or new_pod,
+            self._session.quotas,
+            self._session.admission.admit_existing,
+        )
         if pod is None:
             return []
         if quotas.quotas_in(pod.namespace):
-            if old is not None and uses_quota(old):
-                quotas.charge(admit(old) if pending is None else pending.pod, -1)
-            if new is not None and uses_quota(new):
-                quotas.charge(admit(new))
-            if new is None:
+            if old_pod is not None and uses_quota(old_pod):
+                quotas.charge(admit_existing(old_pod) if pending_record is None else pending_record.pod, -1)
+            if new_pod is not None and uses_quota(new_pod):
+                quotas.charge(admit_existing(new_pod))
+            if new_pod is None:
                 quotas.objects.release(pod)
-                if pod.namespace in self._over_quota:
+                if pod.namespace in self._over_quota_pods:
                     self._quota_freed_by.setdefault(pod.namespace, {})[self._api_state.workload_of(pod)] = (
                         None
                     )
         self._forget_replicas(pod)
-        held = self._take_blocked_by_hook() if new is None else ()
-        return [*self._over_quota.pop(pod.namespace, ()), *held, *self.next_replica(pod)]
+        hook_blocked_pods = self._take_blocked_by_hook() if new_pod is None else ()
+        return [*self._over_quota_pods.pop(pod.namespace, ()), *hook_blocked_pods, *self.next_replica(pod)]
 
     def _take_blocked_by_hook(self) -> list[TrackedPod]:
-        tasks, self._blocked_by_hook = list(self._blocked_by_hook), {}
-        return tasks
+        hook_blocked_pods, self._hook_blocked_pods = list(self._hook_blocked_pods), {}
+        return hook_blocked_pods
 
     def next_replica(self, pod: Pod) -> list[TrackedPod]:
         """Return the waiting pod of the same StatefulSet whose turn it is, if any."""
-        first = self._first_unready(pod) if self._waiting_replicas else None
-        tracked_pod = None if first is None else self._waiting_replicas.pop(pod_key(first), None)
+        first_unready_pod = self._first_unready_replica(pod) if self._waiting_replicas else None
+        tracked_pod = (
+            None
+            if first_unready_pod is None
+            else self._waiting_replicas.pop(pod_key(first_unready_pod), None)
+        )
         return [] if tracked_pod is None else [tracked_pod]
 
-    def create(self, new_pods: list[TrackedPod], retried: Iterable[TrackedPod] = ()) -> None:
+    def create(self, new_pods: list[TrackedPod], pods_to_retry: Iterable[TrackedPod] = ()) -> None:
         """Create as many of the requested pods as possible, in order."""
-        for tracked_pod in new_pods if self._replicas else ():
+        for tracked_pod in new_pods if self._replica_keys_by_owner else ():
             self._forget_replicas(tracked_pod.pod)
-        for tracked_pod in dict.fromkeys([*new_pods, *retried]):
+        for tracked_pod in dict.fromkeys([*new_pods, *pods_to_retry]):
             if self._api_state.tracked_by_key.get(tracked_pod.key) is not tracked_pod and tracked_pod.key[1]:
                 continue  # deleted in the meantime
             if tracked_pod.key in self._api_state.uncreated_pods:
-                self._create(tracked_pod)
+                self._create_pod(tracked_pod)
             elif not tracked_pod.placed:
                 self.schedulable.append(tracked_pod)
 
-    def _create(self, tracked_pod: TrackedPod) -> None:
-        api_state, session, record = self._api_state, self._session, tracked_pod.record
+    def _create_pod(self, tracked_pod: TrackedPod) -> None:
+        api_state, session, pod_record = self._api_state, self._session, tracked_pod.record
         pod = api_state.pod(tracked_pod.key)
         assert pod is not None
-        if record is None:
-            admitted = self._admit(pod, copied=api_state.uncreated_pods[tracked_pod.key])
-            if isinstance(admitted, AdmissionRejection):
-                self._reject(tracked_pod, pod, admitted)
+        if pod_record is None:
+            admitted_pod = self._admit_pod(pod, is_copy=api_state.uncreated_pods[tracked_pod.key])
+            if isinstance(admitted_pod, AdmissionRejection):
+                self._reject_pod(tracked_pod, pod, admitted_pod)
                 return
-            if (hooked := self._run_hooks(tracked_pod, pod, admitted)) is None:
+            if (pod_after_hooks := self._run_hooks(tracked_pod, pod, admitted_pod)) is None:
                 return
-            record = tracked_pod.record = session.cluster.add_pending(hooked)
+            pod_record = tracked_pod.record = session.cluster.add_pending(pod_after_hooks)
             if pod.spec.node_name and api_state.uncreated_pods[tracked_pod.key] and api_state.evictions:
-                self._rejected.append(
+                self._rejected_pods.append(
                     tracked_pod
                 )  # let the preemptor bind first, or the two would alternate forever
                 return
         tracked_pod.unblock()
-        if reason := (
-            self._earlier_replica(pod)
-            or session.quotas.block_reason(record.pod)
-            or session.quotas.admit_objects(record.pod, session.admission.context)
+        if block_reason := (
+            self._earlier_replica_block(pod)
+            or session.quotas.block_reason(pod_record.pod)
+            or session.quotas.admit_objects(pod_record.pod, session.admission.context)
         ):
-            self._block(tracked_pod, reason)
+            self._block_pod(tracked_pod, block_reason)
             return
         tracked_pod.kubelet_rejection = (
-            session.kubelet.rejection(record, session.cluster) if pod.spec.node_name else None
+            session.kubelet.rejection(pod_record, session.cluster) if pod.spec.node_name else None
         )
         if tracked_pod.kubelet_rejection is not None:
             tracked_pod.message = str(tracked_pod.kubelet_rejection)
-            self._rejected += [tracked_pod] if is_retried_after_rejection(pod) else []
+            self._rejected_pods += [tracked_pod] if is_retried_after_rejection(pod) else []
             return
         del api_state.uncreated_pods[tracked_pod.key]
-        session.quotas.charge(record.pod)
+        session.quotas.charge(pod_record.pod)
         if pod.spec.pod_group:
-            GroupMembers.for_cluster(session.cluster).add_queued_pod(record)
+            GroupMembers.for_cluster(session.cluster).add_queued_pod(pod_record)
         if pod.spec.node_name:
-            self._start_on_node(tracked_pod, record)
+            self._start_on_node(tracked_pod, pod_record)
         else:
             self.schedulable.append(tracked_pod)
 
-    def _run_hooks(self, task: TrackedPod, pod: Pod, admitted: AdmittedPod) -> AdmittedPod | None:
+    def _run_hooks(self, tracked_pod: TrackedPod, pod: Pod, admitted_pod: AdmittedPod) -> AdmittedPod | None:
         """Return the pod with the hooks' changes, or None if it is blocked."""
-        if not self.hooks.selects(admitted) or (
-            self._api_state.uncreated_pods[task.key] and _is_put_back(pod)
+        if not self.hooks.selects(admitted_pod) or (
+            self._api_state.uncreated_pods[tracked_pod.key] and _is_put_back(pod)
         ):
-            return admitted
-        if reason := self._earlier_replica(pod):  # no hook sees a pod before its turn
-            self._block(task, reason)
+            return admitted_pod
+        if block_reason := self._earlier_replica_block(pod):  # no hook sees a pod before its turn
+            self._block_pod(tracked_pod, block_reason)
             return None
-        if isinstance(result := self.hooks.admit(admitted), BlockReason):
-            task.block(result)
-            self._blocked_by_hook[task] = None
+        if isinstance(hook_result := self.hooks.admit(admitted_pod), BlockReason):
+            tracked_pod.block(hook_result)
+            self._hook_blocked_pods[tracked_pod] = None
             return None
-        return result
+        return hook_result
 
-    def _block(self, task: TrackedPod, reason: BlockReason) -> None:
+    def _block_pod(self, tracked_pod: TrackedPod, block_reason: BlockReason) -> None:
         """Keep a pod from being created, and remember when to retry it."""
-        task.block(reason)
-        if reason.code == BlockCode.EARLIER_REPLICA:
-            self._waiting_replicas[task.key] = task
-        elif reason.code == BlockCode.QUOTA:
-            self._over_quota.setdefault(task.key[0], []).append(task)
-            if task.origin is PodOrigin.NEW:
-                self._delayed.setdefault(task.workload, reason.text)
+        tracked_pod.block(block_reason)
+        if block_reason.code == BlockCode.EARLIER_REPLICA:
+            self._waiting_replicas[tracked_pod.key] = tracked_pod
+        elif block_reason.code == BlockCode.QUOTA:
+            self._over_quota_pods.setdefault(tracked_pod.key[0], []).append(tracked_pod)
+            if tracked_pod.origin is PodOrigin.NEW:
+                self._quota_delay_reasons.setdefault(tracked_pod.workload, block_reason.text)
 
-    def _reject(self, task: TrackedPod, pod: Pod, invalid: AdmissionRejection) -> None:
+    def _reject_pod(self, tracked_pod: TrackedPod, pod: Pod, admission_rejection: AdmissionRejection) -> None:
         """Record that the API server rejects a pod. It is not retried."""
-        policy = _rejecting_object(pod, invalid, self._session.admission.context)
-        if self._api_state.uncreated_pods[task.key]:  # a copy, so the input itself is valid
-            text = f"admission, which now rejects its spec ({invalid})"
-            task.blocked = BlockReason(Stage.CREATE, BlockCode.ADMISSION, policy, text)
+        rejecting_object = _rejecting_object(pod, admission_rejection, self._session.admission.context)
+        if self._api_state.uncreated_pods[tracked_pod.key]:  # a copy, so the input itself is valid
+            wait_text = f"admission, which now rejects its spec ({admission_rejection})"
+            tracked_pod.blocked = BlockReason(Stage.CREATE, BlockCode.ADMISSION, rejecting_object, wait_text)
             return
-        task.outcome, task.message, task.invalid_field = Outcome.INVALID, str(invalid), invalid.errors[0].path
-        stage = Stage.APPLY if policy is None else Stage.CREATE
-        task.blocked = self._earlier_replica(pod) or BlockReason(
-            stage, BlockCode.INVALID, policy or task.workload, task.message
+        tracked_pod.outcome, tracked_pod.message, tracked_pod.invalid_field = (
+            Outcome.INVALID,
+            str(admission_rejection),
+            admission_rejection.errors[0].path,
+        )
+        stage = Stage.APPLY if rejecting_object is None else Stage.CREATE
+        tracked_pod.blocked = self._earlier_replica_block(pod) or BlockReason(
+            stage, BlockCode.INVALID, rejecting_object or tracked_pod.workload, tracked_pod.message
         )
 
-    def _admit(self, pod: Pod, *, copied: bool) -> AdmittedPod | AdmissionRejection:
+    def _admit_pod(self, pod: Pod, *, is_copy: bool) -> AdmittedPod | AdmissionRejection:
         session = self._session
-        is_new_copy = copied and not _is_put_back(pod)
-        new = (
+        is_new_copy = is_copy and not _is_put_back(pod)
+        new_pod = (
             readmit(pod, controller_template_spec(pod, self._api_state.find), session.admission.context)
             if is_new_copy
             else pod
         )
-        return new if isinstance(new, AdmissionRejection) else session.admit(new, existing=copied)
+        return (
+            new_pod if isinstance(new_pod, AdmissionRejection) else session.admit(new_pod, existing=is_copy)
+        )
 
     def on_idle(self) -> bool:
         """Retry the pods that a kubelet, a StatefulSet or a hook holds back. Return whether one was created."""
-        rejected, self._rejected = self._rejected, []
-        waiting, self._waiting_replicas = (
+        rejected_pods, self._rejected_pods = self._rejected_pods, []
+        waiting_pods, self._waiting_replicas = (
             [*self._waiting_replicas.values(), *self._take_blocked_by_hook()],
             {},
         )
-        self.create([], [*rejected, *waiting])
-        return bool(self.schedulable) or any(tracked_pod.placed for tracked_pod in (*rejected, *waiting))
+        self.create([], [*rejected_pods, *waiting_pods])
+        return bool(self.schedulable) or any(
+            tracked_pod.placed for tracked_pod in (*rejected_pods, *waiting_pods)
+        )
 
     def release_held(self) -> None:
         """Create the pods that the hooks' controllers release without waiting for the scheduler."""
-        while self._blocked_by_hook:
+        while self._hook_blocked_pods:
             self.hooks.run_until_idle()
-            self.create([], tasks := self._take_blocked_by_hook())
-            if len(self._blocked_by_hook) == len(tasks):
+            self.create([], hook_blocked_pods := self._take_blocked_by_hook())
+            if len(self._hook_blocked_pods) == len(hook_blocked_pods):
                 return
 
     @property
     def notes(self) -> list[str]:
         """Remarks on workloads that a quota delayed but did not block."""
-        blocked = {
-            tracked_pod.workload for tracked_pods in self._over_quota.values() for tracked_pod in tracked_pods
+        blocked_workloads = {
+            tracked_pod.workload
+            for tracked_pods in self._over_quota_pods.values()
+            for tracked_pod in tracked_pods
         }
         return [
-            f"{workload} is delayed, but not blocked, by {reason}: {self._quota_wait_text(workload)}"
-            for workload, reason in self._delayed.items()
-            if workload not in blocked
+            f"{workload} is delayed, but not blocked, by {block_reason}: {self._quota_wait_text(workload)}"
+            for workload, block_reason in self._quota_delay_reasons.items()
+            if workload not in blocked_workloads
         ]
 
     def _quota_wait_text(self, workload: WorkloadKey) -> str:
-        owners = list(self._quota_freed_by.get(workload.namespace, ()))
-        if owners == [workload]:
+        quota_freeing_owners = list(self._quota_freed_by.get(workload.namespace, ()))
+        if quota_freeing_owners == [workload]:
             return "new pods wait until its own old pods have terminated. No action is needed"
-        pods = (
-            f"pods of {format_names(list(map(str, owners)))} have terminated" if owners else "quota is free"
+        wait_condition = (
+            f"pods of {format_names(list(map(str, quota_freeing_owners)))} have terminated"
+            if quota_freeing_owners
+            else "quota is free"
         )
-        return f"new pods wait until {pods}. Raise the quota to avoid the wait"
+        return f"new pods wait until {wait_condition}. Raise the quota to avoid the wait"
 
-    def _earlier_replica(self, pod: Pod) -> BlockReason | None:
+    def _earlier_replica_block(self, pod: Pod) -> BlockReason | None:
         """Name the pod that must become ready first under `podManagementPolicy: OrderedReady`, if any."""
-        first = self._first_unready(pod)
-        if first is None or pod_ordinal(first.name) >= pod_ordinal(pod.name):
+        first_unready_pod = self._first_unready_replica(pod)
+        if first_unready_pod is None or pod_ordinal(first_unready_pod.name) >= pod_ordinal(pod.name):
             return None
-        key, text = pod_key(first), first.name
-        if first.spec.node_name and key not in self._api_state.uncreated_pods:
-            text += f", which is {'terminating' if first.is_terminating else 'not ready'}"
-        return BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, WorkloadKey("Pod", *key), text)
+        key, wait_text = pod_key(first_unready_pod), first_unready_pod.name
+        if first_unready_pod.spec.node_name and key not in self._api_state.uncreated_pods:
+            wait_text += f", which is {'terminating' if first_unready_pod.is_terminating else 'not ready'}"
+        return BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, WorkloadKey("Pod", *key), wait_text)
 
-    def _first_unready(self, pod: Pod) -> Pod | None:
+    def _first_unready_replica(self, pod: Pod) -> Pod | None:
         api_state, owner = self._api_state, self._ordered_stateful_set(pod)
         if owner is None:
             return None
-        if (key := workload_key(owner)) not in self._replicas:
-            keys = [
+        if (key := workload_key(owner)) not in self._replica_keys_by_owner:
+            replica_keys = [
                 pod_key(p)
                 for p in api_state.descendant_pods(key)
                 if pod_ordinal(p.name) in desired_ordinals(owner)
             ]
-            self._replicas[key] = deque(sorted(keys, key=lambda k: pod_ordinal(k[1])))
-        replicas = self._replicas[key]
+            self._replica_keys_by_owner[key] = deque(sorted(replica_keys, key=lambda k: pod_ordinal(k[1])))
+        replicas = self._replica_keys_by_owner[key]
         while replicas:
-            first = api_state.pod(replicas[0])
-            if first and (
-                replicas[0] in api_state.uncreated_pods or not (first.spec.node_name and is_ready(first))
+            first_unready_pod = api_state.pod(replicas[0])
+            if first_unready_pod and (
+                replicas[0] in api_state.uncreated_pods
+                or not (first_unready_pod.spec.node_name and is_ready(first_unready_pod))
             ):
-                return first
+                return first_unready_pod
             replicas.popleft()
         return None
 
     def _forget_replicas(self, pod: Pod) -> None:
-        if self._replicas and (owner := self._ordered_stateful_set(pod)) is not None:
-            self._replicas.pop(workload_key(owner), None)
+        if self._replica_keys_by_owner and (owner := self._ordered_stateful_set(pod)) is not None:
+            self._replica_keys_by_owner.pop(workload_key(owner), None)
 
     def _ordered_stateful_set(self, pod: Pod) -> StatefulSet | None:
-        for reference in pod.metadata.owner_references:
-            if reference.kind == "StatefulSet" and reference.controller:
-                owner = self._api_state.find(StatefulSet, reference.name, pod.namespace)
+        for owner_reference in pod.metadata.owner_references:
+            if owner_reference.kind == "StatefulSet" and owner_reference.controller:
+                owner = self._api_state.find(StatefulSet, owner_reference.name, pod.namespace)
                 return owner if owner is not None and creates_in_order(owner) else None
         return None
 
 
-def _is_put_back(copy: Pod) -> bool:
+def _is_put_back(pod_copy: Pod) -> bool:
     """Return whether a copy is the same pod, put back by a transaction. Only those have a creation time."""
-    return bool(copy.metadata.creation_timestamp)
+    return bool(pod_copy.metadata.creation_timestamp)
 
 
-def _rejecting_object(pod: Pod, invalid: AdmissionRejection, context: AdmissionContext) -> WorkloadKey | None:
+def _rejecting_object(
+    pod: Pod, admission_rejection: AdmissionRejection, context: AdmissionContext
+) -> WorkloadKey | None:
     """Return the class or LimitRange because of which admission rejects a pod, or None if validation does."""
-    path, ranges = invalid.errors[0].path, context.limit_ranges.get(pod.namespace, ())
-    if path == "spec.priorityClassName":
+    field_path, limit_ranges = admission_rejection.errors[0].path, context.limit_ranges.get(pod.namespace, ())
+    if field_path == "spec.priorityClassName":
         return WorkloadKey("PriorityClass", "", pod.spec.priority_class_name)
-    if path == "spec.runtimeClassName":
+    if field_path == "spec.runtimeClassName":
         return WorkloadKey("RuntimeClass", "", pod.spec.runtime_class_name or "")
-    if path or not ranges:
+    if field_path or not limit_ranges:
         return None
-    spec = apply_limit_ranges(default_pod_spec(pod.spec), ranges)
-    violated = next((r for r in ranges if limit_range_problems(spec, [r])), ranges[0])
-    return WorkloadKey("LimitRange", pod.namespace, violated.name)
+    spec = apply_limit_ranges(default_pod_spec(pod.spec), limit_ranges)
+    violated_limit_range = next((r for r in limit_ranges if limit_range_problems(spec, [r])), limit_ranges[0])
+    return WorkloadKey("LimitRange", pod.namespace, violated_limit_range.name)
 
 
 def uses_quota(pod: Pod) -> bool:

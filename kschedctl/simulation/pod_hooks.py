@@ -39,7 +39,7 @@ class PodHooks:
     """The hooks of one simulation, in the order in which they act."""
 
     def __init__(self, world: ApiState, hooks: Iterable[PodHook] = ()) -> None:
-        self._world, self._hooks = world, list(hooks)
+        self._api_state, self._hooks = world, list(hooks)
 
     def selects(self, pod: AdmittedPod) -> bool:
         """Return whether any hook applies to a pod."""
@@ -47,17 +47,23 @@ class PodHooks:
 
     def admit(self, pod: AdmittedPod) -> AdmittedPod | BlockReason:
         """Return the pod with the hooks' changes, or the first refusal or hold. Its text names the blocker."""
-        session = self._world.session
+        session = self._api_state.session
         assert session is not None
-        original = current = to_api_pod(pod)
+        original_pod = current_pod = to_api_pod(pod)
         for hook in self._hooks:
-            result = hook.admit_pod(current, self._world) if hook.selects(current.metadata) else current
-            if isinstance(result, BlockReason):
-                return _naming_blocker(result, result.blocker or type(hook).__name__)
-            current = result
-        if current is original:
+            hook_result = (
+                hook.admit_pod(current_pod, self._api_state)
+                if hook.selects(current_pod.metadata)
+                else current_pod
+            )
+            if isinstance(hook_result, BlockReason):
+                return _with_blocker_in_text(hook_result, hook_result.blocker or type(hook).__name__)
+            current_pod = hook_result
+        if current_pod is original_pod:
             return pod
-        return replace(session.admission.admit_existing(current), source=pod.source, mutations=pod.mutations)
+        return replace(
+            session.admission.admit_existing(current_pod), source=pod.source, mutations=pod.mutations
+        )
 
     def run_until_idle(self) -> None:
         """Let the hooks' controllers act without the scheduler, so that they can release the pods that they hold.
@@ -67,13 +73,13 @@ class PodHooks:
         """
         for _ in range(_MAX_ROUNDS):
             for hook in self._hooks:
-                hook.reconcile(self._world)
-            if not sum(hook.on_idle(self._world) for hook in self._hooks):
+                hook.reconcile(self._api_state)
+            if not sum(hook.on_idle(self._api_state) for hook in self._hooks):
                 return
         raise EndlessError(f"the controllers are still changing the cluster after {_MAX_ROUNDS} rounds")
 
 
-def _naming_blocker(reason: BlockReason, blocker: object) -> BlockReason:
+def _with_blocker_in_text(reason: BlockReason, blocker: object) -> BlockReason:
     if reason.stage is Stage.HOLD:
         return replace(reason, text=f"held by {blocker}: {reason.text}")
     return replace(reason, text=f"admission by {blocker}, which rejects it ({reason.text})")

@@ -59,17 +59,23 @@ def sync_unbound_claim(
         claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
     if storage_class.volume_binding_mode == "WaitForFirstConsumer" and not claim.spec.volume_name:
         return claim, None
-    available = store.index(PersistentVolume, _BY_PHASE)["Available"].values()
-    if matching := [volume for volume in available if _check_volume_satisfy_claim(volume, claim)]:
-        volume = min(matching, key=lambda v: (v.spec.claim_ref is None, volume_capacity(v).nano, v.name))
+    available_volumes = store.index(PersistentVolume, _BY_PHASE)["Available"].values()
+    if matching_volumes := [
+        volume for volume in available_volumes if _check_volume_satisfy_claim(volume, claim)
+    ]:
+        volume = min(
+            matching_volumes, key=lambda v: (v.spec.claim_ref is None, volume_capacity(v).nano, v.name)
+        )
         spec = replace(volume.spec, claim_ref=_claim_ref(claim))
         return _bind_claim(claim, volume), replace(
             volume, spec=spec, status=PersistentVolumeStatus(phase="Bound")
         )
     if not provision or claim.spec.volume_name or storage_class.provisioner in ("", NO_PROVISIONER):
         return claim, None
-    terms = [[(e.key, e.values) for e in t.match_label_expressions] for t in storage_class.allowed_topologies]
-    volume = _provision_volume(claim, storage_class, terms)
+    topology_terms = [
+        [(e.key, e.values) for e in t.match_label_expressions] for t in storage_class.allowed_topologies
+    ]
+    volume = _provision_volume(claim, storage_class, topology_terms)
     return _bind_claim(claim, volume), volume
 
 
@@ -97,45 +103,66 @@ def _check_volume_satisfy_claim(volume: PersistentVolume, claim: PersistentVolum
 
 def is_claim_unchanged(store: Store, claim: PersistentVolumeClaim) -> bool:
     """Return whether applying a PVC changes nothing, because it is already bound or pending with the same request."""
-    old = store.find(PersistentVolumeClaim, claim.name, claim.namespace)
-    if old is None or old.spec.volume_name:
-        return old is not None and claim.spec.volume_name in ("", old.spec.volume_name)
-    defaulted = [name for name in ("storage_class_name", "volume_mode") if getattr(claim.spec, name) is None]
-    return replace(claim.spec, **{name: getattr(old.spec, name) for name in defaulted}) == old.spec
+    old_claim = store.find(PersistentVolumeClaim, claim.name, claim.namespace)
+    if old_claim is None or old_claim.spec.volume_name:
+        return old_claim is not None and claim.spec.volume_name in ("", old_claim.spec.volume_name)
+    defaulted_fields = [
+        field_name
+        for field_name in ("storage_class_name", "volume_mode")
+        if getattr(claim.spec, field_name) is None
+    ]
+    return (
+        replace(
+            claim.spec, **{field_name: getattr(old_claim.spec, field_name) for field_name in defaulted_fields}
+        )
+        == old_claim.spec
+    )
 
 
 def assumed_volume_objects(store: Store, cluster: ClusterState) -> Iterator[TopLevel]:
     """Yield the volumes and PVCs that result from the bindings which the scheduler has assumed."""
-    storage = cluster.known_extension(ClusterStorage)
-    if storage is None:
+    cluster_storage = cluster.known_extension(ClusterStorage)
+    if cluster_storage is None:
         return
-    for name, reference in storage.assumed.claim_by_volume.items():
-        claim, volume = storage.catalog.claims[reference.key], storage.catalog.volumes[name]
+    for name, claim_reference in cluster_storage.assumed.claim_by_volume.items():
+        claim, volume = (
+            cluster_storage.catalog.claims[claim_reference.key],
+            cluster_storage.catalog.volumes[name],
+        )
         yield replace(volume, spec=replace(volume.spec, claim_ref=_claim_ref(claim)))
         yield _bind_claim(claim, volume)
-    for key, name in storage.assumed.node_by_claim.items():
-        claim, node = storage.catalog.claims[key], cluster.nodes.objects[cluster.nodes.row_of[name]]
+    for claim_key, name in cluster_storage.assumed.node_by_claim.items():
+        claim, node = (
+            cluster_storage.catalog.claims[claim_key],
+            cluster.nodes.objects[cluster.nodes.row_of[name]],
+        )
         storage_class = resolve_storage_class(store, claim) or StorageClass()
         labels = node.metadata.labels
-        term = [
+        topology_term = [
             (k, (labels[k],)) for k in _topology_keys(store, node, storage_class.provisioner) if k in labels
         ]
-        volume = _provision_volume(claim, storage_class, [term] if term else [])
+        volume = _provision_volume(claim, storage_class, [topology_term] if topology_term else [])
         yield volume
         yield _bind_claim(claim, volume)
 
 
 def resolve_storage_class(store: Store, claim: PersistentVolumeClaim) -> StorageClass | None:
     """Return the StorageClass of a PVC, or the default class if it names none."""
-    name = claim.metadata.annotations.get(CLASS_ANNOTATION, claim.spec.storage_class_name)
-    if name is not None:
-        return store.find(StorageClass, name)
-    defaults = [
-        c for c in store.all(StorageClass) if c.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true"
+    class_name = claim.metadata.annotations.get(CLASS_ANNOTATION, claim.spec.storage_class_name)
+    if class_name is not None:
+        return store.find(StorageClass, class_name)
+    default_classes = [
+        storage_class
+        for storage_class in store.all(StorageClass)
+        if storage_class.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true"
     ]
     # Like upstream GetDefaultClass, prefer the newest default class, then the first by name.
-    defaults.sort(key=lambda c: c.name)
-    return max(defaults, key=lambda c: c.metadata.creation_timestamp or "", default=None)
+    default_classes.sort(key=lambda storage_class: storage_class.name)
+    return max(
+        default_classes,
+        key=lambda storage_class: storage_class.metadata.creation_timestamp or "",
+        default=None,
+    )
 
 
 def _topology_keys(store: Store, node: Node, driver: str) -> Sequence[str]:
@@ -152,18 +179,24 @@ def _provision_volume(
     storage_class: StorageClass,
     topology: Iterable[Iterable[tuple[str, tuple[str, ...]]]],
 ) -> PersistentVolume:
-    name = f"pvc-{claim.namespace}-{claim.name}"
-    terms = tuple(
+    volume_name = f"pvc-{claim.namespace}-{claim.name}"
+    topology_terms = tuple(
         NodeSelectorTerm(
-            match_expressions=tuple(NodeSelectorRequirement(key=k, operator="In", values=v) for k, v in term)
+            match_expressions=tuple(
+                NodeSelectorRequirement(key=k, operator="In", values=v) for k, v in topology_term
+            )
         )
-        for term in topology
+        for topology_term in topology
     )
-    affinity = VolumeNodeAffinity(required=NodeSelector(node_selector_terms=terms)) if terms else None
+    affinity = (
+        VolumeNodeAffinity(required=NodeSelector(node_selector_terms=topology_terms))
+        if topology_terms
+        else None
+    )
     return PersistentVolume(
         api_version="v1",
         kind="PersistentVolume",
-        metadata=ObjectMeta(name=name),
+        metadata=ObjectMeta(name=volume_name),
         spec=PersistentVolumeSpec(
             capacity=claim.spec.resources.requests,
             access_modes=claim.spec.access_modes,
@@ -171,7 +204,7 @@ def _provision_volume(
             storage_class_name=storage_class.name,
             volume_mode=claim.spec.volume_mode,
             node_affinity=affinity,
-            csi=CsiPersistentVolumeSource(driver=storage_class.provisioner, volume_handle=name),
+            csi=CsiPersistentVolumeSource(driver=storage_class.provisioner, volume_handle=volume_name),
         ),
         status=PersistentVolumeStatus(phase="Bound"),
     )

@@ -32,69 +32,78 @@ class QuotaLedger:
 
     Args:
         cluster: The scheduler's cache, which holds the quotas and the undo journal.
-        loaded: The pods that the quotas' `status.used` refers to.
+        loaded_records: The pods that the quotas' `status.used` refers to.
         objects: The other objects that it refers to, if the cache already holds newer ones.
     """
 
     def __init__(
-        self, cluster: ClusterState, loaded: Sequence[PodRecord], objects: ObjectStore | None = None
+        self, cluster: ClusterState, loaded_records: Sequence[PodRecord], objects: ObjectStore | None = None
     ) -> None:
         self.objects = NewObjectAdmitter(cluster, objects or cluster.objects)
-        self._cluster, self._loaded = cluster, loaded
-        self._objects: object = None
-        self._quotas: dict[str, list[ResourceQuota]] = {}
-        self._changes: dict[str, list[tuple[AdmittedPod, int]]] = {}
-        self._totals: dict[str, tuple[ResourceQuota, list[_Usage]]] = {}
+        self._cluster, self._loaded_records = cluster, loaded_records
+        self._indexed_object_store: object = None
+        self._quotas_by_namespace: dict[str, list[ResourceQuota]] = {}
+        self._charges_by_namespace: dict[str, list[tuple[AdmittedPod, int]]] = {}
+        self._running_totals_by_quota: dict[str, tuple[ResourceQuota, list[_Usage]]] = {}
         """For each quota, the usage after each of the first changes in its namespace."""
 
     def quotas_in(self, namespace: str) -> Sequence[ResourceQuota]:
         """Return the quotas of a namespace."""
-        if self._objects is not self._cluster.objects:
-            self._objects, self._quotas = self._cluster.objects, {}
+        if self._indexed_object_store is not self._cluster.objects:
+            self._indexed_object_store, self._quotas_by_namespace = self._cluster.objects, {}
             for quota in self._cluster.objects.all(ResourceQuota).values():
-                self._quotas.setdefault(quota.namespace, []).append(quota)
-        return self._quotas.get(namespace, ())
+                self._quotas_by_namespace.setdefault(quota.namespace, []).append(quota)
+        return self._quotas_by_namespace.get(namespace, ())
 
-    def charge(self, pod: AdmittedPod, count: int = 1) -> None:
+    def charge(self, pod: AdmittedPod, pod_count: int = 1) -> None:
         """Count a new pod, or with a negative number stop counting a deleted one."""
         if self.quotas_in(pod.namespace):
-            self._changes.setdefault(pod.namespace, []).append((pod, count))
-            self._cluster.journal.record(lambda: self._undo(pod.namespace), visible_to_plugins=False)
+            self._charges_by_namespace.setdefault(pod.namespace, []).append((pod, pod_count))
+            self._cluster.journal.record(
+                lambda: self._undo_last_charge(pod.namespace), visible_to_plugins=False
+            )
 
     def recount(self, namespace: str, pods: Iterable[AdmittedPod]) -> None:
         """Count exactly these pods. Usage is not tracked while a namespace has no quota."""
-        counted = [
+        charged_pods = [
             *((pod, 1) for pod in self._loaded_pods.get(namespace, ())),
-            *self._changes.get(namespace, ()),
+            *self._charges_by_namespace.get(namespace, ()),
         ]
-        for pod, count in (*counted, *((pod, -1) for pod in pods)):
-            self.charge(pod, -count)
+        for pod, pod_count in (*charged_pods, *((pod, -1) for pod in pods)):
+            self.charge(pod, -pod_count)
 
-    def _undo(self, namespace: str) -> None:
-        changes = self._changes[namespace]
-        changes.pop()
+    def _undo_last_charge(self, namespace: str) -> None:
+        namespace_charges = self._charges_by_namespace[namespace]
+        namespace_charges.pop()
         for quota in self.quotas_in(namespace):
-            if quota.full_name in self._totals:
-                del self._totals[quota.full_name][1][len(changes) + 1 :]
+            if quota.full_name in self._running_totals_by_quota:
+                del self._running_totals_by_quota[quota.full_name][1][len(namespace_charges) + 1 :]
 
     def used(self, quota: ResourceQuota) -> _Usage:
         """Return the current usage. `status.used` also covers pods that are missing from the input."""
-        cached_quota, totals = self._totals.get(quota.full_name, (None, []))
+        cached_quota, running_totals = self._running_totals_by_quota.get(quota.full_name, (None, []))
         if cached_quota is not quota:
             loaded_usage = total_usage(quota, self._loaded_pods.get(quota.namespace, ()))
-            totals = [
+            running_totals = [
                 {
-                    name: max(loaded_usage[name], parse_quantity(quota.status.used.get(name, "0")))
-                    for name in loaded_usage
+                    resource_name: max(
+                        loaded_usage[resource_name], parse_quantity(quota.status.used.get(resource_name, "0"))
+                    )
+                    for resource_name in loaded_usage
                 }
             ]
-            self._totals[quota.full_name] = quota, totals
-        for pod, count in self._changes.get(quota.namespace, [])[len(totals) - 1 :]:
-            usage = total_usage(quota, [pod] * abs(count))
-            totals.append(
-                {n: used + usage[n] if count > 0 else used - usage[n] for n, used in totals[-1].items()}
+            self._running_totals_by_quota[quota.full_name] = quota, running_totals
+        for pod, pod_count in self._charges_by_namespace.get(quota.namespace, [])[len(running_totals) - 1 :]:
+            charged_usage = total_usage(quota, [pod] * abs(pod_count))
+            running_totals.append(
+                {
+                    resource: used_amount + charged_usage[resource]
+                    if pod_count > 0
+                    else used_amount - charged_usage[resource]
+                    for resource, used_amount in running_totals[-1].items()
+                }
             )
-        return totals[-1]
+        return running_totals[-1]
 
     def rejection(self, pod: AdmittedPod) -> str:
         """Describe what a pod needs before the API server accepts it. Return "" if it is accepted."""
@@ -107,34 +116,42 @@ class QuotaLedger:
             if not matches_scopes(quota, pod):
                 continue
             for resource, container in missing_required_resources(quota, pod.spec):
-                text = f"{resource} in container {container}, which ResourceQuota {quota.full_name} requires"
-                return _over_quota(quota.namespace, quota.name, text)
+                reason_text = (
+                    f"{resource} in container {container}, which ResourceQuota {quota.full_name} requires"
+                )
+                return _over_quota(quota.namespace, quota.name, reason_text)
             if (
-                short := first_exceeded_entry(quota, self.used(quota), total_usage(quota, [pod]))
+                shortfall := first_exceeded_entry(quota, self.used(quota), total_usage(quota, [pod]))
             ) is not None:
-                limit, used, requested = short.formatted_amounts
-                amounts = f"{short.name}: {used} of {limit} used, {requested} requested"
+                hard_limit, used_amount, requested_amount = shortfall.formatted_amounts
+                amounts_text = (
+                    f"{shortfall.name}: {used_amount} of {hard_limit} used, {requested_amount} requested"
+                )
                 return _over_quota(
-                    quota.namespace, quota.name, f"ResourceQuota {quota.full_name} ({amounts})"
+                    quota.namespace, quota.name, f"ResourceQuota {quota.full_name} ({amounts_text})"
                 )
         return None
 
     def exceeded_limits(self, pods: Sequence[tuple[AdmittedPod, int]]) -> list[ExceededLimit]:
         """Return every limit that creating each pod the given number of times would exceed."""
-        limits = []
+        exceeded_limits = []
         for namespace in sorted({pod.namespace for pod, _ in pods}):
             for quota in self.quotas_in(namespace):
-                usages = [
-                    (total_usage(quota, [pod]), count) for pod, count in pods if pod.namespace == namespace
+                usage_per_pod = [
+                    (total_usage(quota, [pod]), pod_count)
+                    for pod, pod_count in pods
+                    if pod.namespace == namespace
                 ]
-                for name, used in self.used(quota).items():
-                    hard, requested = (
-                        parse_quantity(quota.spec.hard[name]),
-                        sum((_multiply(u[name], n) for u, n in usages), ZERO),
+                for resource_name, used_amount in self.used(quota).items():
+                    hard_limit, requested_amount = (
+                        parse_quantity(quota.spec.hard[resource_name]),
+                        sum((_multiply(u[resource_name], n) for u, n in usage_per_pod), ZERO),
                     )
-                    if requested != ZERO and used + requested > hard:
-                        limits.append((quota, QuotaShortage(name, hard, used, requested)))
-        return limits
+                    if requested_amount != ZERO and used_amount + requested_amount > hard_limit:
+                        exceeded_limits.append(
+                            (quota, QuotaShortage(resource_name, hard_limit, used_amount, requested_amount))
+                        )
+        return exceeded_limits
 
     def admit_objects(self, pod: AdmittedPod, context: AdmissionContext) -> BlockReason | None:
         """Count the new PVCs and ReplicaSet that a pod needs, unless one is rejected."""
@@ -145,34 +162,43 @@ class QuotaLedger:
         limit_range = WorkloadKey("LimitRange", pod.namespace, rejection.name)
         return BlockReason(Stage.CREATE, BlockCode.ADMISSION, limit_range, rejection.text)
 
-    def max_sets(self, pods: Sequence[AdmittedPod], limit: int) -> int:
+    def max_sets(self, pods: Sequence[AdmittedPod], set_limit: int) -> int:
         """Return how many times a set of pods can be created, up to a limit."""
         if any(map(self.block_reason, pods)):
             return 0
         for namespace in {pod.namespace for pod in pods}:
             for quota in self.quotas_in(namespace):
-                used = self.used(quota)
-                for name, usage in total_usage(quota, (p for p in pods if p.namespace == namespace)).items():
-                    if usage > ZERO:
-                        limit = min(
-                            limit, (parse_quantity(quota.spec.hard[name]) - used[name]).nano // usage.nano
+                used_by_resource = self.used(quota)
+                for resource_name, usage_per_set in total_usage(
+                    quota, (p for p in pods if p.namespace == namespace)
+                ).items():
+                    if usage_per_set > ZERO:
+                        set_limit = min(
+                            set_limit,
+                            (
+                                parse_quantity(quota.spec.hard[resource_name])
+                                - used_by_resource[resource_name]
+                            ).nano
+                            // usage_per_set.nano,
                         )
-        return limit
+        return set_limit
 
     @cached_property
     def _loaded_pods(self) -> dict[str, Iterable[AdmittedPod]]:
-        pods: dict[str, list[AdmittedPod]] = {}
-        for record in self._loaded:
-            pods.setdefault(record.namespace, []).append(record.pod)
-        return dict(pods)
+        pods_by_namespace: dict[str, list[AdmittedPod]] = {}
+        for pod_record in self._loaded_records:
+            pods_by_namespace.setdefault(pod_record.namespace, []).append(pod_record.pod)
+        return dict(pods_by_namespace)
 
 
-def _over_quota(namespace: str, name: str, text: str) -> BlockReason:
-    return BlockReason(Stage.CREATE, BlockCode.QUOTA, WorkloadKey("ResourceQuota", namespace, name), text)
+def _over_quota(namespace: str, quota_name: str, reason_text: str) -> BlockReason:
+    return BlockReason(
+        Stage.CREATE, BlockCode.QUOTA, WorkloadKey("ResourceQuota", namespace, quota_name), reason_text
+    )
 
 
-def _multiply(quantity: Quantity, count: int) -> Quantity:
+def _multiply(quantity: Quantity, multiplier: int) -> Quantity:
     """Multiply by doubling, because addition keeps the quantity's decimal or binary units."""
-    if count < 2:
-        return quantity if count else ZERO
-    return _multiply(quantity + quantity, count // 2) + _multiply(quantity, count % 2)
+    if multiplier < 2:
+        return quantity if multiplier else ZERO
+    return _multiply(quantity + quantity, multiplier // 2) + _multiply(quantity, multiplier % 2)

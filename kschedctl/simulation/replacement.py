@@ -50,31 +50,38 @@ def replacement_for(store: Store, deletion: Deletion, *, is_deleted: bool) -> Po
         return _replacement_daemon_pod(store, pod, owner.name) if is_deleted else None
     if not is_deleted if is_replaced_after_termination(pod, store.find) else pod.is_terminating:
         return None
-    name = pod.name
+    replacement_name = pod.name
     if not is_deleted:
-        base = name if deletion.tracked_pod is None else deletion.tracked_pod.pod.name
-        first_suffix = 1 if name == base else int(name.rpartition("-")[2]) + 1
-        name = next(
-            f"{base}-{n}" for n in count(first_suffix) if store.pod((pod.namespace, f"{base}-{n}")) is None
+        base_name = replacement_name if deletion.tracked_pod is None else deletion.tracked_pod.pod.name
+        first_suffix = 1 if replacement_name == base_name else int(replacement_name.rpartition("-")[2]) + 1
+        replacement_name = next(
+            f"{base_name}-{n}"
+            for n in count(first_suffix)
+            if store.pod((pod.namespace, f"{base_name}-{n}")) is None
         )
-    return replacement_pod(pod, name, template_node_name(pod, store.find))
+    return replacement_pod(pod, replacement_name, template_node_name(pod, store.find))
 
 
-def rebuild_from_template(store: Store, loaded: Store, replacement: Pod) -> Pod | None:
+def rebuild_from_template(store: Store, loaded_store: Store, replacement: Pod) -> Pod | None:
     """Rebuild a replacement from its controller's template if the old pod predates that template.
 
     Otherwise return None: a copy of the old pod is more accurate, because it includes what webhooks added.
     """
-    reference, labels = replacement.metadata.controller, replacement.metadata.labels
-    if reference is None or HASH_LABEL in labels or (kind := _EDITED_IN_PLACE.get(reference.kind)) is None:
+    owner_reference, labels = replacement.metadata.controller, replacement.metadata.labels
+    if (
+        owner_reference is None
+        or HASH_LABEL in labels
+        or (kind := _EDITED_IN_PLACE.get(owner_reference.kind)) is None
+    ):
         return None
     owner, loaded_owner = (
-        source.find(kind, reference.name, replacement.namespace) for source in (store, loaded)
+        owner_store.find(kind, owner_reference.name, replacement.namespace)
+        for owner_store in (store, loaded_store)
     )
     if owner is None:
         return None
     template = owner.spec.template
-    edited = (
+    is_template_edited = (
         loaded_owner is not None
         and loaded_owner is not owner
         and not is_same_template(loaded_owner.spec.template, template)
@@ -82,24 +89,28 @@ def rebuild_from_template(store: Store, loaded: Store, replacement: Pod) -> Pod 
     if not isinstance(owner, StatefulSet):
         return (
             pod_from_template(template, owner, replacement.name)
-            if edited or _requests_more(template.spec, replacement)
+            if is_template_edited or _requests_more(template.spec, replacement)
             else None
         )
     if pod_ordinal(replacement.name) not in desired_ordinals(owner)[update_partition(owner) :]:
         return None
     update_revision = loaded_owner.status.update_revision if isinstance(loaded_owner, StatefulSet) else ""
     if update_revision and REVISION_LABEL in labels:
-        outdated = labels[REVISION_LABEL] != update_revision
+        is_outdated = labels[REVISION_LABEL] != update_revision
     else:
-        outdated = uses_on_delete_strategy(owner) and _requests_more(template.spec, replacement)
-    return expand_stateful_set(owner, [pod_ordinal(replacement.name)]).pods[0] if edited or outdated else None
+        is_outdated = uses_on_delete_strategy(owner) and _requests_more(template.spec, replacement)
+    return (
+        expand_stateful_set(owner, [pod_ordinal(replacement.name)]).pods[0]
+        if is_template_edited or is_outdated
+        else None
+    )
 
 
 def _requests_more(template: PodSpec, pod: Pod) -> bool:
     current_requests = pod_requests(pod.spec)
     return any(
-        name not in current_requests or amount.nano > current_requests[name].nano
-        for name, amount in pod_requests(template).items()
+        resource_name not in current_requests or amount.nano > current_requests[resource_name].nano
+        for resource_name, amount in pod_requests(template).items()
     )
 
 
@@ -112,25 +123,27 @@ def _replacement_daemon_pod(store: Store, pod: Pod, owner: str) -> Pod | None:
 
 def replacement_pod(pod: Pod, name: str | None = None, node: str = "") -> Pod:
     """Return a new pod with the same template and owner, optionally with another name or a `spec.nodeName`."""
-    old = pod.metadata
+    old_metadata = pod.metadata
     metadata = ObjectMeta(
-        name=name or old.name,
-        namespace=old.namespace,
-        labels=old.labels,
-        annotations=old.annotations,
-        owner_references=old.owner_references,
+        name=name or old_metadata.name,
+        namespace=old_metadata.namespace,
+        labels=old_metadata.labels,
+        annotations=old_metadata.annotations,
+        owner_references=old_metadata.owner_references,
     )
     return Pod(api_version="v1", kind="Pod", metadata=metadata, spec=replace(pod.spec, node_name=node))
 
 
 def running_pod(pod: AdmittedPod, node: str) -> Pod:
     """Return the API object of a pod that is bound to a node. A newly bound pod is running and ready."""
-    source, claims = pod.source, pod.status.resource_claim_statuses
-    if source is not None and source.spec.node_name == node and source.metadata is pod.metadata:
-        return source
-    status = replace(_RUNNING, resource_claim_statuses=claims) if claims else _RUNNING
+    source_pod, claim_statuses = pod.source, pod.status.resource_claim_statuses
+    if source_pod is not None and source_pod.spec.node_name == node and source_pod.metadata is pod.metadata:
+        return source_pod
+    status = replace(_RUNNING, resource_claim_statuses=claim_statuses) if claim_statuses else _RUNNING
     spec = replace(pod.spec, node_name=node)
-    if source is not None and source.spec.volumes:  # admission drops these, but they can block scale-down
-        local = [v for v in source.spec.volumes if v.is_local_storage and v not in spec.volumes]
-        spec = replace(spec, volumes=(*spec.volumes, *local)) if local else spec
+    if (
+        source_pod is not None and source_pod.spec.volumes
+    ):  # admission drops these, but they can block scale-down
+        local_volumes = [v for v in source_pod.spec.volumes if v.is_local_storage and v not in spec.volumes]
+        spec = replace(spec, volumes=(*spec.volumes, *local_volumes)) if local_volumes else spec
     return Pod(api_version="v1", kind="Pod", metadata=pod.metadata, spec=spec, status=status)

@@ -26,13 +26,13 @@ def scale(api_state: ApiState, workload: Workload, replicas: int) -> None:
     key = workload_key(workload)
     if not isinstance(workload, Job | ReplicatedWorkload):
         raise UsageError(f"cannot scale {key}: a {key.kind} has no replica count")
-    field = "parallelism" if isinstance(workload, Job) else "replicas"
-    resized = replace(workload, spec=replace(workload.spec, **{field: replicas}))
-    api_state.put(resized)
-    if (applied := api_state.deployed.get(key)) is not None:
-        api_state.deployed[key] = replace(applied, scaled=True)
+    replica_field = "parallelism" if isinstance(workload, Job) else "replicas"
+    scaled_workload = replace(workload, spec=replace(workload.spec, **{replica_field: replicas}))
+    api_state.put(scaled_workload)
+    if (applied_workload := api_state.deployed.get(key)) is not None:
+        api_state.deployed[key] = replace(applied_workload, scaled=True)
         return
-    delete_surplus_pods(api_state, resized)
+    delete_surplus_pods(api_state, scaled_workload)
     api_state.scaled_workloads.setdefault(key)
 
 
@@ -56,13 +56,15 @@ def create_missing_pods(api_state: ApiState, workload: Workload, max_pods: int |
     """Create a workload's missing pods. Equivalent pods beyond `max_pods` are only counted."""
     if isinstance(workload, StatefulSet):
         # A terminating pod is recreated once it is gone, unless it was deleted by a scale-down.
-        loaded = api_state.loaded.find(StatefulSet, workload.name, workload.namespace) or workload
-        existing = [
+        loaded_stateful_set = (
+            api_state.loaded.find(StatefulSet, workload.name, workload.namespace) or workload
+        )
+        existing_ordinals = [
             pod_ordinal(pod.name)
             for pod in api_state.pods_of(workload)
-            if not pod.is_terminating or pod_ordinal(pod.name) in desired_ordinals(loaded)
+            if not pod.is_terminating or pod_ordinal(pod.name) in desired_ordinals(loaded_stateful_set)
         ]
-        create_expansion(api_state, workload, expand_missing_replicas(workload, existing, max_pods))
+        create_expansion(api_state, workload, expand_missing_replicas(workload, existing_ordinals, max_pods))
         return
     all_pods = api_state.pods_of(workload)
     pods = [p for p in all_pods if not p.is_terminating]
@@ -75,12 +77,14 @@ def create_missing_pods(api_state: ApiState, workload: Workload, max_pods: int |
             expand_daemon_set(workload, nodes, api_state.pod_names_in(workload.namespace)),
         )
         return
-    desired = _desired_count(workload, len(pods))
-    missing = desired - len(pods)
+    desired_count = _desired_count(workload, len(pods))
+    missing_count = desired_count - len(pods)
     if isinstance(workload, Job) and replaces_only_failed_pods(workload):
-        missing = desired - len(all_pods)
-    if missing > 0 and (all_pods or not is_paused_before_first_rollout(api_state, workload)):
-        create_expansion(api_state, workload, _expand_additional_pods(api_state, workload, missing, max_pods))
+        missing_count = desired_count - len(all_pods)
+    if missing_count > 0 and (all_pods or not is_paused_before_first_rollout(api_state, workload)):
+        create_expansion(
+            api_state, workload, _expand_additional_pods(api_state, workload, missing_count, max_pods)
+        )
 
 
 def is_paused_before_first_rollout(api_state: ApiState, workload: Workload) -> bool:
@@ -92,7 +96,7 @@ def is_paused_before_first_rollout(api_state: ApiState, workload: Workload) -> b
     )
 
 
-def _desired_count(workload: Workload, active: int) -> int:
+def _desired_count(workload: Workload, active_count: int) -> int:
     """Return the desired number of pods. For a Job, that is at most its remaining completions."""
     if not isinstance(workload, Job):
         return replica_count(workload) or 0
@@ -100,26 +104,32 @@ def _desired_count(workload: Workload, active: int) -> int:
     if idle_reason(job):
         return 0
     if job.spec.completions is None and job.status.succeeded:
-        return active  # after one success, the remaining pods finish and no new ones start
+        return active_count  # after one success, the remaining pods finish and no new ones start
     return concurrent_pods(job)
 
 
 def _expand_additional_pods(
-    api_state: ApiState, workload: Workload, count: int, max_pods: int | None
+    api_state: ApiState, workload: Workload, additional_count: int, max_pods: int | None
 ) -> Expansion:
     used_names = api_state.pod_names_in(workload.namespace)
     match workload:
         case Deployment():
             replica_sets = api_state.replica_sets_of(workload)
             return expand_deployment(
-                with_effective_template(workload, replica_sets), replica_sets, count, used_names, max_pods
+                with_effective_template(workload, replica_sets),
+                replica_sets,
+                additional_count,
+                used_names,
+                max_pods,
             )
         case ReplicaSet() | ReplicationController():
-            return expand_replicas(workload, count, used_names, max_pods)
+            return expand_replicas(workload, additional_count, used_names, max_pods)
         case Job():
-            existing = concurrent_pods(workload) - count
-            expansion = expand_job(workload, used_names, None if max_pods is None else existing + max_pods)
-            return Expansion(expansion.pods[max(existing, 0) :], counted=expansion.counted)
+            existing_count = concurrent_pods(workload) - additional_count
+            expansion = expand_job(
+                workload, used_names, None if max_pods is None else existing_count + max_pods
+            )
+            return Expansion(expansion.pods[max(existing_count, 0) :], counted=expansion.counted)
         case _:
             return Expansion()
 

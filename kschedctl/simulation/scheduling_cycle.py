@@ -82,9 +82,9 @@ def run_cycle(
     decision = decide(scheduler, cluster, pod, scope, preempt=preempt)
     if on_decision is not None:
         on_decision(decision)
-    if (preempted := nominated_candidate(decision)) is not None:
+    if (preemption_candidate := nominated_candidate(decision)) is not None:
         apply_post_filter_changes(decision)
         decision = evict_and_retry(scheduler, decision, scope)
     if decision.outcome is Outcome.SCHEDULED and (rejection := place_pod(decision)) is not None:
         decision = decision_after_rejection(decision, rejection)
-    return CycleResult(decision, preempted)
+    return CycleResult(decision, preemption_candidate)

@@ -92,19 +92,19 @@ class Session:
         self.cluster: ClusterState
         reused_records: Mapping[int, PodRecord] | None
         if base_session is not None and base_session.admission.context == context:
-            self.admission, classes, reused_records = (
+            self.admission, pod_classes, reused_records = (
                 base_session.admission,
                 base_session.cluster.pods.classes,
                 base_session._records,
             )
         else:
             self.admission, reused_records = AdmissionChain(context), None
-            classes = PodClasses(resize_rules(gates))
+            pod_classes = PodClasses(resize_rules(gates))
         self.scheduler_names = frozenset(profile.scheduler_name for profile in configuration.profiles)
         self.cluster = build_cluster(
             objects,
             self.admission,
-            classes,
+            pod_classes,
             reused_records,
             self.scheduler_names,
             gated_are_nominated=configuration.version.facts.gated_pods_are_nominated,
@@ -119,13 +119,13 @@ class Session:
         self._other_scheduler: Scheduler | None = None
         self.in_transaction = False
         self.loaded_pods = self.cluster.pods.records[:]
-        self._loaded_count = len(self.loaded_pods)
+        self._loaded_pod_count = len(self.loaded_pods)
         self.quotas = QuotaLedger(self.cluster, self.loaded_pods)
         self.kubelet = Kubelet(configuration)
 
     def __getstate__(self) -> dict[str, object]:
         """Return the state to pickle. Omit `_records`, whose `id()` keys are process-specific."""
-        return {name: value for name, value in vars(self).items() if name != "_records"}
+        return {name: attribute_value for name, attribute_value in vars(self).items() if name != "_records"}
 
     def with_objects(self, objects: Sequence[TopLevel], options: SchedulingOptions) -> Session:
         """Return a session for other objects with the same configuration, reusing the records of unchanged pods."""
@@ -155,15 +155,15 @@ class Session:
 
     def with_scheduler(self, scheduler: Scheduler) -> Session:
         """Return a view of the same cache with another scheduler."""
-        view = copy(self)
-        view.scheduler, view._other_scheduler = scheduler, None
-        return view
+        session_copy = copy(self)
+        session_copy.scheduler, session_copy._other_scheduler = scheduler, None
+        return session_copy
 
     def with_autoscaling(self, settings: AutoscalingSettings | None) -> Session:
         """Return a view of the same cache with other autoscaler settings. None turns autoscaling off."""
-        view = copy(self)
-        view.autoscaling = settings or replace(self.autoscaling, enabled=False)
-        return view
+        session_copy = copy(self)
+        session_copy.autoscaling = settings or replace(self.autoscaling, enabled=False)
+        return session_copy
 
     @property
     def has_autoscaler(self) -> bool:
@@ -172,7 +172,7 @@ class Session:
 
     def set_objects(self, objects: ObjectStore) -> None:
         """Replace everything that is neither a node nor a pod. The cluster's journal undoes it."""
-        members = GroupMembers.for_cluster(self.cluster)
+        group_members = GroupMembers.for_cluster(self.cluster)
         if any(objects.all(kind) != self.cluster.objects.all(kind) for kind in _READ_BY_ADMISSION):
             gates, reject_missing = (
                 self.scheduler.configuration.gates,
@@ -188,8 +188,8 @@ class Session:
         if objects.all(ResourceClaim):
             _release_claims_on_removal(self.cluster)
         # A new index would count deleted pods as members again.
-        self.cluster.extension(GroupMembers, lambda _: members)
-        self.cluster.on_removal(members.remove_pod)
+        self.cluster.extension(GroupMembers, lambda _: group_members)
+        self.cluster.on_removal(group_members.remove_pod)
 
     def admit(self, pod: Pod, *, existing: bool = False) -> AdmittedPod | AdmissionRejection:
         """Run admission on a new pod. `existing` means that its spec comes from a pod that was admitted before."""
@@ -208,58 +208,73 @@ class Session:
 
     def add_candidate(self, pod: Pod) -> PodRecord | AdmissionRejection:
         """Admit a hypothetical pod and add it to the pod table, unbound."""
-        admitted = self.admit(pod)
-        return admitted if isinstance(admitted, AdmissionRejection) else self.cluster.add_pod(admitted)
+        admitted_pod = self.admit(pod)
+        return (
+            admitted_pod
+            if isinstance(admitted_pod, AdmissionRejection)
+            else self.cluster.add_pod(admitted_pod)
+        )
 
     def add_pending_candidate(self, pod: Pod) -> PodRecord | AdmissionRejection:
         """Like `add_candidate`, but make the pod's nominated node, if any, visible to other pods."""
-        admitted = self.admit(pod)
-        return admitted if isinstance(admitted, AdmissionRejection) else self.cluster.add_pending(admitted)
+        admitted_pod = self.admit(pod)
+        return (
+            admitted_pod
+            if isinstance(admitted_pod, AdmissionRejection)
+            else self.cluster.add_pending(admitted_pod)
+        )
 
     def find(self, namespace: str, name: str) -> PodRecord | None:
         """Return a running or pending pod of the loaded cluster, or None."""
-        pod_id = self._by_name.get((namespace, name))
+        pod_id = self._pod_id_by_name.get((namespace, name))
         return None if pod_id is None else self.cluster.pods.records[pod_id]
 
     @cached_property
-    def _by_name(self) -> dict[tuple[str, str], int]:
-        records = self.cluster.pods.records[: self._loaded_count]
-        return {(record.namespace, record.name): record.id for record in records}
+    def _pod_id_by_name(self) -> dict[tuple[str, str], int]:
+        pod_records = self.cluster.pods.records[: self._loaded_pod_count]
+        return {(pod_record.namespace, pod_record.name): pod_record.id for pod_record in pod_records}
 
     @cached_property
     def _records(self) -> dict[int, PodRecord]:
         """The records of loaded pods by `id()` of their API objects, for reuse in `with_objects`."""
         return {
-            id(source): record
-            for record in self.cluster.pods.records[: self._loaded_count]
+            id(source_pod): pod_record
+            for pod_record in self.cluster.pods.records[: self._loaded_pod_count]
             # Skip pods that were bound since loading, because binding can add labels.
-            if (source := record.pod.source) is not None and record.pod.metadata is source.metadata
+            if (source_pod := pod_record.pod.source) is not None
+            and pod_record.pod.metadata is source_pod.metadata
         }
 
     def pending(self) -> list[PodRecord]:
         """Return the loaded pods that are unbound and have no `spec.nodeName`, in order of arrival."""
-        unbound = (self.cluster.pods.node[: self._loaded_count] < 0).nonzero()[0].tolist()
-        return [r for index in unbound if not (r := self.cluster.pods.records[index]).pod.node_name]
+        unbound_pod_ids = (self.cluster.pods.node[: self._loaded_pod_count] < 0).nonzero()[0].tolist()
+        return [
+            pod_record
+            for index in unbound_pod_ids
+            if not (pod_record := self.cluster.pods.records[index]).pod.node_name
+        ]
 
     @cached_property
     def deferred_resizes(self) -> list[PodRecord]:
         """The loaded pods that kube-scheduler would queue for a deferred resize, highest priority first."""
-        names = {name for name, framework in self.scheduler.frameworks.items() if framework.queues_resizes}
-        records = [
-            record
-            for record in (self.loaded_pods if names else ())
-            if record.pod.status.conditions
-            and record.pod.awaits_resize_evaluation
-            and record.pod.spec.scheduler_name in names
-            and record.pod.node_name in self.cluster.nodes.row_of
-            and not record.pod.is_terminating
+        resize_scheduler_names = {
+            name for name, framework in self.scheduler.frameworks.items() if framework.queues_resizes
+        }
+        pod_records = [
+            pod_record
+            for pod_record in (self.loaded_pods if resize_scheduler_names else ())
+            if pod_record.pod.status.conditions
+            and pod_record.pod.awaits_resize_evaluation
+            and pod_record.pod.spec.scheduler_name in resize_scheduler_names
+            and pod_record.pod.node_name in self.cluster.nodes.row_of
+            and not pod_record.pod.is_terminating
         ]
-        return sorted(records, key=lambda record: -record.priority)
+        return sorted(pod_records, key=lambda pod_record: -pod_record.priority)
 
     @property
     def added_pods(self) -> list[PodRecord]:
         """The pods added since the cluster was loaded."""
-        return self.cluster.pods.records[self._loaded_count :]
+        return self.cluster.pods.records[self._loaded_pod_count :]
 
     @contextmanager
     def deciding(self, pod: PodRecord) -> Iterator[Decision]:
@@ -267,14 +282,14 @@ class Session:
 
         Read the decision's messages inside the block, because they are built from the current cluster state.
         """
-        mark = self.cluster.mark()
+        undo_mark = self.cluster.mark()
         if self.cluster.pods.node[pod.id] >= 0:
             self.cluster.remove(pod.id)
             pod = as_unbound(pod)
         try:
             yield self.scheduler.decide(pod, self.cluster)
         finally:
-            self.cluster.undo_to(mark)
+            self.cluster.undo_to(undo_mark)
 
 
 def _release_claims_on_removal(cluster: ClusterState) -> None:
@@ -284,16 +299,16 @@ def _release_claims_on_removal(cluster: ClusterState) -> None:
     ClusterDevices.for_cluster(cluster)
 
 
-def as_unbound(record: PodRecord) -> PodRecord:
+def as_unbound(pod_record: PodRecord) -> PodRecord:
     """Return a pod as it was before it was bound."""
-    pod = record.pod
+    pod = pod_record.pod
     status = pod.status
     if status.node_allocatable_resource_claim_statuses or status.extra_node_allocatable_resources:
         status = replace(
             status, node_allocatable_resource_claim_statuses=(), extra_node_allocatable_resources=()
         )
-    unbound = AdmittedPod(pod.metadata, pod.spec, status, "", pod.source)
-    return PodRecord(record.id, unbound, record.pod_class)
+    unbound_pod = AdmittedPod(pod.metadata, pod.spec, status, "", pod.source)
+    return PodRecord(pod_record.id, unbound_pod, pod_record.pod_class)
 
 
 def resize_rules(gates: FeatureGates) -> ResizeRules | None:
@@ -334,9 +349,9 @@ def admission_context(
 
 
 def _group_gates(gates: FeatureGates) -> GroupGates:
-    priority = gates.version.facts.group_priority_gate
+    priority_gate = gates.version.facts.group_priority_gate
     return GroupGates(
-        priority=bool(priority) and gates.enabled(priority),
+        priority=bool(priority_gate) and gates.enabled(priority_gate),
         preemption_policy=gates.enabled("PodGroupPreemptionPolicy"),
         topology=gates.enabled("TopologyAwareWorkloadScheduling"),
         claims=gates.enabled("DRAWorkloadResourceClaims"),

@@ -51,8 +51,8 @@ class Simulator:
     ) -> None:
         self.api_state, self.session = api_state, session
         if api_state.session is None:  # a fork keeps the settings of its parent
-            failed, api_state.autoscaling = api_state.autoscaling.failed_domains, session.autoscaling
-            api_state.fail_domains(failed)
+            failed_domains, api_state.autoscaling = api_state.autoscaling.failed_domains, session.autoscaling
+            api_state.fail_domains(failed_domains)
         api_state.session = session
         self.controllers = controllers or [controller_type() for controller_type in CONTROLLERS]
         self.make_loop: Callable[[Informer, ReportingOptions], SchedulerLoop] = InFlightLoop
@@ -66,13 +66,13 @@ class Simulator:
 
     @classmethod
     def start(
-        cls, api_state: ApiState, loaded: Session, options: SchedulingOptions, *, pending: bool = True
+        cls, api_state: ApiState, loaded_session: Session, options: SchedulingOptions, *, pending: bool = True
     ) -> Simulator:
         """Start a scheduler on the objects of a world. This is faster than delivering many changes later.
 
         Args:
-            api_state: The objects of `loaded`, with any changes.
-            loaded: The unchanged cluster. It is not modified.
+            api_state: The objects of `loaded_session`, with any changes.
+            loaded_session: The unchanged cluster. It is not modified.
             options: The scheduler options.
             pending: Whether to schedule the pods that are already pending.
         """
@@ -80,15 +80,21 @@ class Simulator:
         for controller in controllers:
             controller.reconcile(api_state)
         # The scheduler loop starts the grace periods, so it must first see those pods running.
-        running = {key: pod for key, (pod, _) in api_state.watch.terminating.items()}
-        session = loaded.with_objects(
-            [*api_state.objects_except(api_state.uncreated_pods | running), *running.values()], options
+        terminating_pods = {key: pod for key, (pod, _) in api_state.watch.terminating.items()}
+        session = loaded_session.with_objects(
+            [
+                *api_state.objects_except(api_state.uncreated_pods | terminating_pods),
+                *terminating_pods.values(),
+            ],
+            options,
         )
-        session.quotas = QuotaLedger(session.cluster, loaded.loaded_pods, loaded.quotas.objects.loaded)
+        session.quotas = QuotaLedger(
+            session.cluster, loaded_session.loaded_pods, loaded_session.quotas.objects.loaded
+        )
         simulator = cls(api_state, session, controllers)
         session.autoscaling = api_state.autoscaling
-        for write in api_state.watch.pods if api_state.all(ResourceQuota) else ():
-            simulator.informer.pod_creation.on_write(*write)
+        for pod_write in api_state.watch.pods if api_state.all(ResourceQuota) else ():
+            simulator.informer.pod_creation.on_write(*pod_write)
         api_state.watch.objects, api_state.watch.pods = {}, []
         if pending:
             simulator.enqueue_pending()
@@ -102,11 +108,12 @@ class Simulator:
     def enqueue_pending(self) -> None:
         """Include the pods that are pending in the input, and its deferred resizes."""
         self.informer.resizing_pods = [
-            running_pod(r.pod, r.pod.node_name) for r in self.session.deferred_resizes
+            running_pod(resize_record.pod, resize_record.pod.node_name)
+            for resize_record in self.session.deferred_resizes
         ]
-        for record in self.session.pending():
-            if record.pod.source is not None and not record.pod.is_terminating:
-                self.api_state.enqueue(record.pod.source, record)
+        for pod_record in self.session.pending():
+            if pod_record.pod.source is not None and not pod_record.pod.is_terminating:
+                self.api_state.enqueue(pod_record.pod.source, pod_record)
 
     @cached_property
     def loop(self) -> SchedulerLoop:
@@ -136,8 +143,10 @@ class Simulator:
         self._sync_unscheduled_pods()
         informer = Informer(self.api_state, self.session)
         informer.resizing_pods = self.informer.resizing_pods
-        state = {"informer": informer, "reporting": ReportingOptions()}
-        return {name: value for name, value in vars(self).items() if name != "loop"} | state
+        pickle_overrides = {"informer": informer, "reporting": ReportingOptions()}
+        return {
+            name: attribute_value for name, attribute_value in vars(self).items() if name != "loop"
+        } | pickle_overrides
 
     def sync(self) -> None:
         """Let the controllers and the scheduler's cache see all changes, without scheduling anything."""
@@ -145,14 +154,17 @@ class Simulator:
             controller.reconcile(self.api_state)
         self.informer.sync()
 
-    def settle(self, *extra: Controller) -> None:
+    def settle(self, *extra_controllers: Controller) -> None:
         """Run the scheduler until it is idle, let each controller act, and repeat until nothing changes.
 
         Raises:
             EndlessError: The cluster does not converge.
         """
-        controllers, limit = [*self.controllers, *extra], _MAX_ROUNDS + 2 * len(self.session.cluster.pods)
-        for _ in range(limit):
+        controllers, max_rounds = (
+            [*self.controllers, *extra_controllers],
+            _MAX_ROUNDS + 2 * len(self.session.cluster.pods),
+        )
+        for _ in range(max_rounds):
             for controller in controllers:
                 controller.reconcile(self.api_state)
             self.api_state.watch.created.sort(key=_arrival_order)
@@ -162,14 +174,14 @@ class Simulator:
                 continue
             if not sum(controller.on_idle(self.api_state) for controller in controllers):
                 return
-        raise EndlessError(f"the controllers are still changing the cluster after {limit} rounds")
+        raise EndlessError(f"the controllers are still changing the cluster after {max_rounds} rounds")
 
     def explain(self, tracked_pods: Iterable[TrackedPod] | None = None) -> None:
         """Record in each pending pod's task why it is unschedulable now. Pass `tracked_pods` to explain only those."""
-        stored = set(self._sync_unscheduled_pods())
+        unscheduled_pods = set(self._sync_unscheduled_pods())
         for tracked_pod in self.api_state.tracked_pods if tracked_pods is None else tracked_pods:
             if (
-                tracked_pod in stored
+                tracked_pod in unscheduled_pods
                 and tracked_pod.record is not None
                 and tracked_pod.key not in self.api_state.uncreated_pods
             ):
@@ -179,9 +191,11 @@ class Simulator:
         tracked_pods = [
             tracked_pod for tracked_pod in self.api_state.tracked_by_key.values() if tracked_pod.node is None
         ]
-        if (run := self.informer.run) is not None:
+        if (scheduler_run := self.informer.run) is not None:
             for tracked_pod in tracked_pods:  # a nomination gives a pod a new record
-                tracked_pod.record = run.cache.records.get("/".join(tracked_pod.key), tracked_pod.record)
+                tracked_pod.record = scheduler_run.cache.records.get(
+                    "/".join(tracked_pod.key), tracked_pod.record
+                )
         return tracked_pods
 
     @contextmanager
@@ -193,7 +207,7 @@ class Simulator:
         """
         self.sync()
         cluster, api_state = self.session.cluster, self.api_state.forked()
-        mark, fork = cluster.mark(), Simulator(api_state, self.session)
+        undo_mark, fork = cluster.mark(), Simulator(api_state, self.session)
         fork.make_loop, fork.informer.resizing_pods = self.make_loop, self.informer.resizing_pods
         for tracked_pod in self._sync_unscheduled_pods():
             in_permit = tracked_pod.record is not None and cluster.pods.node[tracked_pod.record.id] >= 0
@@ -205,7 +219,7 @@ class Simulator:
             if fork._kept:
                 self.__dict__ = {**vars(fork), "_kept": self._kept}
             else:
-                cluster.undo_to(mark)
+                cluster.undo_to(undo_mark)
             if not next(_FORKS_UNTIL_COLLECTION):
                 gc.collect(
                     0
@@ -224,9 +238,13 @@ class Simulator:
                 if pdb_state.source.status.is_reported:
                     api_state.put(replace(pdb_state.source, status=pdb_state.status()))
             for quota in api_state.all(ResourceQuota):
-                used = {name: str(amount) for name, amount in self.session.quotas.used(quota).items()}
+                used_by_resource = {
+                    name: str(amount) for name, amount in self.session.quotas.used(quota).items()
+                }
                 api_state.put(
-                    replace(quota, status=replace(quota.status, used={**quota.status.used, **used}))
+                    replace(
+                        quota, status=replace(quota.status, used={**quota.status.used, **used_by_resource})
+                    )
                 )
             return api_state.objects_except(api_state.uncreated_pods)
 
@@ -235,5 +253,5 @@ def _arrival_order(tracked_pod: TrackedPod) -> tuple[int, int, str]:
     """Order DaemonSet pods of new nodes first, then replacement and pending pods by age, then new pods."""
     if tracked_pod.origin in (PodOrigin.DAEMON, PodOrigin.NEW):
         return 0 if tracked_pod.origin is PodOrigin.DAEMON else 2, 0, ""
-    created = parse_start_time(tracked_pod.pod.metadata.creation_timestamp)
-    return 1, -1 if created == NO_START_TIME else created, tracked_pod.name
+    creation_time = parse_start_time(tracked_pod.pod.metadata.creation_timestamp)
+    return 1, -1 if creation_time == NO_START_TIME else creation_time, tracked_pod.name

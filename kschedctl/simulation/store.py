@@ -82,10 +82,10 @@ class Store:
     def __init__(
         self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None
     ) -> None:
-        self._kinds: dict[type[TopLevel], dict[Key, TopLevel]] = defaultdict(dict)
+        self._objects_by_kind: dict[type[TopLevel], dict[Key, TopLevel]] = defaultdict(dict)
         for obj in objects:
-            self._kinds[type(obj)][pod_key(obj) if type(obj) is Pod else object_key(obj)] = obj
-        self._pods: dict[Key, Pod] = self._kinds[Pod]  # type: ignore[assignment]
+            self._objects_by_kind[type(obj)][pod_key(obj) if type(obj) is Pod else object_key(obj)] = obj
+        self._pods: dict[Key, Pod] = self._objects_by_kind[Pod]  # type: ignore[assignment]
         self._indexes = _Indexes(lazy_pods)
         self.journal: Journal | None = None
 
@@ -96,23 +96,28 @@ class Store:
 
     def objects_except(self, pods: Container[Key]) -> list[TopLevel]:
         """Return all objects other than some pods."""
-        others = [obj for kind, stored in self._kinds.items() if kind is not Pod for obj in stored.values()]
-        return [*others, *(pod for key, pod in self._all_pods().items() if key not in pods)]
+        non_pod_objects = [
+            obj
+            for kind, objects_by_key in self._objects_by_kind.items()
+            if kind is not Pod
+            for obj in objects_by_key.values()
+        ]
+        return [*non_pod_objects, *(pod for key, pod in self._all_pods().items() if key not in pods)]
 
     def snapshot(self) -> Store:
         """Return a copy that later writes do not affect."""
-        copied = Store((), self._indexes.lazy_pods)
-        for kind, stored in self._kinds.items():
-            copied._kinds[kind].update(stored)
-        return copied
+        store_copy = Store((), self._indexes.lazy_pods)
+        for kind, objects_by_key in self._objects_by_kind.items():
+            store_copy._objects_by_kind[kind].update(objects_by_key)
+        return store_copy
 
     def all(self, kind: type[T]) -> list[T]:
         """Return the objects of a kind in order of creation."""
-        return list((self._all_pods() if kind is Pod else self._kinds[kind]).values())  # type: ignore[arg-type]
+        return list((self._all_pods() if kind is Pod else self._objects_by_kind[kind]).values())  # type: ignore[arg-type]
 
     def find(self, kind: type[T], name: str, namespace: str = "") -> T | None:
         """Return an object, or None."""
-        return (self._all_pods() if kind is Pod else self._kinds[kind]).get((namespace, name))  # type: ignore[return-value]
+        return (self._all_pods() if kind is Pod else self._objects_by_kind[kind]).get((namespace, name))  # type: ignore[return-value]
 
     def pod(self, key: Key) -> Pod | None:
         """Return a pod that the simulation has created or touched, without calling `lazy_pods`."""
@@ -126,31 +131,33 @@ class Store:
     @property
     def pods(self) -> list[Pod]:
         """The pods, in the order in which the API server lists them."""
-        return sorted(_unfinished(self.all(Pod)), key=_FULL_NAME)
+        return sorted(_unfinished_pods(self.all(Pod)), key=_FULL_NAME)
 
     def pods_on(self, nodes: Iterable[str], *, finished: bool = False) -> list[Pod]:
         """Return the pods of some nodes in list order. The empty name selects unbound pods."""
-        index = self.index(Pod, _BY_NODE)
-        pods = [pod for name in dict.fromkeys(nodes) for pod in index[name].values()]
-        return sorted(pods if finished else _unfinished(pods), key=_FULL_NAME)
+        pods_by_node = self.index(Pod, _BY_NODE)
+        pods = [pod for node_name in dict.fromkeys(nodes) for pod in pods_by_node[node_name].values()]
+        return sorted(pods if finished else _unfinished_pods(pods), key=_FULL_NAME)
 
     def pods_in(self, namespace: str) -> list[Pod]:
         """Return the pods of a namespace, in no particular order."""
-        return _unfinished(self.index(Pod, _BY_NAMESPACE)[namespace].values())
+        return _unfinished_pods(self.index(Pod, _BY_NAMESPACE)[namespace].values())
 
     def pods_matching(self, namespace: str, selector: Selector) -> list[Pod]:
         """Return the pods that a label selector matches, in no particular order."""
-        pods = _unfinished(self.candidate_pods(namespace, selector).values())
+        pods = _unfinished_pods(self.candidate_pods(namespace, selector).values())
         return [pod for pod in pods if selector.matches(pod.metadata.labels)]
 
     def candidate_pods(self, namespace: str, selector: Selector) -> Mapping[Key, Pod]:
         """Return a superset of the pods that a label selector matches, valid until the next write."""
-        labels = [
-            (r.key, r.values[0]) for r in selector.requirements if r.operator == "In" and len(r.values) == 1
+        required_labels = [
+            (requirement.key, requirement.values[0])
+            for requirement in selector.requirements
+            if requirement.operator == "In" and len(requirement.values) == 1
         ]
-        if not labels:
+        if not required_labels:
             return self.index(Pod, _BY_NAMESPACE)[namespace]
-        return self.index(Pod, _ByLabel(labels[0][0]))[namespace, labels[0][1]]
+        return self.index(Pod, _ByLabel(required_labels[0][0]))[namespace, required_labels[0][1]]
 
     @property
     def shared_cache(self) -> dict[Hashable, Any]:
@@ -159,16 +166,16 @@ class Store:
 
     def pods_of(self, workload: Workload) -> list[Pod]:
         """Return the pods that a workload owns or would adopt, sorted by name."""
-        return _unfinished(self._by_owner().pods_for(workload))
+        return _unfinished_pods(self._pods_by_owner().pods_for(workload))
 
     def descendant_pods(self, key: WorkloadKey) -> list[Pod]:
         """Return the pods that have an object in their chain of owners, sorted by name."""
-        return _unfinished(self._by_owner().pods_owned_by(key))
+        return _unfinished_pods(self._pods_by_owner().pods_owned_by(key))
 
     def replica_sets_of(self, workload: Workload) -> list[ReplicaSet]:
         """Return the ReplicaSets whose controller has the name of a workload, sorted by name."""
-        owned = self.index(ReplicaSet, _owner_name)[workload.namespace, workload.name]
-        return [owned[key] for key in sorted(owned)]
+        owned_replica_sets = self.index(ReplicaSet, _owner_name)[workload.namespace, workload.name]
+        return [owned_replica_sets[key] for key in sorted(owned_replica_sets)]
 
     def pod_names_in(self, namespace: str) -> Container[str]:
         """Return a live view of the pod names in a namespace."""
@@ -189,49 +196,57 @@ class Store:
         """Return the stored version of a running pod, first storing this one if `lazy_pods` has not been called."""
         return self._pods.setdefault(pod_key(pod), pod)
 
-    def _write(self, kind: type[TopLevel], key: Key, obj: TopLevel | None) -> TopLevel | None:
+    def _write_journaled(self, kind: type[TopLevel], key: Key, obj: TopLevel | None) -> TopLevel | None:
         """Store or delete an object, and return its previous version."""
-        old = self._set(kind, key, obj)
+        old_object = self._set_and_reindex(kind, key, obj)
         if self.journal is not None:
-            self.journal.record(partial(self._set, kind, key, old), visible_to_plugins=False)  # type: ignore[arg-type]
-        return old
+            self.journal.record(
+                partial(self._set_and_reindex, kind, key, old_object), visible_to_plugins=False
+            )  # type: ignore[arg-type]
+        return old_object
 
-    def _set(self, kind: type[TopLevel], key: Key, obj: TopLevel | None) -> TopLevel | None:
-        stored = self._kinds[kind]
-        old = stored.pop(key, None) if obj is None else stored.get(key)
+    def _set_and_reindex(self, kind: type[TopLevel], key: Key, obj: TopLevel | None) -> TopLevel | None:
+        objects_by_key = self._objects_by_kind[kind]
+        old_object = objects_by_key.pop(key, None) if obj is None else objects_by_key.get(key)
         if obj is not None:
-            stored[key] = obj
+            objects_by_key[key] = obj
         for index_func, index in self._indexes.by_kind.get(kind, {}).items():
-            if old is not None:
-                del index[index_func(old)][key]
+            if old_object is not None:
+                del index[index_func(old_object)][key]
             if obj is not None:
                 index[index_func(obj)][key] = obj
         if kind is Pod:
-            self._reindex_pod(key, old, obj)  # type: ignore[arg-type]
-        elif isinstance(workload := obj or old, WORKLOAD_TYPES):
-            self._reindex_workload(workload, old, obj)
-        return old
+            self._reindex_pod(key, old_object, obj)  # type: ignore[arg-type]
+        elif isinstance(workload := obj or old_object, WORKLOAD_TYPES):
+            self._reindex_workload(workload, old_object, obj)
+        return old_object
 
-    def _reindex_pod(self, key: Key, old: Pod | None, new: Pod | None) -> None:
+    def _reindex_pod(self, key: Key, old_pod: Pod | None, new_pod: Pod | None) -> None:
         indexes = self._indexes
-        if new is None and indexes.lazy_pods is not None:
+        if new_pod is None and indexes.lazy_pods is not None:
             indexes.deleted.add(key)
         if indexes.by_owner is not None:
-            if old is not None:
-                indexes.by_owner.remove(old)
-            if new is not None:
-                indexes.by_owner.put(new)
+            if old_pod is not None:
+                indexes.by_owner.remove(old_pod)
+            if new_pod is not None:
+                indexes.by_owner.put(new_pod)
 
-    def _reindex_workload(self, workload: Workload, old: TopLevel | None, new: TopLevel | None) -> None:
-        (self.ownership.remove if new is None else self.ownership.put)(workload)
-        by_owner = self._indexes.by_owner
+    def _reindex_workload(
+        self, workload: Workload, old_object: TopLevel | None, new_object: TopLevel | None
+    ) -> None:
+        (self.ownership.remove if new_object is None else self.ownership.put)(workload)
+        pods_by_owner = self._indexes.by_owner
         # Only a changed link in the middle of a chain of owners moves pods to another workload.
-        relinked = old is None or new is None or old.metadata.controller != new.metadata.controller
+        has_owner_changed = (
+            old_object is None
+            or new_object is None
+            or old_object.metadata.controller != new_object.metadata.controller
+        )
         if (
-            relinked
+            has_owner_changed
             and isinstance(workload, ReplicaSet | Job)
-            and by_owner
-            and by_owner.pods_owned_by(workload_key(workload))
+            and pods_by_owner
+            and pods_by_owner.pods_owned_by(workload_key(workload))
         ):
             self._indexes.by_owner = None
 
@@ -247,15 +262,15 @@ class Store:
         indexes = self._indexes.by_kind.setdefault(kind, {})
         if (index := indexes.get(index_func)) is None:
             index = indexes[index_func] = defaultdict(dict)
-            for key, obj in (self._all_pods() if kind is Pod else self._kinds[kind]).items():
+            for key, obj in (self._all_pods() if kind is Pod else self._objects_by_kind[kind]).items():
                 index[index_func(obj)][key] = obj  # type: ignore[arg-type]
         return index
 
-    def _by_owner(self) -> PodsByWorkload:
+    def _pods_by_owner(self) -> PodsByWorkload:
         if self._indexes.by_owner is None:
             self._indexes.by_owner = PodsByWorkload(self.ownership, self.all(Pod))
         return self._indexes.by_owner
 
 
-def _unfinished(pods: Iterable[Pod]) -> list[Pod]:
+def _unfinished_pods(pods: Iterable[Pod]) -> list[Pod]:
     return [pod for pod in pods if not pod.is_terminal]

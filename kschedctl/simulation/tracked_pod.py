@@ -174,18 +174,18 @@ def decision_reason(decision: Decision) -> BlockReason | None:
     """Return what keeps an evaluated pod from the scheduler: a controller or a gate."""
     if isinstance(decision, BlockedDecision):
         return decision.reason
-    gated = decision.outcome is Outcome.GATED
-    return _outcome_reason(decision.outcome, decision.pod.pod, decision.message) if gated else None
+    is_gated = decision.outcome is Outcome.GATED
+    return _outcome_reason(decision.outcome, decision.pod.pod, decision.message) if is_gated else None
 
 
 def _outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: str) -> BlockReason:
     """Return the reason for a pod that the scheduler did not bind."""
-    itself = WorkloadKey("Pod", pod.namespace, pod.name)
+    own_pod_key = WorkloadKey("Pod", pod.namespace, pod.name)
     match outcome:
         case Outcome.INVALID:
-            return BlockReason(Stage.APPLY, BlockCode.INVALID, itself, message)
+            return BlockReason(Stage.APPLY, BlockCode.INVALID, own_pod_key, message)
         case Outcome.GATED if pod.spec.scheduling_gates:
-            return BlockReason(Stage.HOLD, BlockCode.SCHEDULING_GATE, itself, message)
+            return BlockReason(Stage.HOLD, BlockCode.SCHEDULING_GATE, own_pod_key, message)
         case Outcome.GATED:
             return BlockReason(Stage.HOLD, BlockCode.GATED, None, message)
         case Outcome.NO_PROFILE:
@@ -196,27 +196,30 @@ def _outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: st
             return BlockReason(Stage.SCHEDULE, BlockCode.UNSCHEDULABLE, None, message)
 
 
-def workload_reason(tasks: Iterable[TrackedPod]) -> BlockReason | None:
+def workload_reason(tracked_pods: Iterable[TrackedPod]) -> BlockReason | None:
     """Return what blocks the pods of one workload at the earliest stage, or None if all are bound.
 
     A replica that waits for an earlier one counts last, because the earlier one's reason is the cause.
     """
-    reasons, stages = dict.fromkeys(filter(None, (task.reason for task in tasks))), list(Stage)
+    reasons, stage_order = (
+        dict.fromkeys(filter(None, (tracked_pod.reason for tracked_pod in tracked_pods))),
+        list(Stage),
+    )
     return min(
-        reasons, key=lambda r: (r.code == BlockCode.EARLIER_REPLICA, stages.index(r.stage)), default=None
+        reasons, key=lambda r: (r.code == BlockCode.EARLIER_REPLICA, stage_order.index(r.stage)), default=None
     )
 
 
-def group_by_reason(tasks: Iterable[TrackedPod]) -> list[list[TrackedPod]]:
+def group_by_reason(tracked_pods: Iterable[TrackedPod]) -> list[list[TrackedPod]]:
     """Group unbound pods by their reasons. A replica that waits for an earlier one joins that one's group."""
-    groups: dict[BlockReason | None, list[TrackedPod]] = {}
+    pods_by_reason: dict[BlockReason | None, list[TrackedPod]] = {}
     first_reasons: dict[WorkloadKey, BlockReason | None] = {}
-    for task in tasks:
-        reason = task.reason
-        first = first_reasons.setdefault(task.workload, reason)
-        follows = reason is not None and reason.code == BlockCode.EARLIER_REPLICA
-        groups.setdefault(first if follows else reason, []).append(task)
-    return list(groups.values())
+    for tracked_pod in tracked_pods:
+        reason = tracked_pod.reason
+        first_reason = first_reasons.setdefault(tracked_pod.workload, reason)
+        waits_for_replica = reason is not None and reason.code == BlockCode.EARLIER_REPLICA
+        pods_by_reason.setdefault(first_reason if waits_for_replica else reason, []).append(tracked_pod)
+    return list(pods_by_reason.values())
 
 
 def pod_count(tracked_pods: Iterable[TrackedPod]) -> int:

@@ -26,9 +26,9 @@ EXTRACT_HINT: Final = "Extract the archive (tar -xf FILE) and pass the directory
 
 def is_archive(source: Input) -> bool:
     """Return whether the content is a tar archive, compressed or not."""
-    raw = source.raw()
+    archive_bytes = source.raw()
     try:
-        with _decompressed(source, raw) as stream:
+        with _decompressed(source, archive_bytes) as stream:
             header = stream.read(_BLOCK_BYTES)
     except InputError:
         return False
@@ -43,37 +43,41 @@ def read_members(source: Input, is_wanted: Callable[[str], bool]) -> dict[str, b
     """
     import tarfile
 
-    raw = source.raw()
-    max_kept_bytes = max_unpacked_size(len(raw))
+    archive_bytes = source.raw()
+    max_kept_bytes = max_unpacked_size(len(archive_bytes))
     members: dict[str, bytes | None] = {}
     kept_bytes = 0
-    with _decompressed(source, raw) as stream:
+    with _decompressed(source, archive_bytes) as stream:
         reader = _ForwardReader(source, stream, SCAN_FACTOR * max_kept_bytes)
         with tarfile.open(fileobj=cast(IO[bytes], reader), mode="r:") as archive:
-            for count, member in enumerate(archive, start=1):
-                if count > MAX_MEMBERS:
+            for entry_count, member in enumerate(archive, start=1):
+                if entry_count > MAX_MEMBERS:
                     raise source.error(f"archive has more than {MAX_MEMBERS:,} entries", hint=EXTRACT_HINT)
                 if len(member.name) > _MAX_PATH_LENGTH:
                     raise source.error(f"archive has a path longer than {_MAX_PATH_LENGTH:,} characters")
-                name = posixpath.normpath(member.name).lstrip("/")
-                if member.isdir() or not is_wanted(name):
+                member_path = posixpath.normpath(member.name).lstrip("/")
+                if member.isdir() or not is_wanted(member_path):
                     continue
                 kept_bytes += member.size
                 if kept_bytes > max_kept_bytes:
                     message = f"archive holds more than {max_kept_bytes // 2**20} MiB of YAML and JSON"
                     raise source.error(message, hint=EXTRACT_HINT)
-                is_plain = member.isreg() and not member.issparse()
-                members[name] = b"".join(reader.chunks(member.size)) if is_plain else None
+                is_regular_file = member.isreg() and not member.issparse()
+                members[member_path] = b"".join(reader.chunks(member.size)) if is_regular_file else None
         reader.check_end()
     return members
 
 
 @contextmanager
-def _decompressed(source: Input, raw: Buffer) -> Iterator[IO[bytes]]:
-    stream = cast(IO[bytes], raw if isinstance(raw, mmap.mmap) else io.BytesIO(raw))
-    module = next((name for magic, name in _DECOMPRESSORS.items() if raw[: len(magic)] == magic), None)
+def _decompressed(source: Input, archive_bytes: Buffer) -> Iterator[IO[bytes]]:
+    stream = cast(
+        IO[bytes], archive_bytes if isinstance(archive_bytes, mmap.mmap) else io.BytesIO(archive_bytes)
+    )
+    decompressor_module = next(
+        (name for magic, name in _DECOMPRESSORS.items() if archive_bytes[: len(magic)] == magic), None
+    )
     try:
-        yield import_module(module).open(stream) if module else stream
+        yield import_module(decompressor_module).open(stream) if decompressor_module else stream
     except InputError:
         raise
     except Exception as error:  # tarfile and the three decompressors share no narrower base class
@@ -106,10 +110,10 @@ class _ForwardReader:
             pass
 
     def chunks(self, size: int) -> Iterator[bytes]:
-        end = self._position + size
-        self._check_limit(end)
-        while self._position != end:
-            if not (chunk := self.read(min(end - self._position, _CHUNK_BYTES))):
+        end_position = self._position + size
+        self._check_limit(end_position)
+        while self._position != end_position:
+            if not (chunk := self.read(min(end_position - self._position, _CHUNK_BYTES))):
                 raise EOFError("unexpected end of data")
             yield chunk
 

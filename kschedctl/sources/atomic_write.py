@@ -36,37 +36,37 @@ def open_atomic(path: str, *, private: bool = False) -> Iterator[BinaryWriter]:
     """
     if "\0" in path:
         raise InputError("cannot be written: invalid file name", place=Place(path))
-    target = Path(os.path.realpath(path))
+    target_path = Path(os.path.realpath(path))
     try:
         if _is_special(Path(path)):
-            with open(path, "wb") as special, _gzip_if_needed(special, path) as sink:
-                yield sink
+            with open(path, "wb") as special_file, _gzip_if_needed(special_file, path) as output_stream:
+                yield output_stream
             return
-        temporary = target.with_name(f".{target.name}.{secrets.token_hex(4)}.tmp")
+        temporary_path = target_path.with_name(f".{target_path.name}.{secrets.token_hex(4)}.tmp")
         try:
-            with _new_file(temporary, target, private=private) as file:
-                with _gzip_if_needed(file, path) as sink:
-                    yield sink
+            with _new_file(temporary_path, target_path, private=private) as file:
+                with _gzip_if_needed(file, path) as output_stream:
+                    yield output_stream
                 file.flush()
                 os.fsync(file.fileno())
-            temporary.replace(target)
+            temporary_path.replace(target_path)
         finally:
-            temporary.unlink(missing_ok=True)
+            temporary_path.unlink(missing_ok=True)
     except OSError as error:
         raise InputError(f"cannot be written: {error.strerror or error}", place=Place(path)) from None
 
 
-def _new_file(path: Path, target: Path, *, private: bool) -> BinaryIO:
+def _new_file(path: Path, target_path: Path, *, private: bool) -> BinaryIO:
     """Create a file whose permissions are never wider than its final ones."""
     try:
-        mode = stat.S_IMODE(target.stat().st_mode)
+        file_mode = stat.S_IMODE(target_path.stat().st_mode)
     except FileNotFoundError:
-        mode = None
+        file_mode = None
     # Without O_BINARY, Windows opens the descriptor in text mode.
-    flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
-    descriptor = os.open(path, flags, 0o600 if private or mode is not None else 0o666)
-    if mode is not None and not private:
-        os.chmod(descriptor if os.chmod in os.supports_fd else path, mode)
+    open_flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
+    descriptor = os.open(path, open_flags, 0o600 if private or file_mode is not None else 0o666)
+    if file_mode is not None and not private:
+        os.chmod(descriptor if os.chmod in os.supports_fd else path, file_mode)
     return os.fdopen(descriptor, "wb")
 
 
@@ -85,15 +85,15 @@ def _gzip_if_needed(file: BinaryIO, path: str) -> Iterator[BinaryWriter]:
         yield gzip_file
 
 
-def write_lines(stream: BinaryWriter, items: Iterable[bytes]) -> None:
+def write_lines(stream: BinaryWriter, encoded_items: Iterable[bytes]) -> None:
     """Write the elements of a JSON array, one per line."""
     separator = b"\n"
-    lines: list[bytes] = []
-    for item in items:
-        lines.append(item)
-        if len(lines) == _LINES_PER_WRITE:
-            stream.write(separator + b",\n".join(lines))
-            lines.clear()
+    buffered_lines: list[bytes] = []
+    for encoded_item in encoded_items:
+        buffered_lines.append(encoded_item)
+        if len(buffered_lines) == _LINES_PER_WRITE:
+            stream.write(separator + b",\n".join(buffered_lines))
+            buffered_lines.clear()
             separator = b",\n"
-    if lines:
-        stream.write(separator + b",\n".join(lines))
+    if buffered_lines:
+        stream.write(separator + b",\n".join(buffered_lines))

@@ -33,7 +33,7 @@ _OPENSHIFT_PROFILES: Final = ("LowNodeUtilization", "HighNodeUtilization", "NoSc
 _CONFIGURATION_KEYS: Final = ("apiVersion", "kind", "percentageOfNodesToScore", "profiles")
 
 
-def decode_auxiliary(data: Any, kind: Kind) -> TopLevel:
+def decode_auxiliary(raw_object: Any, kind: Kind) -> TopLevel:
     """Decode and validate generic data.
 
     Raises:
@@ -41,25 +41,27 @@ def decode_auxiliary(data: Any, kind: Kind) -> TopLevel:
     """
     from kschedctl.sources.cluster_autoscaler import with_parsed_data
 
-    obj = decode(data, kind.type)
+    obj = decode(raw_object, kind.type)
     if isinstance(obj, AutoscalerConfigMap):
-        return with_parsed_data(obj, data)
-    quantities = [
-        FieldMismatch(path, quantity_message(path, raw)) for path, raw in QuantityCheck().find_invalid(obj)
+        return with_parsed_data(obj, raw_object)
+    quantity_problems = [
+        FieldMismatch(field_path, quantity_message(field_path, raw_quantity))
+        for field_path, raw_quantity in QuantityCheck().find_invalid(obj)
     ]
-    if problems := [*quantities, *auxiliary_problems(obj)]:
+    if problems := [*quantity_problems, *auxiliary_problems(obj)]:
         raise SchemaMismatchError(problems)
     return obj
 
 
-def malformed_note(data: Any, kind: Kind, error: SchemaMismatchError) -> Note:
+def malformed_note(raw_object: Any, kind: Kind, error: SchemaMismatchError) -> Note:
     """Return the note for a cluster object that is ignored."""
-    metadata = data.get("metadata") if isinstance(data, Mapping) else None
-    parts = [metadata.get(key) for key in ("namespace", "name")] if isinstance(metadata, Mapping) else []
-    name = "/".join(part for part in parts if isinstance(part, str)) or "without a name"
-    first = error.mismatches[0]
+    metadata = raw_object.get("metadata") if isinstance(raw_object, Mapping) else None
+    name_parts = [metadata.get(key) for key in ("namespace", "name")] if isinstance(metadata, Mapping) else []
+    name = "/".join(name_part for name_part in name_parts if isinstance(name_part, str)) or "without a name"
+    first_mismatch = error.mismatches[0]
     return Note(
-        code=OBJECT_MALFORMED, text=f"ignored {kind.kind} {name}: {path_text(first.path)}: {first.message}"
+        code=OBJECT_MALFORMED,
+        text=f"ignored {kind.kind} {name}: {path_text(first_mismatch.path)}: {first_mismatch.message}",
     )
 
 
@@ -72,11 +74,13 @@ def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
             yield from _check_required(hpa.scale_target_ref, "scaleTargetRef", "kind", "name")
             yield from _check_at_least("minReplicas", hpa.min_replicas, 0)
             yield from _check_at_least("maxReplicas", hpa.max_replicas, max(hpa.min_replicas, 1))
-        case ScaledObject(spec=keda):
-            yield from _check_required(keda.scale_target_ref, "scaleTargetRef", "name")
-            yield from _check_at_least("minReplicaCount", keda.min_replica_count, 0)
-            yield from _check_at_least("maxReplicaCount", keda.maximum, keda.min_replica_count)
-            yield from _check_at_least("idleReplicaCount", keda.idle_replica_count or 0, 0)
+        case ScaledObject(spec=scaled_object_spec):
+            yield from _check_required(scaled_object_spec.scale_target_ref, "scaleTargetRef", "name")
+            yield from _check_at_least("minReplicaCount", scaled_object_spec.min_replica_count, 0)
+            yield from _check_at_least(
+                "maxReplicaCount", scaled_object_spec.maximum, scaled_object_spec.min_replica_count
+            )
+            yield from _check_at_least("idleReplicaCount", scaled_object_spec.idle_replica_count or 0, 0)
             if not re.fullmatch(r"[0-9]{1,9}", obj.metadata.annotations.get(KEDA_PAUSED_REPLICAS, "0")):
                 yield FieldMismatch(
                     ("metadata", "annotations", KEDA_PAUSED_REPLICAS), 'expected a count such as "2"'
@@ -96,39 +100,45 @@ def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
             )
 
 
-def embedded_configuration(text: str) -> dict[str, Any]:
+def embedded_configuration(config_text: str) -> dict[str, Any]:
     """Parse a scheduler configuration, without the parts that can hold credentials. Return {} if it is not one."""
     try:
-        documents = read_documents(Input.from_bytes("rawConfig", text.encode(errors="replace")))
+        documents = read_documents(Input.from_bytes("rawConfig", config_text.encode(errors="replace")))
     except KschedError:
         return {}
-    data = documents[0].data if len(documents) == 1 else None
-    if not isinstance(data, Mapping) or not isinstance(data.get("profiles") or [], list):
+    raw_configuration = documents[0].data if len(documents) == 1 else None
+    if not isinstance(raw_configuration, Mapping) or not isinstance(
+        raw_configuration.get("profiles") or [], list
+    ):
         return {}
-    return {key: data[key] for key in _CONFIGURATION_KEYS if key in data}
+    return {key: raw_configuration[key] for key in _CONFIGURATION_KEYS if key in raw_configuration}
 
 
-def _policy_problems(policy: VpaContainerPolicy, *path: str | int) -> Iterator[FieldMismatch]:
-    yield from _check_enum(policy.mode, ("Auto", "Off"), *path, "mode")
+def _policy_problems(policy: VpaContainerPolicy, *field_path: str | int) -> Iterator[FieldMismatch]:
+    yield from _check_enum(policy.mode, ("Auto", "Off"), *field_path, "mode")
     yield from _check_enum(
-        policy.controlled_values, ("RequestsAndLimits", "RequestsOnly"), *path, "controlledValues"
+        policy.controlled_values, ("RequestsAndLimits", "RequestsOnly"), *field_path, "controlledValues"
     )
     for resource, amount in policy.max_allowed.items():
         if str(amount).startswith("-"):
-            yield FieldMismatch(("spec", *path, "maxAllowed", resource), "must not be negative")
+            yield FieldMismatch(("spec", *field_path, "maxAllowed", resource), "must not be negative")
 
 
-def _check_required(target: AutoscalerTarget, parent: str, *fields: str) -> Iterator[FieldMismatch]:
+def _check_required(target: AutoscalerTarget, parent_field: str, *fields: str) -> Iterator[FieldMismatch]:
     for field in fields:
         if not getattr(target, field):
-            yield FieldMismatch(("spec", parent, field), f"missing; set it to the workload's {field}")
+            yield FieldMismatch(("spec", parent_field, field), f"missing; set it to the workload's {field}")
 
 
-def _check_at_least(field: str, value: int, minimum: int) -> Iterator[FieldMismatch]:
-    if value < minimum:
-        yield FieldMismatch(("spec", field), f"must be at least {minimum}, got {value}")
+def _check_at_least(field: str, field_value: int, minimum: int) -> Iterator[FieldMismatch]:
+    if field_value < minimum:
+        yield FieldMismatch(("spec", field), f"must be at least {minimum}, got {field_value}")
 
 
-def _check_enum(value: str, allowed: tuple[str, ...], *path: str | int) -> Iterator[FieldMismatch]:
-    if value and value not in allowed:
-        yield FieldMismatch(("spec", *path), f"unsupported value; use one of {', '.join(allowed)}")
+def _check_enum(
+    field_value: str, allowed_values: tuple[str, ...], *field_path: str | int
+) -> Iterator[FieldMismatch]:
+    if field_value and field_value not in allowed_values:
+        yield FieldMismatch(
+            ("spec", *field_path), f"unsupported value; use one of {', '.join(allowed_values)}"
+        )

@@ -68,9 +68,9 @@ class _StatusDocument(KubeObject, frozen=True):
     node_groups: tuple[_StatusGroup, ...] = ()
 
 
-def is_autoscaler_config_map(data: Mapping[str, Any]) -> bool:
+def is_autoscaler_config_map(raw_config_map: Mapping[str, Any]) -> bool:
     """Return whether a ConfigMap is one of Cluster Autoscaler's."""
-    match data:
+    match raw_config_map:
         case {"kschedctlStatus": _} | {"kschedctlPriorities": _}:
             return True
         case {"metadata": {"name": name}} if name in (STATUS_CONFIG_MAP, PRIORITY_CONFIG_MAP):
@@ -80,7 +80,7 @@ def is_autoscaler_config_map(data: Mapping[str, Any]) -> bool:
     return False
 
 
-def with_parsed_data(config_map: AutoscalerConfigMap, source: Mapping[str, Any]) -> AutoscalerConfigMap:
+def with_parsed_data(config_map: AutoscalerConfigMap, raw_object: Mapping[str, Any]) -> AutoscalerConfigMap:
     """Return a ConfigMap with the status or the priorities in its source data.
 
     Raises:
@@ -88,39 +88,49 @@ def with_parsed_data(config_map: AutoscalerConfigMap, source: Mapping[str, Any])
     """
     if config_map.kschedctl_status is not None or config_map.kschedctl_priorities is not None:
         return config_map
-    data = source["data"] if isinstance(source.get("data"), Mapping) else {}
+    config_map_data = raw_object["data"] if isinstance(raw_object.get("data"), Mapping) else {}
     if config_map.name == PRIORITY_CONFIG_MAP:
-        return replace(config_map, kschedctl_priorities=parse_priorities(str(data.get("priorities"))))
+        return replace(
+            config_map, kschedctl_priorities=parse_priorities(str(config_map_data.get("priorities")))
+        )
     try:
-        return replace(config_map, kschedctl_status=_parse_status(str(data.get("status") or "{}")))
+        return replace(config_map, kschedctl_status=_parse_status(str(config_map_data.get("status") or "{}")))
     except SchemaMismatchError as error:
-        first = error.mismatches[0]
-        message = f"{path_text(first.path)}: {first.message}" if first.path else "expected a YAML mapping"
+        first_mismatch = error.mismatches[0]
+        message = (
+            f"{path_text(first_mismatch.path)}: {first_mismatch.message}"
+            if first_mismatch.path
+            else "expected a YAML mapping"
+        )
         raise SchemaMismatchError([FieldMismatch(("data", "status"), message)]) from None
 
 
-def parse_priorities(text: str) -> tuple[GroupPriority, ...]:
+def parse_priorities(priorities_yaml: str) -> tuple[GroupPriority, ...]:
     """Parse the priority expander's configuration. As upstream, treat an invalid one as empty."""
     try:
-        entries = msgspec.convert(_parse_yaml(text), dict[Int32, tuple[str, ...] | None], strict=False)
+        patterns_by_priority = msgspec.convert(
+            _parse_yaml(priorities_yaml), dict[Int32, tuple[str, ...] | None], strict=False
+        )
     except msgspec.ValidationError:
         return ()
-    return tuple(GroupPriority(priority, patterns or ()) for priority, patterns in entries.items())
+    return tuple(
+        GroupPriority(priority, patterns or ()) for priority, patterns in patterns_by_priority.items()
+    )
 
 
-def _parse_yaml(text: str) -> Any:
+def _parse_yaml(yaml_text: str) -> Any:
     try:
-        documents = read_documents(Input.from_bytes("data", text.encode(errors="replace")))
+        documents = read_documents(Input.from_bytes("data", yaml_text.encode(errors="replace")))
     except KschedError:
         return None
     return documents[0].data if documents else None
 
 
-def _parse_status(text: str) -> AutoscalerStatus:
-    data = (
-        {"nodeGroups": list(_parse_text_status(text))}
-        if text.startswith(_TEXT_STATUS_PREFIX)
-        else _parse_yaml(text)
+def _parse_status(status_text: str) -> AutoscalerStatus:
+    raw_status = (
+        {"nodeGroups": list(_parse_text_status(status_text))}
+        if status_text.startswith(_TEXT_STATUS_PREFIX)
+        else _parse_yaml(status_text)
     )
     return AutoscalerStatus(
         tuple(
@@ -134,22 +144,28 @@ def _parse_status(text: str) -> AutoscalerStatus:
                 unhealthy=group.health.status == "Unhealthy",
                 backoff=group.scale_up.status == "Backoff",
             )
-            for group in decode(data, _StatusDocument).node_groups
+            for group in decode(raw_status, _StatusDocument).node_groups
         )
     )
 
 
-def _parse_text_status(text: str) -> Iterator[dict[str, Any]]:
+def _parse_text_status(status_text: str) -> Iterator[dict[str, Any]]:
     """Convert the groups of a text status to the YAML layout."""
-    for section in re.split(r"(?m)^ *(?=Name:)", text)[1:]:
-        words = dict(re.findall(r"(?m)^ *(\w+): +(\S+)", section))
-        counts = {name: int(count) for name, count in re.findall(r"\b(\w+)=([0-9]{1,9})", section)}
-        nodes = {**counts, "registered": {"total": counts.get("registered")}}
-        health = {**counts, "status": words.get("Health"), "nodeCounts": nodes}
-        yield {"name": words.get("Name"), "health": health, "scaleUp": {"status": words.get("ScaleUp")}}
+    for node_group_section in re.split(r"(?m)^ *(?=Name:)", status_text)[1:]:
+        values_by_label = dict(re.findall(r"(?m)^ *(\w+): +(\S+)", node_group_section))
+        counts_by_name = {
+            name: int(count) for name, count in re.findall(r"\b(\w+)=([0-9]{1,9})", node_group_section)
+        }
+        node_counts = {**counts_by_name, "registered": {"total": counts_by_name.get("registered")}}
+        health = {**counts_by_name, "status": values_by_label.get("Health"), "nodeCounts": node_counts}
+        yield {
+            "name": values_by_label.get("Name"),
+            "health": health,
+            "scaleUp": {"status": values_by_label.get("ScaleUp")},
+        }
 
 
-def with_autoscaler_command(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
+def with_autoscaler_command(obj: _T, raw_object: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
     """Return Cluster Autoscaler's Deployment with the flags in its source data, and any other object unchanged."""
     if not isinstance(obj, Deployment) or obj.kschedctl_autoscaler is not None:
         return obj
@@ -158,26 +174,34 @@ def with_autoscaler_command(obj: _T, source: Mapping[str, Any] | msgspec.Raw | m
             continue
         # OpenShift's image has a generic name.
         if _PROGRAM in (container.name, re.split("[:@]", container.image.rpartition("/")[2])[0]):
-            data = source if isinstance(source, Mapping) else msgspec.json.decode(source)
-            container_data = data["spec"]["template"]["spec"]["containers"][index] or {}
-            lists = [
+            raw_deployment = (
+                raw_object if isinstance(raw_object, Mapping) else msgspec.json.decode(raw_object)
+            )
+            container_data = raw_deployment["spec"]["template"]["spec"]["containers"][index] or {}
+            argument_lists = [
                 container_data[key]
                 for key in ("command", "args")
                 if isinstance(container_data.get(key), list)
             ]
-            words = [str(word) for word_list in lists for word in word_list]
-            return replace(obj, kschedctl_autoscaler=_parse_command(container, words))
+            command_words = [str(word) for word_list in argument_lists for word in word_list]
+            return replace(obj, kschedctl_autoscaler=_parse_command(container, command_words))
     return obj
 
 
-def _parse_command(container: Container, words: Sequence[str]) -> AutoscalerCommand:
+def _parse_command(container: Container, command_words: Sequence[str]) -> AutoscalerCommand:
     from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, split_flags
 
-    flags, groups = [], []
-    for name, value in split_flags(words):
-        if name in FLAG_FIELDS:
-            flags.append(f"--{name}={value}")
-        elif name == "nodes" and (bounds := re.fullmatch("([0-9]{1,9}):([0-9]{1,9}):(.+)", value)):
-            groups.append(NodeGroupStatus(bounds[3], int(bounds[1]), int(bounds[2])))
-    tag = re.search(r":v?1\.([0-9]{1,3})\b", container.image)
-    return AutoscalerCommand(int(tag[1]) if tag else 0, tuple(flags), tuple(groups))
+    flags, node_groups = [], []
+    for flag_name, flag_value in split_flags(command_words):
+        if flag_name in FLAG_FIELDS:
+            flags.append(f"--{flag_name}={flag_value}")
+        elif flag_name == "nodes" and (
+            group_bounds_match := re.fullmatch("([0-9]{1,9}):([0-9]{1,9}):(.+)", flag_value)
+        ):
+            node_groups.append(
+                NodeGroupStatus(group_bounds_match[3], int(group_bounds_match[1]), int(group_bounds_match[2]))
+            )
+    version_tag_match = re.search(r":v?1\.([0-9]{1,3})\b", container.image)
+    return AutoscalerCommand(
+        int(version_tag_match[1]) if version_tag_match else 0, tuple(flags), tuple(node_groups)
+    )

@@ -52,41 +52,49 @@ class CollectedObjects(Struct):
         self.provenance.origins.append(DocumentOrigin(len(self.objects), position))
         return len(self.objects)
 
-    def add_object(self, obj: TopLevel, path: FieldPath) -> None:
-        """Add an object that is at `path` in the current document."""
+    def add_object(self, obj: TopLevel, field_path: FieldPath) -> None:
+        """Add an object that is at `field_path` in the current document."""
         self.objects.append(obj)
-        self.provenance.paths.append(path)
+        self.provenance.paths.append(field_path)
 
-    def _attach_source_data(self, data: Any, path: FieldPath, *, spec_is_checked: bool = False) -> None:
+    def _attach_source_data(
+        self, raw_object: Any, field_path: FieldPath, *, spec_is_checked: bool = False
+    ) -> None:
         """Attach the source data to the last object for validation, and check it for unknown fields."""
-        self.objects[-1] = with_manifest(self.objects[-1], data)
+        self.objects[-1] = with_manifest(self.objects[-1], raw_object)
         self.check_unknown_fields(
-            {**data, "spec": {}} if spec_is_checked else data, path, type(self.objects[-1])
+            {**raw_object, "spec": {}} if spec_is_checked else raw_object, field_path, type(self.objects[-1])
         )
 
-    def check_unknown_fields(self, data: Any, path: FieldPath, type_: type[KubeObject]) -> None:
+    def check_unknown_fields(self, raw_object: Any, field_path: FieldPath, type_: type[KubeObject]) -> None:
         """Record the unknown fields in the source data of the last object."""
         from kschedctl.sources.unknown_fields import UnknownField, unknown_fields
 
-        index = len(self.objects) - 1
-        for field_, hint in unknown_fields(data, type_):
-            place = self._place(path + field_, len(self.unknown))
-            self.unknown.append(UnknownField(index, place, hint))
+        object_index = len(self.objects) - 1
+        for unknown_field_path, hint in unknown_fields(raw_object, type_):
+            source_location = self._source_location(field_path + unknown_field_path, len(self.unknown))
+            self.unknown.append(UnknownField(object_index, source_location, hint))
 
-    def _check_quantities(self, first: int) -> None:
-        check = self._quantities
-        for i in range(first, len(self.objects)):
-            for path, raw in check.find_invalid(self.objects[i]):
-                template = embedded_template_path(self.objects[i])
-                source_path = path if template is None else path_in_custom_resource(path, template)
-                self.report_problem(self.provenance.paths[i] + source_path, quantity_message(path, raw))
+    def _check_quantities(self, first_object_index: int) -> None:
+        quantity_check = self._quantities
+        for i in range(first_object_index, len(self.objects)):
+            for field_path, raw_quantity in quantity_check.find_invalid(self.objects[i]):
+                template_path = embedded_template_path(self.objects[i])
+                source_path = (
+                    field_path
+                    if template_path is None
+                    else path_in_custom_resource(field_path, template_path)
+                )
+                self.report_problem(
+                    self.provenance.paths[i] + source_path, quantity_message(field_path, raw_quantity)
+                )
 
-    def report_problem(self, path: FieldPath, message: str, hint: str | None = None) -> None:
-        """Record a problem with the field at `path` in the current document."""
-        place = self._place(path, len(self.problems))
-        self.problems.append(InputError(message, place=place, hint=hint))
+    def report_problem(self, field_path: FieldPath, message: str, hint: str | None = None) -> None:
+        """Record a problem with the field at `field_path` in the current document."""
+        source_location = self._source_location(field_path, len(self.problems))
+        self.problems.append(InputError(message, place=source_location, hint=hint))
 
-    def _place(self, path: FieldPath, problem_count: int) -> Place:
+    def _source_location(self, field_path: FieldPath, problem_count: int) -> Place:
         """Locate a field; `problem_count` is the number of problems already reported."""
         position = self.provenance.origins[-1].position
-        return position.place(path, find_line=problem_count < _MAX_LINE_LOOKUPS)
+        return position.place(field_path, find_line=problem_count < _MAX_LINE_LOOKUPS)

@@ -57,8 +57,8 @@ class ListPage(Struct, frozen=True):
 
 def partial_note(cause: str, command: str = "") -> Note:
     """Return the note for an input that covers only some namespaces."""
-    fix = f" (use {command})" if command else ""
-    return Note(code=NAMESPACE_ONLY, text=f"{cause}; other pods on the nodes are not counted{fix}")
+    fix_hint = f" (use {command})" if command else ""
+    return Note(code=NAMESPACE_ONLY, text=f"{cause}; other pods on the nodes are not counted{fix_hint}")
 
 
 def collection_error_note(location: str) -> Note:
@@ -71,19 +71,23 @@ def truncated_dump_note(file: str) -> Note:
     return Note(code=LIST_TRUNCATED, text=f"{file} is truncated; the remaining namespaces are not counted")
 
 
-def skipped_directories_note(directories: Sequence[str], fix: str = "DIR/**") -> Note:
+def skipped_directories_note(directories: Sequence[str], fix_hint: str = "DIR/**") -> Note:
     """Return the note for subdirectories that hold manifests but were not read."""
-    text = (
-        f"subdirectories were not read: {format_names(directories, _MAX_NAMES)} (use {fix} to include them)"
+    note_text = (
+        f"subdirectories were not read: {format_names(directories, _MAX_NAMES)} "
+        f"(use {fix_hint} to include them)"
     )
-    return Note(code=DIRECTORIES_LEFT_OUT, text=text)
+    return Note(code=DIRECTORIES_LEFT_OUT, text=note_text)
 
 
-def namespaces_text(names: Collection[str]) -> str:
+def namespaces_text(namespace_names: Collection[str]) -> str:
     """Return "only namespace a", "only namespaces a and b" or "no namespace"."""
-    if not names:
+    if not namespace_names:
         return "no namespace"
-    return f"only namespace{'s' if len(names) > 1 else ''} {format_names(sorted(names), _MAX_NAMES)}"
+    return (
+        f"only namespace{'s' if len(namespace_names) > 1 else ''} "
+        f"{format_names(sorted(namespace_names), _MAX_NAMES)}"
+    )
 
 
 def namespace_only_note(objects: Iterable[TopLevel]) -> Note | None:
@@ -99,22 +103,26 @@ def namespace_only_note(objects: Iterable[TopLevel]) -> Note | None:
 
 def truncation_notes(pages: Iterable[ListPage]) -> Iterator[Note]:
     """Yield a note for each paginated list, unless the item counts show that its later pages were read."""
-    lists: dict[tuple[str, str], dict[tuple[str, int], ListPage]] = defaultdict(dict)
+    pages_by_list: dict[tuple[str, str], dict[tuple[str, int], ListPage]] = defaultdict(dict)
     for page in pages:
         if page.kind in _RELEVANT_LISTS:
             # All pages of one list share a resourceVersion.
-            lists[page.kind, page.resource_version or page.file][page.continue_token, page.remaining] = page
-    for group in lists.values():
-        sizes = {page.count + page.remaining for page in group.values()}
-        for page in group.values():
-            is_continued = page.remaining and page.count and page.remaining in sizes
+            pages_by_list[page.kind, page.resource_version or page.file][
+                page.continue_token, page.remaining
+            ] = page
+    for list_pages in pages_by_list.values():
+        total_item_counts = {page.count + page.remaining for page in list_pages.values()}
+        for page in list_pages.values():
+            is_continued = page.remaining and page.count and page.remaining in total_item_counts
             if (page.continue_token or page.remaining) and not is_continued:
-                rest = f"{page.remaining} remaining items" if page.remaining else "the remaining items"
-                text = (
-                    f"{page.file} is one page of a longer {page.kind}; {rest} are not counted "
+                remaining_items_text = (
+                    f"{page.remaining} remaining items" if page.remaining else "the remaining items"
+                )
+                note_text = (
+                    f"{page.file} is one page of a longer {page.kind}; {remaining_items_text} are not counted "
                     "(kubectl get -o json fetches all pages)"
                 )
-                yield Note(code=LIST_TRUNCATED, text=text)
+                yield Note(code=LIST_TRUNCATED, text=note_text)
                 break
 
 
@@ -124,13 +132,13 @@ def cluster_info_header(pages: Sequence[ListPage], *, has_logs: bool) -> Header 
     kubectl prints a NodeList and then, per namespace, several lists from an EventList to a PodList. An empty list
     does not name its namespace, but with `-A` there are at least four, and kube-node-lease has no pods.
     """
-    counts = Counter(page.kind for page in pages)
+    page_count_by_kind = Counter(page.kind for page in pages)
     starts_like_dump = [page.kind for page in pages[:2]] == ["NodeList", "EventList"]
     if not pages or not (has_logs or starts_like_dump):
         return None
     pod_counts = [page.count for page in pages if page.kind == "PodList"]
     notes = []
-    if counts["EventList"] > counts["PodList"]:
+    if page_count_by_kind["EventList"] > page_count_by_kind["PodList"]:
         notes.append(truncated_dump_note(pages[0].file))
     elif len(pod_counts) <= len(BUILT_IN_NAMESPACES) or all(pod_counts):
         notes.append(partial_note("the cluster-info dump covers only some namespaces", DUMP_ALL_COMMAND))

@@ -52,7 +52,7 @@ class Input:
     def __init__(self, name: str, stream: BinaryIO | None = None) -> None:
         self.name = name
         self._buffered_content = None if stream is None else self._read_stream(stream)
-        self._signature: tuple[int, int] | None = None
+        self._size_and_mtime: tuple[int, int] | None = None
 
     @classmethod
     def from_path(cls, path: str, stdin: BinaryIO | None) -> Input:
@@ -81,7 +81,7 @@ class Input:
         """The name as valid Unicode, for messages."""
         return printable_path(self.name)
 
-    def read(self, limit: int = MAX_UNPACKED_BYTES) -> Buffer:
+    def read(self, max_bytes: int = MAX_UNPACKED_BYTES) -> Buffer:
         """Return the content. A plain file is memory-mapped, not copied.
 
         Raises:
@@ -89,18 +89,18 @@ class Input:
         """
         content = self.raw()
         if content[:2] == _GZIP_MAGIC:
-            content = self._gunzip(content, min(limit, max_unpacked_size(len(content))))
+            content = self._gunzip(content, min(max_bytes, max_unpacked_size(len(content))))
         return self._utf16_to_utf8(content) if content[:2] in _UTF16_MARKS else content
 
     def read_again(self) -> Buffer | None:
         """Reread the content, or return None if the file has changed."""
-        reopened = Input(self.name)
-        reopened._buffered_content = self._buffered_content
+        reopened_input = Input(self.name)
+        reopened_input._buffered_content = self._buffered_content
         try:
-            content = reopened.read()
+            content = reopened_input.read()
         except InputError:
             return None
-        return content if reopened._signature == self._signature else None
+        return content if reopened_input._size_and_mtime == self._size_and_mtime else None
 
     def error(self, message: str, *, hint: str | None = None) -> InputError:
         """Return an error about the whole input."""
@@ -112,12 +112,12 @@ class Input:
             return self._buffered_content
         try:
             with open(self.name, "rb") as file:
-                status = os.fstat(file.fileno())
-                if not stat.S_ISREG(status.st_mode):  # a pipe can be read only once, so keep its content
+                file_stat = os.fstat(file.fileno())
+                if not stat.S_ISREG(file_stat.st_mode):  # a pipe can be read only once, so keep its content
                     self._buffered_content = self._read_stream(file)
                     return self._buffered_content
-                self._signature = (status.st_size, status.st_mtime_ns)
-                if not status.st_size:
+                self._size_and_mtime = (file_stat.st_size, file_stat.st_mtime_ns)
+                if not file_stat.st_size:
                     return b""
                 return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
         except IsADirectoryError:
@@ -138,17 +138,17 @@ class Input:
             )
         return content
 
-    def _gunzip(self, raw: Buffer, limit: int) -> bytearray:
+    def _gunzip(self, compressed_bytes: Buffer, max_bytes: int) -> bytearray:
         import gzip
 
         content = bytearray()
         try:
-            with gzip.GzipFile(fileobj=io.BytesIO(raw)) as packed:
-                while chunk := packed.read(_CHUNK_BYTES):
+            with gzip.GzipFile(fileobj=io.BytesIO(compressed_bytes)) as gzip_stream:
+                while chunk := gzip_stream.read(_CHUNK_BYTES):
                     content += chunk
-                    if len(content) > limit:
+                    if len(content) > max_bytes:
                         raise self.error(
-                            f"unpacks to more than {limit // 2**20} MiB",
+                            f"unpacks to more than {max_bytes // 2**20} MiB",
                             hint="If you trust the file, unpack it first (gunzip); plain files have no limit.",
                         )
         except EOFError:
@@ -174,9 +174,12 @@ def release_pages(content: Buffer, start: int, end: int) -> None:
     """Release the pages of part of a mapped file. They are reloaded on the next access."""
     if not isinstance(content, mmap.mmap) or not hasattr(mmap, "MADV_DONTNEED"):
         return
-    first, last = -(-start // mmap.PAGESIZE) * mmap.PAGESIZE, end // mmap.PAGESIZE * mmap.PAGESIZE
-    if first < last:
-        content.madvise(mmap.MADV_DONTNEED, first, last - first)
+    first_page_offset, end_page_offset = (
+        -(-start // mmap.PAGESIZE) * mmap.PAGESIZE,
+        end // mmap.PAGESIZE * mmap.PAGESIZE,
+    )
+    if first_page_offset < end_page_offset:
+        content.madvise(mmap.MADV_DONTNEED, first_page_offset, end_page_offset - first_page_offset)
 
 
 def text_start(content: Buffer) -> int:
@@ -202,12 +205,12 @@ def find_utf8_error(text: Buffer) -> tuple[int, str] | None:
 @contextmanager
 def paused_gc() -> Iterator[None]:
     """Pause garbage collection; loading allocates many objects but no cycles."""
-    enabled = gc.isenabled()
+    was_gc_enabled = gc.isenabled()
     gc.disable()
     try:
         yield
     finally:
-        if enabled:
+        if was_gc_enabled:
             gc.enable()
 
 

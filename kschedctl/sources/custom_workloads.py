@@ -29,7 +29,7 @@ _HEADER_HINT = "Start the file with apiVersion: kschedctl.dev/v1alpha1 and kind:
 class TemplateSource(Protocol):
     """Extracts pod templates from objects of one kind."""
 
-    def pod_templates(self, data: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
+    def pod_templates(self, raw_resource: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
         """Return an object's pod templates.
 
         Raises:
@@ -54,17 +54,21 @@ class PodTemplateRule(Struct, frozen=True):
     name: FieldPath | None = None
     fixed_suffix: str = ""
 
-    def pod_templates(self, data: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
+    def pod_templates(self, raw_resource: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
         """See `TemplateSource.pod_templates`."""
-        for part, path, key in _matching_parts(data, self):
-            template = value_at(part, self.template)
+        for resource_section, path, key in _matching_parts(raw_resource, self):
+            template = value_at(resource_section, self.template)
             if not isinstance(template, Mapping) or "spec" not in template:
                 continue
-            name = value_at(part, self.name) if self.name is not None else self.fixed_suffix or key
-            count = 1
-            for pointer in self.replicas:
-                count *= parse_pod_count(value_at(part, pointer), (*path, *pointer))
-            yield EmbeddedTemplate(template, (*path, *self.template), count, str(name or ""))
+            name = (
+                value_at(resource_section, self.name) if self.name is not None else self.fixed_suffix or key
+            )
+            replica_count = 1
+            for replicas_path in self.replicas:
+                replica_count *= parse_pod_count(
+                    value_at(resource_section, replicas_path), (*path, *replicas_path)
+                )
+            yield EmbeddedTemplate(template, (*path, *self.template), replica_count, str(name or ""))
 
 
 class _BatchConventions(Struct, frozen=True):
@@ -72,47 +76,65 @@ class _BatchConventions(Struct, frozen=True):
 
     source: TemplateSource
 
-    def pod_templates(self, data: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
-        spec = CustomField(data)["spec"]
-        policy, queue = spec["runPolicy"], CustomField(data)["metadata"]["labels"].paths_in_use(_KUEUE_QUEUE)
+    def pod_templates(self, raw_resource: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
+        spec = CustomField(raw_resource)["spec"]
+        run_policy, kueue_label_paths = (
+            spec["runPolicy"],
+            CustomField(raw_resource)["metadata"]["labels"].paths_in_use(_KUEUE_QUEUE),
+        )
         # Kueue resumes the jobs in its queues.
-        suspended = (spec["suspend"] or policy["suspend"]).flag() and not queue
-        unmodeled = (*queue, *policy.paths_in_use("schedulingPolicy"), *spec.paths_in_use("elasticPolicy"))
+        is_suspended = (spec["suspend"] or run_policy["suspend"]).flag() and not kueue_label_paths
+        unmodeled_paths = (
+            *kueue_label_paths,
+            *run_policy.paths_in_use("schedulingPolicy"),
+            *spec.paths_in_use("elasticPolicy"),
+        )
         if spec["tasks"]:  # Volcano applies these to the pods of every task
-            unmodeled += spec.paths_in_use(
+            unmodeled_paths += spec.paths_in_use(
                 "schedulerName", "minAvailable", "queue", "priorityClassName", "volumes"
             )
-        for pod_template in self.source.pod_templates(data):
-            if suspended:
+        for pod_template in self.source.pod_templates(raw_resource):
+            if is_suspended:
                 yield replace(pod_template, replicas=0, unmodeled=())
             else:
-                yield replace(pod_template, unmodeled=pod_template.unmodeled + unmodeled)
+                yield replace(pod_template, unmodeled=pod_template.unmodeled + unmodeled_paths)
 
 
 PodTemplates = Mapping[tuple[str, str], tuple[TemplateSource, ...]]
 """Template sources by `(group, kind)`. An empty entry means that the kind creates no pods."""
 
 
-def _matching_parts(data: Mapping[str, Any], rule: PodTemplateRule) -> Iterator[tuple[Any, FieldPath, str]]:
+def _matching_parts(
+    raw_resource: Mapping[str, Any], rule: PodTemplateRule
+) -> Iterator[tuple[Any, FieldPath, str]]:
     """Yield each part of an object that a rule applies to, with its path and, for a mapping entry, its key."""
     if rule.entries_path is None:
-        yield data, (), ""
+        yield raw_resource, (), ""
         return
-    match value_at(data, rule.entries_path):
-        case list() as entries:
-            yield from ((entry, (*rule.entries_path, index), "") for index, entry in enumerate(entries))
-        case dict() as entries:
+    match value_at(raw_resource, rule.entries_path):
+        case list() as resource_sections:
             yield from (
-                (entry, (*rule.entries_path, key), str(key).lower()) for key, entry in entries.items()
+                (resource_section, (*rule.entries_path, index), "")
+                for index, resource_section in enumerate(resource_sections)
+            )
+        case dict() as resource_sections:
+            yield from (
+                (resource_section, (*rule.entries_path, key), str(key).lower())
+                for key, resource_section in resource_sections.items()
             )
 
 
 @cache
 def built_in_rules() -> PodTemplates:
     """Return the rules for the custom resources that are supported by default."""
-    text = files("kschedctl.sources").joinpath("custom_workloads.json").read_text("utf-8")
-    sources = {**_parse_rules(json.loads(text)), **{kind: (source,) for kind, source in OPERATORS.items()}}
-    return MappingProxyType({kind: tuple(map(_BatchConventions, rules)) for kind, rules in sources.items()})
+    rules_json = files("kschedctl.sources").joinpath("custom_workloads.json").read_text("utf-8")
+    sources_by_kind = {
+        **_parse_rules(json.loads(rules_json)),
+        **{kind: (source,) for kind, source in OPERATORS.items()},
+    }
+    return MappingProxyType(
+        {kind: tuple(map(_BatchConventions, rules)) for kind, rules in sources_by_kind.items()}
+    )
 
 
 def load_pod_templates(path: str) -> PodTemplates:
@@ -137,27 +159,30 @@ def pod_templates_schema() -> dict[str, Any]:
     return packaged_schema("kschedctl.sources", "pod_templates.schema.json")
 
 
-def _parse_rules(data: Mapping[str, Any]) -> PodTemplates:
+def _parse_rules(rules_document: Mapping[str, Any]) -> PodTemplates:
     return MappingProxyType(
         {
             (kind_entry["group"], kind_entry["kind"]): tuple(
-                _parse_rule(entry) for entry in kind_entry["pods"]
+                _parse_rule(raw_rule) for raw_rule in kind_entry["pods"]
             )
-            for kind_entry in data["kinds"]
+            for kind_entry in rules_document["kinds"]
         }
     )
 
 
-def _parse_rule(data: Mapping[str, Any]) -> PodTemplateRule:
-    replicas = data.get("replicas", [])
+def _parse_rule(raw_rule: Mapping[str, Any]) -> PodTemplateRule:
+    replicas = raw_rule.get("replicas", [])
     return PodTemplateRule(
-        template=_parse_pointer(data["template"]),
+        template=_parse_pointer(raw_rule["template"]),
         replicas=tuple(map(_parse_pointer, [replicas] if isinstance(replicas, str) else replicas)),
-        entries_path=_parse_pointer(data["each"]) if "each" in data else None,
-        name=_parse_pointer(data["name"]) if "name" in data else None,
-        fixed_suffix=data.get("called", ""),
+        entries_path=_parse_pointer(raw_rule["each"]) if "each" in raw_rule else None,
+        name=_parse_pointer(raw_rule["name"]) if "name" in raw_rule else None,
+        fixed_suffix=raw_rule.get("called", ""),
     )
 
 
-def _parse_pointer(text: str) -> FieldPath:
-    return tuple(step.replace("~1", "/").replace("~0", "~") for step in text.split("/")[1:])
+def _parse_pointer(json_pointer: str) -> FieldPath:
+    return tuple(
+        pointer_segment.replace("~1", "/").replace("~0", "~")
+        for pointer_segment in json_pointer.split("/")[1:]
+    )

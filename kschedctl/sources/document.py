@@ -69,10 +69,10 @@ def parse(source: Input, decode_item: Callable[[Any], Any] | None = None) -> Par
     if is_binary(content):
         hint = "Unzip it and pass the directory." if content[:2] == b"PK" else None
         raise source.error("this is a binary file, neither YAML nor JSON", hint=hint)
-    parsed = (_parse_json if is_json(content) else _parse_yaml)(source, content, decode_item)
-    if parsed.problems and _HELM_TEMPLATE.search(content):
-        parsed.problems[-1].hint = _UNRENDERED_HINT
-    return parsed
+    parsed_input = (_parse_json if is_json(content) else _parse_yaml)(source, content, decode_item)
+    if parsed_input.problems and _HELM_TEMPLATE.search(content):
+        parsed_input.problems[-1].hint = _UNRENDERED_HINT
+    return parsed_input
 
 
 def _json_documents(
@@ -89,21 +89,21 @@ def _json_documents(
 def _parse_json(
     source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None
 ) -> ParsedInput:
-    parts: list[tuple[JsonText, ListEnvelope | None]] = []
+    json_documents: list[tuple[JsonText, ListEnvelope | None]] = []
     try:
-        parts.extend(_json_documents(content, decode_item))
+        json_documents.extend(_json_documents(content, decode_item))
         problems: list[KschedError] = []
     except JsonProblem as problem:
-        if len(content) <= _MAX_FLOW_YAML_BYTES and _is_yaml(parsed := _parse_yaml(source, content)):
-            return parsed
+        if len(content) <= _MAX_FLOW_YAML_BYTES and _is_yaml(parsed_input := _parse_yaml(source, content)):
+            return parsed_input
         problems = [InputError(problem.message, place=Place(file=source.name, line=problem.line))]
-    parsed = ParsedInput([], [], problems)
-    single = len(parts) == 1 and not problems
-    for i, (text, envelope) in enumerate(parts, start=1):
-        lines = LazyJsonLines(source, text)
-        position = DocumentPosition(source.name, None if single else i, lines)
-        parsed.json.append(JsonPart(text, envelope, position, lines))
-    return parsed
+    parsed_input = ParsedInput([], [], problems)
+    is_single_document = len(json_documents) == 1 and not problems
+    for i, (json_text, envelope) in enumerate(json_documents, start=1):
+        line_lookup = LazyJsonLines(source, json_text)
+        position = DocumentPosition(source.name, None if is_single_document else i, line_lookup)
+        parsed_input.json.append(JsonPart(json_text, envelope, position, line_lookup))
+    return parsed_input
 
 
 def _parse_yaml(
@@ -117,23 +117,27 @@ def _parse_yaml(
         from kschedctl.sources.yaml_lists import read_lists
 
         documents = list(read_lists(content, decode_item))
-    parsed = ParsedInput([], [], [])
+    parsed_input = ParsedInput([], [], [])
     for i, document in enumerate(documents, start=1):
         layout = document.layout
-        lines = LazyYamlLines(document) if layout is None else LazyListLines(source, document, layout)
-        position = DocumentPosition(source.name, i if len(documents) > 1 else None, lines, document.template)
+        line_lookup = LazyYamlLines(document) if layout is None else LazyListLines(source, document, layout)
+        position = DocumentPosition(
+            source.name, i if len(documents) > 1 else None, line_lookup, document.template
+        )
         if document.problems:
             for problem in document.problems:
-                parsed.problems.append(
+                parsed_input.problems.append(
                     InputError(problem.message, place=position.at_line(problem.line), hint=problem.hint)
                 )
         else:
-            parsed.yaml.append(Document(document.data, position))
-    return parsed
+            parsed_input.yaml.append(Document(document.data, position))
+    return parsed_input
 
 
-def _is_yaml(parsed: ParsedInput) -> bool:
-    return not parsed.problems and all(isinstance(document.data, Mapping) for document in parsed.yaml)
+def _is_yaml(parsed_input: ParsedInput) -> bool:
+    return not parsed_input.problems and all(
+        isinstance(document.data, Mapping) for document in parsed_input.yaml
+    )
 
 
 def load_documents(path: str, stdin: BinaryIO | None = None) -> list[Document]:
@@ -154,12 +158,14 @@ def read_documents(source: Input) -> list[Document]:
         InputErrors: It has several problems.
     """
     with paused_gc():
-        parsed = parse(source)
-        decoded = [_decode_generic(part, parsed.problems) for part in parsed.json]
-        documents = [document for document in decoded if document is not None] + parsed.yaml
-        for part in parsed.json:
-            part.lines.release()
-    raise_all(parsed.problems)
+        parsed_input = parse(source)
+        decoded_documents = [
+            _decode_generic(json_part, parsed_input.problems) for json_part in parsed_input.json
+        ]
+        documents = [document for document in decoded_documents if document is not None] + parsed_input.yaml
+        for json_part in parsed_input.json:
+            json_part.lines.release()
+    raise_all(parsed_input.problems)
     return documents
 
 
@@ -190,17 +196,17 @@ def raise_all(problems: list[KschedError]) -> None:
         raise InputErrors(problems)
 
 
-def _decode_generic(part: JsonPart, problems: list[KschedError]) -> Document | None:
+def _decode_generic(json_part: JsonPart, problems: list[KschedError]) -> Document | None:
     """Decode a JSON document to generic data. Report duplicate keys as problems, as in YAML."""
     try:
-        data = msgspec.json.decode(part.text.view)
+        decoded_json = msgspec.json.decode(json_part.text.view)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        problem = syntax_problem(error, part.text.buffer, part.text.start)
-        problems.append(InputError(problem.message, place=part.position.at_line(problem.line)))
+        problem = syntax_problem(error, json_part.text.buffer, json_part.text.start)
+        problems.append(InputError(problem.message, place=json_part.position.at_line(problem.line)))
         return None
-    duplicates: list[tuple[int, str]] = []
-    json_line_map(bytes(part.text.view), part.text.first_line, duplicates)
-    for line, key in duplicates:
-        message = f'the key "{key}" is given twice in one mapping'
-        problems.append(InputError(message, place=part.position.at_line(line)))
-    return Document(data, part.position)
+    duplicate_keys: list[tuple[int, str]] = []
+    json_line_map(bytes(json_part.text.view), json_part.text.first_line, duplicate_keys)
+    for line, duplicate_key in duplicate_keys:
+        message = f'the key "{duplicate_key}" is given twice in one mapping'
+        problems.append(InputError(message, place=json_part.position.at_line(line)))
+    return Document(decoded_json, json_part.position)

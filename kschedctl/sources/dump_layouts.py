@@ -38,13 +38,15 @@ class DumpLayout(Struct, frozen=True):
 
     def holds_objects(self, path: str) -> bool:
         """Return whether a file may hold objects that affect scheduling."""
-        match = re.fullmatch(self.objects, path)
-        return match is not None and (not match["resource"] or self.kind_of(path) is not None)
+        path_match = re.fullmatch(self.objects, path)
+        return path_match is not None and (not path_match["resource"] or self.kind_of(path) is not None)
 
     def kind_of(self, path: str) -> Kind | None:
         """Return the kind that a file's path names, if it affects scheduling."""
-        match = re.fullmatch(self.objects, path)
-        resource = (match["resource"] or "").removesuffix("-errors").replace("-", "") if match else ""
+        path_match = re.fullmatch(self.objects, path)
+        resource = (
+            (path_match["resource"] or "").removesuffix("-errors").replace("-", "") if path_match else ""
+        )
         return _KINDS_BY_RESOURCE.get(_BUNDLE_NAMES.get(resource, resource))
 
 
@@ -81,15 +83,15 @@ LAYOUTS: Final = (MUST_GATHER, SUPPORT_BUNDLE, VELERO, CLUSTER_INFO)
 
 def find_dumps(paths: Collection[str]) -> dict[str, DumpLayout]:
     """Return the layout of each dump among some files, by its root (empty, or ending in a slash)."""
-    dumps: dict[str, DumpLayout] = {}
+    layout_by_root: dict[str, DumpLayout] = {}
     for layout in LAYOUTS:
-        roots = [_roots(marker, paths) for marker in layout.markers]
-        for root in sorted(set.intersection(*roots)):
-            if layout is not CLUSTER_INFO or not root.startswith(tuple(dumps)):
-                dumps.setdefault(root, layout)
-    return dumps
+        roots_per_marker = [_roots(marker_pattern, paths) for marker_pattern in layout.markers]
+        for dump_root in sorted(set.intersection(*roots_per_marker)):
+            if layout is not CLUSTER_INFO or not dump_root.startswith(tuple(layout_by_root)):
+                layout_by_root.setdefault(dump_root, layout)
+    return layout_by_root
 
 
-def _roots(marker: str, paths: Collection[str]) -> set[str]:
-    pattern = re.compile(rf"(.*/|){marker}")
-    return {match[1] for match in map(pattern.fullmatch, paths) if match}
+def _roots(marker_pattern: str, paths: Collection[str]) -> set[str]:
+    pattern = re.compile(rf"(.*/|){marker_pattern}")
+    return {path_match[1] for path_match in map(pattern.fullmatch, paths) if path_match}

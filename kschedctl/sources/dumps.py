@@ -62,8 +62,8 @@ class Dump(Struct):
 
     def namespace_listed_in(self, path: str) -> str | None:
         """Return the namespace if this file is its pod list."""
-        match = re.fullmatch(self.layout.pod_list, path)
-        return match[1] if match else None
+        pod_list_match = re.fullmatch(self.layout.pod_list, path)
+        return pod_list_match[1] if pod_list_match else None
 
     def header(self, namespaces: Iterable[str]) -> Header:
         """Describe what the dump lacks, after `inputs` has been read.
@@ -72,34 +72,36 @@ class Dump(Struct):
             namespaces: The namespaces that its objects show to exist.
         """
         notes = list(self._namespace_notes(namespaces))
-        missing: list[MissingKind] = []
+        absent_kinds: list[MissingKind] = []
         for path in self._error_files:
             kind = self.layout.kind_of(path)
             assert kind is not None
             if kind.type in (Node, Pod):
                 notes.append(completeness.collection_error_note(path))
             else:
-                missing.append(missing_kinds.unavailable(kind, f"see {path}"))
+                absent_kinds.append(missing_kinds.unavailable(kind, f"see {path}"))
         if self.layout is CLUSTER_INFO:
-            missing += completeness.NOT_IN_CLUSTER_INFO
-        version = ""
+            absent_kinds += completeness.NOT_IN_CLUSTER_INFO
+        kubernetes_version = ""
         if support_bundle.VERSION_FILE in self.paths:
-            version = support_bundle.server_version(self.open_file(support_bundle.VERSION_FILE))
-        return Header(kubernetes_version=version, missing=tuple(missing), notes=tuple(notes))
+            kubernetes_version = support_bundle.server_version(self.open_file(support_bundle.VERSION_FILE))
+        return Header(kubernetes_version=kubernetes_version, missing=tuple(absent_kinds), notes=tuple(notes))
 
     def _namespace_notes(self, namespaces: Iterable[str]) -> Iterator[Note]:
         layout = self.layout
         if layout.limitation:
             yield completeness.partial_note(layout.limitation)
             return
-        listed = set(filter(None, map(self.namespace_listed_in, self.paths)))
-        if not listed >= {*namespaces, *completeness.BUILT_IN_NAMESPACES}:
-            fix = completeness.DUMP_ALL_COMMAND if layout is CLUSTER_INFO else ""
-            scope = completeness.namespaces_text(listed)
-            yield completeness.partial_note(f"the {layout.name} has pods for {scope}", fix)
+        listed_namespaces = set(filter(None, map(self.namespace_listed_in, self.paths)))
+        if not listed_namespaces >= {*namespaces, *completeness.BUILT_IN_NAMESPACES}:
+            fix_command = completeness.DUMP_ALL_COMMAND if layout is CLUSTER_INFO else ""
+            namespace_scope_text = completeness.namespaces_text(listed_namespaces)
+            yield completeness.partial_note(
+                f"the {layout.name} has pods for {namespace_scope_text}", fix_command
+            )
 
 
 def _is_versioned_copy(path: str, known_paths: set[str]) -> bool:
     """Return whether Velero also stored this object outside the version directory."""
-    unversioned = re.sub(r"/[^/]+-preferredversion/", "/", path, count=1)
-    return unversioned != path and unversioned in known_paths
+    unversioned_path = re.sub(r"/[^/]+-preferredversion/", "/", path, count=1)
+    return unversioned_path != path and unversioned_path in known_paths

@@ -57,19 +57,19 @@ class EmbeddedTemplate(Struct, frozen=True):
 
     def to_workload(self, owner: Mapping[str, Any]) -> dict[str, Any]:
         """Build the synthetic workload; `owner` must have metadata."""
-        data = self.to_replica_set(owner)
+        raw_replica_set = self.to_replica_set(owner)
         if self.stateful_set_spec is None:
-            return data
-        return data | {
+            return raw_replica_set
+        return raw_replica_set | {
             "kind": "StatefulSet",
-            "spec": {"podManagementPolicy": "Parallel", **data["spec"], **self.stateful_set_spec},
+            "spec": {"podManagementPolicy": "Parallel", **raw_replica_set["spec"], **self.stateful_set_spec},
         }
 
     def to_replica_set(self, owner: Mapping[str, Any]) -> dict[str, Any]:
         """Build the synthetic ReplicaSet; `owner` must have metadata."""
         metadata = owner["metadata"]
         name = metadata.get("name") or str(metadata.get("generateName") or "").rstrip("-")
-        reference = {
+        owner_reference = {
             "apiVersion": owner["apiVersion"],
             "kind": owner["kind"],
             "name": name,
@@ -94,7 +94,7 @@ class EmbeddedTemplate(Struct, frozen=True):
                 "name": workload_name,
                 "namespace": metadata.get("namespace"),
                 "annotations": {key: value for key, value in annotations.items() if value},
-                "ownerReferences": [reference],
+                "ownerReferences": [owner_reference],
             },
             "spec": {
                 "replicas": self.replicas,
@@ -107,33 +107,37 @@ class EmbeddedTemplate(Struct, frozen=True):
 class BadValueError(Exception):
     """The field at `path` in a custom resource is invalid."""
 
-    def __init__(self, path: FieldPath, expected: str, actual: object) -> None:
+    def __init__(self, path: FieldPath, expected_description: str, actual_value: object) -> None:
         # A mapping or a list may hold credentials.
-        got = describe(actual) if actual is None or isinstance(actual, Mapping | list) else repr(actual)
-        super().__init__(f"expected {expected}, got {got}")
+        actual_description = (
+            describe(actual_value)
+            if actual_value is None or isinstance(actual_value, Mapping | list)
+            else repr(actual_value)
+        )
+        super().__init__(f"expected {expected_description}, got {actual_description}")
         self.path = path
 
 
-def parse_pod_count(value: object, path: FieldPath) -> int:
+def parse_pod_count(raw_count: object, path: FieldPath) -> int:
     """Parse a replica count, which may be a string and defaults to 1.
 
     Raises:
         BadValueError: The value is not a count.
     """
-    if value is None:
+    if raw_count is None:
         return 1
-    if isinstance(value, str) and value.isascii() and value.isdecimal() and len(value) < 10:
-        return int(value)
-    if isinstance(value, int) and not isinstance(value, bool) and value >= 0:
-        return value
-    raise BadValueError(path, "a number of pods", value)
+    if isinstance(raw_count, str) and raw_count.isascii() and raw_count.isdecimal() and len(raw_count) < 10:
+        return int(raw_count)
+    if isinstance(raw_count, int) and not isinstance(raw_count, bool) and raw_count >= 0:
+        return raw_count
+    raise BadValueError(path, "a number of pods", raw_count)
 
 
 def embedded_template_path(obj: TopLevel) -> FieldPath | None:
     """Return the template's path in its custom resource, or None if the object is not synthetic."""
     annotations = obj.metadata.annotations
-    text = annotations.get(HELD_AT) or annotations.get(MADE_OF)
-    return None if text is None else tuple(json.loads(text))
+    path_annotation = annotations.get(HELD_AT) or annotations.get(MADE_OF)
+    return None if path_annotation is None else tuple(json.loads(path_annotation))
 
 
 def has_synthesized_template(obj: TopLevel) -> bool:
@@ -141,8 +145,8 @@ def has_synthesized_template(obj: TopLevel) -> bool:
     return MADE_OF in obj.metadata.annotations
 
 
-def path_in_custom_resource(path: FieldPath, template: FieldPath) -> FieldPath:
+def path_in_custom_resource(path: FieldPath, template_path: FieldPath) -> FieldPath:
     """Map a field of a synthetic ReplicaSet back to its custom resource."""
     if path[:2] == ("spec", "template"):
-        return (*template, *path[2:])
-    return path if path[:1] == ("metadata",) else template
+        return (*template_path, *path[2:])
+    return path if path[:1] == ("metadata",) else template_path

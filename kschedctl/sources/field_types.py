@@ -48,18 +48,18 @@ class FieldType(Struct, frozen=True):
 def field_types(type_: type[Struct]) -> Iterator[FieldType]:
     """Yield the fields of a struct, in order."""
     for field in _fields(type_):
-        optional, member_type = _without_null(field.type)
-        container = None
-        if (origin := get_origin(member_type)) in (tuple, list):
-            container, member_type = ContainerKind.LIST, _without_null(get_args(member_type)[0])[1]
-        elif origin is dict:
-            container, member_type = ContainerKind.MAP, _without_null(get_args(member_type)[1])[1]
-        yield FieldType(field.name, field.encode_name, optional, container, member_type)
+        is_optional, member_type = _without_null(field.type)
+        container_kind = None
+        if (generic_origin := get_origin(member_type)) in (tuple, list):
+            container_kind, member_type = ContainerKind.LIST, _without_null(get_args(member_type)[0])[1]
+        elif generic_origin is dict:
+            container_kind, member_type = ContainerKind.MAP, _without_null(get_args(member_type)[1])[1]
+        yield FieldType(field.name, field.encode_name, is_optional, container_kind, member_type)
 
 
 def _without_null(type_: Any) -> tuple[bool, Any]:
     """Return whether a type is optional, and the type without None."""
     if get_origin(type_) not in (Union, UnionType):
         return False, type_
-    options = tuple(option for option in get_args(type_) if option is not type(None))
-    return len(options) < len(get_args(type_)), reduce(or_, options)
+    non_null_types = tuple(union_member for union_member in get_args(type_) if union_member is not type(None))
+    return len(non_null_types) < len(get_args(type_)), reduce(or_, non_null_types)

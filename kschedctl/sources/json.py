@@ -60,18 +60,18 @@ class JsonText(Struct, frozen=True):
         The raw items are in order and are separated only by a comma and whitespace.
         """
         try:
-            items = msgspec.json.decode(self.view, type=ListEnvelope).items or []
+            raw_items = msgspec.json.decode(self.view, type=ListEnvelope).items or []
         except msgspec.ValidationError:  # a repeated key overrides a malformed one only in generic data
             return []
-        opening = _ITEMS.search(self.buffer, self.start, self.end)
-        position = opening.end() if opening else self.start
-        spans = []
-        for item in items:
-            gap = _GAP.match(self.buffer, position)
-            begin = gap.end() if gap else position
-            position = begin + memoryview(item).nbytes
-            spans.append((begin, position))
-        return spans
+        items_key_match = _ITEMS.search(self.buffer, self.start, self.end)
+        byte_offset = items_key_match.end() if items_key_match else self.start
+        item_byte_spans = []
+        for raw_item in raw_items:
+            separator_match = _GAP.match(self.buffer, byte_offset)
+            item_start = separator_match.end() if separator_match else byte_offset
+            byte_offset = item_start + memoryview(raw_item).nbytes
+            item_byte_spans.append((item_start, byte_offset))
+        return item_byte_spans
 
 
 class JsonProblem(Exception):
@@ -94,60 +94,65 @@ def read_json(content: Buffer) -> Iterator[tuple[JsonText, ListEnvelope | None]]
     Raises:
         JsonProblem: The JSON is invalid.
     """
-    start = _skip_space(content, text_start(content))
-    while start < len(content):
+    start_offset = _skip_space(content, text_start(content))
+    while start_offset < len(content):
         try:
-            end, envelope = _first_document(memoryview(content)[start:])
+            end_offset, envelope = _first_document(memoryview(content)[start_offset:])
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            raise syntax_problem(error, content, start) from None
-        yield JsonText(content, start, start + end), envelope
-        start = _skip_space(content, start + end)
+            raise syntax_problem(error, content, start_offset) from None
+        yield JsonText(content, start_offset, start_offset + end_offset), envelope
+        start_offset = _skip_space(content, start_offset + end_offset)
 
 
-def _first_document(view: memoryview) -> tuple[int, ListEnvelope | None]:
+def _first_document(json_bytes: memoryview) -> tuple[int, ListEnvelope | None]:
     """Decode the first document and return its end offset and envelope. A lone document takes a single scan."""
-    end = len(view)
+    end_offset = len(json_bytes)
     try:
-        return end, msgspec.json.decode(view, type=ListEnvelope)
+        return end_offset, msgspec.json.decode(json_bytes, type=ListEnvelope)
     except msgspec.ValidationError:
         pass
     except msgspec.DecodeError as error:
         if _TRAILING.search(str(error)) is None:
             raise
     try:
-        msgspec.json.decode(view, type=msgspec.Raw)
+        msgspec.json.decode(json_bytes, type=msgspec.Raw)
     except msgspec.DecodeError as error:
-        trailing = _TRAILING.search(str(error))
-        if trailing is None:
+        trailing_data_match = _TRAILING.search(str(error))
+        if trailing_data_match is None:
             raise
-        end = int(trailing[1]) - 1  # the first trailing character has been consumed
+        end_offset = int(trailing_data_match[1]) - 1  # the first trailing character has been consumed
     try:
-        return end, msgspec.json.decode(view[:end], type=ListEnvelope)
+        return end_offset, msgspec.json.decode(json_bytes[:end_offset], type=ListEnvelope)
     except msgspec.ValidationError:
-        return end, None
+        return end_offset, None
 
 
-def syntax_problem(error: Exception, content: Buffer, start: int = 0) -> JsonProblem:
+def syntax_problem(error: Exception, content: Buffer, start_offset: int = 0) -> JsonProblem:
     """Convert a decoder error in `content[start:]` to a readable problem with a line number."""
     # msgspec 0.23 reports invalid UTF-8 with its own error, which has no position.
     if isinstance(error, UnicodeDecodeError) or "Invalid UTF-8" in str(error):
-        offset, message = find_utf8_error(content) or (start, f"not UTF-8 text: {error}")
+        offset, message = find_utf8_error(content) or (start_offset, f"not UTF-8 text: {error}")
         return JsonProblem(1 + count_lines(content, 0, offset), message)
     if isinstance(error, RecursionError):
-        return JsonProblem(1 + count_lines(content, 0, start), "nested too deeply")
+        return JsonProblem(1 + count_lines(content, 0, start_offset), "nested too deeply")
     if "truncated" in str(error):
         return JsonProblem(1 + count_lines(content, 0, len(content)), "the JSON is truncated")
     match = _POSITION.match(str(error))
-    reason, position = match.groups() if match else (str(error), None)
-    return JsonProblem(1 + count_lines(content, 0, start + int(position or 0)), f"not JSON: {reason}")
+    reason, byte_offset = match.groups() if match else (str(error), None)
+    return JsonProblem(
+        1 + count_lines(content, 0, start_offset + int(byte_offset or 0)), f"not JSON: {reason}"
+    )
 
 
-def count_lines(buffer: Buffer, start: int, end: int) -> int:
+def count_lines(buffer: Buffer, start_offset: int, end_offset: int) -> int:
     """Return the number of newlines in a range of a buffer."""
-    step = 2**24
-    return sum(buffer[i : min(i + step, end)].count(b"\n") for i in range(start, end, step))
+    chunk_bytes = 2**24
+    return sum(
+        buffer[i : min(i + chunk_bytes, end_offset)].count(b"\n")
+        for i in range(start_offset, end_offset, chunk_bytes)
+    )
 
 
-def _skip_space(content: Buffer, start: int) -> int:
-    match = _SPACE.match(content, start)
-    return match.end() if match else start
+def _skip_space(content: Buffer, start_offset: int) -> int:
+    match = _SPACE.match(content, start_offset)
+    return match.end() if match else start_offset

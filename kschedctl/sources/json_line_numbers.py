@@ -14,47 +14,47 @@ _LINE_END = ord("\n")
 
 
 def json_line_map(
-    text: bytes, first_line: int = 1, duplicates: list[tuple[int, str]] | None = None
+    json_bytes: bytes, first_line: int = 1, duplicate_keys: list[tuple[int, str]] | None = None
 ) -> LineMap:
     """Map the fields of valid JSON to lines, starting at `first_line`.
 
-    Duplicate keys and their lines are appended to `duplicates`.
+    Duplicate keys and their lines are appended to `duplicate_keys`.
     """
-    root = LineMap(first_line)
-    if duplicates is None and b"\n" not in text:
-        return root  # compact JSON: everything is on one line
-    stack: list[tuple[LineMap, bool]] = []  # container, and whether it is an object
-    key: Any = None
-    line = key_line = first_line
+    root_line_map = LineMap(first_line)
+    if duplicate_keys is None and b"\n" not in json_bytes:
+        return root_line_map  # compact JSON: everything is on one line
+    open_containers: list[tuple[LineMap, bool]] = []  # container, and whether it is an object
+    current_key: Any = None
+    line_number = key_line = first_line
 
     def add_node() -> LineMap:
-        node = LineMap(key_line if key is not None else line)
-        if stack:
-            stack[-1][0].put(key, node)
-            return node
-        root.line = line
-        return root
+        value_line_map = LineMap(key_line if current_key is not None else line_number)
+        if open_containers:
+            open_containers[-1][0].put(current_key, value_line_map)
+            return value_line_map
+        root_line_map.line = line_number
+        return root_line_map
 
-    for match in _TOKEN.finditer(text):
-        token = match.group()
+    for token_match in _TOKEN.finditer(json_bytes):
+        token = token_match.group()
         if token[0] == _LINE_END:
-            line += len(token)
+            line_number += len(token)
         elif token in b"{[":
-            node = add_node()
-            stack.append((node, token == b"{"))
-            key = None
+            value_line_map = add_node()
+            open_containers.append((value_line_map, token == b"{"))
+            current_key = None
         elif token in b"}]":
-            stack.pop()
-            key = None
+            open_containers.pop()
+            current_key = None
         elif token in b",:":
-            key = key if token == b":" else None
-        elif stack and stack[-1][1] and key is None:
-            key, key_line = _decode_key(token), line
-            if duplicates is not None and key in stack[-1][0].children:
-                duplicates.append((line, key))
+            current_key = current_key if token == b":" else None
+        elif open_containers and open_containers[-1][1] and current_key is None:
+            current_key, key_line = _decode_key(token), line_number
+            if duplicate_keys is not None and current_key in open_containers[-1][0].children:
+                duplicate_keys.append((line_number, current_key))
         else:
             add_node()
-    return root
+    return root_line_map
 
 
 def _decode_key(token: bytes) -> str:

@@ -31,31 +31,45 @@ def read_list(content: Buffer, decode_item: Callable[[msgspec.Raw], Any]) -> Lis
 
     `decode_item` must return its argument if it cannot decode all of it.
     """
-    head = _HEAD.match(content)
-    if head is None or (end := content.rfind(closing := head[1] + b"],", head.end())) < 0:
+    list_header_match = _HEAD.match(content)
+    if (
+        list_header_match is None
+        or (
+            items_end := content.rfind(
+                items_terminator := list_header_match[1] + b"],", list_header_match.end()
+            )
+        )
+        < 0
+    ):
         return None
     try:
-        tail = msgspec.json.decode(b"{" + content[end + len(closing) :], type=_ListTail)
-        if tail.kind != "List":
+        list_trailer = msgspec.json.decode(
+            b"{" + content[items_end + len(items_terminator) :], type=_ListTail
+        )
+        if list_trailer.kind != "List":
             return None
-        items = [
-            msgspec.json.decode(raw, type=msgspec.Raw) if (item := decode_item(raw)) is raw else item
-            for raw in _items(content, head, end)
+        decoded_items = [
+            msgspec.json.decode(raw_item, type=msgspec.Raw)
+            if (decoded_item := decode_item(raw_item)) is raw_item
+            else decoded_item
+            for raw_item in _split_raw_items(content, list_header_match, items_end)
         ]
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
-    return ListEnvelope("v1", tail.kind, items, tail.metadata)
+    return ListEnvelope("v1", list_trailer.kind, decoded_items, list_trailer.metadata)
 
 
-def _items(content: Buffer, head: re.Match[bytes], end: int) -> Iterator[msgspec.Raw]:
-    indent, opening = head[2], head[3]
-    separator = indent + b"}," + indent + opening  # a long pattern lets the search skip most of the text
-    view, start, released = memoryview(content), head.end(), 0
-    to_end, to_next = len(indent) + 1, len(separator) - len(opening)
-    while (position := content.find(separator, start, end)) >= 0:
-        yield msgspec.Raw(view[start : position + to_end])
-        start = position + to_next
-        if start - released > _BYTES_PER_RELEASE:
-            release_pages(content, released, start)
-            released = start
-    yield msgspec.Raw(view[start:end])
+def _split_raw_items(
+    content: Buffer, list_header_match: re.Match[bytes], items_end: int
+) -> Iterator[msgspec.Raw]:
+    indent, item_opening = list_header_match[2], list_header_match[3]
+    separator = indent + b"}," + indent + item_opening  # a long pattern lets the search skip most of the text
+    content_view, item_start, released_offset = memoryview(content), list_header_match.end(), 0
+    item_end_distance, next_item_distance = len(indent) + 1, len(separator) - len(item_opening)
+    while (separator_offset := content.find(separator, item_start, items_end)) >= 0:
+        yield msgspec.Raw(content_view[item_start : separator_offset + item_end_distance])
+        item_start = separator_offset + next_item_distance
+        if item_start - released_offset > _BYTES_PER_RELEASE:
+            release_pages(content, released_offset, item_start)
+            released_offset = item_start
+    yield msgspec.Raw(content_view[item_start:items_end])

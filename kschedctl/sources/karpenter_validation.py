@@ -38,16 +38,16 @@ def _node_pool_problems(pool: NodePool) -> Iterator[FieldMismatch]:
         if not getattr(template.spec.node_class_ref, field):
             path = (*_TEMPLATE, "spec", "nodeClassRef", field)
             yield FieldMismatch(path, f"missing; set it to the {field} of the node class")
-    keys: dict[FieldPath, str] = {}
-    for key, value in template.metadata.labels.items():
-        keys[*_TEMPLATE, "metadata", "labels", key] = key
-        for problem in (*label_key_problems(key), *label_value_problems(value)):
-            yield FieldMismatch((*_TEMPLATE, "metadata", "labels", key), problem)
+    label_key_by_path: dict[FieldPath, str] = {}
+    for label_key, label_value in template.metadata.labels.items():
+        label_key_by_path[*_TEMPLATE, "metadata", "labels", label_key] = label_key
+        for problem in (*label_key_problems(label_key), *label_value_problems(label_value)):
+            yield FieldMismatch((*_TEMPLATE, "metadata", "labels", label_key), problem)
     for index, requirement in enumerate(template.spec.requirements):
-        keys[*_TEMPLATE, "spec", "requirements", index, "key"] = requirement.key
+        label_key_by_path[*_TEMPLATE, "spec", "requirements", index, "key"] = requirement.key
     if not pool.status.conditions:  # otherwise the cluster's own provider, which may be newer, has decided
-        for field_path, key in keys.items():
-            if key == NODE_POOL or is_restricted(key):
+        for field_path, label_key in label_key_by_path.items():
+            if label_key == NODE_POOL or is_restricted(label_key):
                 yield FieldMismatch(
                     field_path, "restricted label; use a well-known label or one in your own domain"
                 )
@@ -74,16 +74,18 @@ def _node_claim_problems(spec: NodeClaimSpec, path: FieldPath) -> Iterator[Field
 def _node_class_problems(node_class: Ec2NodeClass) -> Iterator[FieldMismatch]:
     spec = node_class.spec
     yield from _check_enum(spec.instance_store_policy or "RAID0", "RAID0", "spec", "instanceStorePolicy")
-    for field, count in (("maxPods", spec.kubelet.max_pods), ("podsPerCore", spec.kubelet.pods_per_core)):
-        if isinstance(count, int) and count < 0:
+    for field, pod_limit in (("maxPods", spec.kubelet.max_pods), ("podsPerCore", spec.kubelet.pods_per_core)):
+        if isinstance(pod_limit, int) and pod_limit < 0:
             yield FieldMismatch(("spec", "kubelet", field), "must not be negative")
     for signal, threshold in spec.kubelet.eviction_hard.items():
         yield from _check_pattern(threshold, _THRESHOLD, "spec", "kubelet", "evictionHard", signal)
 
 
 def _disruption_problems(disruption: NodePoolDisruption, path: FieldPath) -> Iterator[FieldMismatch]:
-    policies = "WhenEmpty|WhenEmptyOrUnderutilized|Balanced"
-    yield from _check_enum(disruption.consolidation_policy, policies, *path, "consolidationPolicy")
+    consolidation_policies = "WhenEmpty|WhenEmptyOrUnderutilized|Balanced"
+    yield from _check_enum(
+        disruption.consolidation_policy, consolidation_policies, *path, "consolidationPolicy"
+    )
     yield from _check_pattern(disruption.consolidate_after, _DURATION_OR_NEVER, *path, "consolidateAfter")
     for index, budget in enumerate(disruption.budgets):
         field_path = (*path, "budgets", index)
@@ -96,16 +98,20 @@ def _disruption_problems(disruption: NodePoolDisruption, path: FieldPath) -> Ite
             yield from _check_enum(reason, "Empty|Underutilized|Drifted|Unhealthy", *field_path, "reasons")
 
 
-def _check_range(value: int | None, minimum: int, maximum: int, path: FieldPath) -> Iterator[FieldMismatch]:
-    if value is not None and not minimum <= value <= maximum:
-        yield FieldMismatch(path, f"must be between {minimum} and {maximum}, got {value}")
+def _check_range(
+    field_value: int | None, minimum: int, maximum: int, path: FieldPath
+) -> Iterator[FieldMismatch]:
+    if field_value is not None and not minimum <= field_value <= maximum:
+        yield FieldMismatch(path, f"must be between {minimum} and {maximum}, got {field_value}")
 
 
-def _check_enum(value: str, choices: str, *path: str | int) -> Iterator[FieldMismatch]:
-    return _check_pattern(value, (choices, f"one of {choices.replace('|', ', ')}"), *path)
+def _check_enum(field_value: str, allowed_values: str, *path: str | int) -> Iterator[FieldMismatch]:
+    return _check_pattern(field_value, (allowed_values, f"one of {allowed_values.replace('|', ', ')}"), *path)
 
 
-def _check_pattern(value: str, form: tuple[str, str], *path: str | int) -> Iterator[FieldMismatch]:
-    pattern, description = form
-    if not re.fullmatch(pattern, value):
+def _check_pattern(
+    field_value: str, pattern_and_description: tuple[str, str], *path: str | int
+) -> Iterator[FieldMismatch]:
+    pattern, description = pattern_and_description
+    if not re.fullmatch(pattern, field_value):
         yield FieldMismatch(path, f"unsupported value; use {description}")

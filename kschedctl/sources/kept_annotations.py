@@ -56,21 +56,24 @@ KEPT_ANNOTATIONS = frozenset(
 _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
-def is_kept_annotation(key: str, patterns: Iterable[str]) -> bool:
+def is_kept_annotation(annotation_key: str, patterns: Iterable[str]) -> bool:
     """Return whether a snapshot taken with these `--keep-annotation` patterns keeps a key."""
-    if key == _LAST_APPLIED:  # a copy of the whole manifest, including env, so wildcards skip it
-        return key in patterns
-    return key in KEPT_ANNOTATIONS or any(fnmatchcase(key, pattern) for pattern in patterns)
+    if annotation_key == _LAST_APPLIED:  # a copy of the whole manifest, including env, so wildcards skip it
+        return annotation_key in patterns
+    return annotation_key in KEPT_ANNOTATIONS or any(
+        fnmatchcase(annotation_key, pattern) for pattern in patterns
+    )
 
 
-def common_patterns(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:
+def common_patterns(first_patterns: Sequence[str], second_patterns: Sequence[str]) -> tuple[str, ...]:
     """Return the patterns that survive filtering by both lists."""
     return tuple(
         sorted(
             {
-                key
-                for key in (*first, *second)
-                if is_kept_annotation(key, first) and is_kept_annotation(key, second)
+                annotation_key
+                for annotation_key in (*first_patterns, *second_patterns)
+                if is_kept_annotation(annotation_key, first_patterns)
+                and is_kept_annotation(annotation_key, second_patterns)
             }
         )
     )
@@ -85,11 +88,15 @@ class AnnotationFilter:
 
     def __call__(self, annotations: Mapping[str, str]) -> dict[str, str]:
         """Return the annotations to keep, sorted by key."""
-        keys = annotations.keys() & KEPT_ANNOTATIONS
+        kept_keys = annotations.keys() & KEPT_ANNOTATIONS
         if self._patterns:
-            keys = {key for key in annotations if is_kept_annotation(key, self._patterns)}
-        self._has_dropped |= len(keys) < len(annotations)
-        return {key: annotations[key] for key in sorted(keys)}
+            kept_keys = {
+                annotation_key
+                for annotation_key in annotations
+                if is_kept_annotation(annotation_key, self._patterns)
+            }
+        self._has_dropped |= len(kept_keys) < len(annotations)
+        return {annotation_key: annotations[annotation_key] for annotation_key in sorted(kept_keys)}
 
     @property
     def intact_patterns(self) -> tuple[str, ...]:

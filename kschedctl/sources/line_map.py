@@ -15,13 +15,13 @@ _PLAIN_KEY = re.compile(r"[A-Za-z_$][A-Za-z0-9_-]*")
 
 def path_text(path: Iterable[str | int]) -> str:
     """Format a field path, such as `spec.containers[0].image` or `metadata.labels[example.com/team]`."""
-    text = ""
-    for step in path:
-        if isinstance(step, int) or not _PLAIN_KEY.fullmatch(step):
-            text += f"[{step}]"
+    dotted_path = ""
+    for path_segment in path:
+        if isinstance(path_segment, int) or not _PLAIN_KEY.fullmatch(path_segment):
+            dotted_path += f"[{path_segment}]"
         else:
-            text += f".{step}" if text else step
-    return text
+            dotted_path += f".{path_segment}" if dotted_path else path_segment
+    return dotted_path
 
 
 class LineMap(Struct):
@@ -32,14 +32,14 @@ class LineMap(Struct):
 
     def line_of(self, path: Sequence[str | int]) -> int:
         """Return the line of a field, or of its nearest existing parent."""
-        node = self
-        for step in path:
-            child = node.children.get(step)
-            if child is None:
+        current_map = self
+        for path_segment in path:
+            child_map = current_map.children.get(path_segment)
+            if child_map is None:
                 break
-            node = child
-        return node.line
+            current_map = child_map
+        return current_map.line
 
-    def put(self, key: str | int | None, child: LineMap) -> None:
+    def put(self, key: str | int | None, child_map: LineMap) -> None:
         """Add a child to a mapping, or append it to a list if `key` is None."""
-        self.children[len(self.children) if key is None else key] = child
+        self.children[len(self.children) if key is None else key] = child_map

@@ -20,8 +20,8 @@ _START: Final = re.compile(rb'\{\s*"apiVersion": ?"[\w./-]{1,80}",\s*"kind": ?"\
 
 
 @lru_cache(maxsize=1_000)
-def _type_meta_at_start(start: bytes) -> TypeMeta:
-    return decode_type_meta(start + b"}")
+def _type_meta_at_start(item_prefix: bytes) -> TypeMeta:
+    return decode_type_meta(item_prefix + b"}")
 
 
 @lru_cache(maxsize=1_000)
@@ -31,32 +31,36 @@ def decoder_for(api_version: str, kind: str) -> msgspec.json.Decoder[TopLevel] |
     return msgspec.json.Decoder(known_kind.type) if known_kind and not known_kind.auxiliary else None
 
 
-def item_from_json(raw: msgspec.Raw, implied: TypeMeta | None) -> TopLevel | None:
-    """Decode an item, or return None. `implied` is the item type of a typed list such as PodList."""
+def item_from_json(raw_item: msgspec.Raw, implied_type: TypeMeta | None) -> TopLevel | None:
+    """Decode an item, or return None. `implied_type` is the item type of a typed list such as PodList."""
     try:
         # Decoding the head scans the whole item, so try its start first.
-        type_meta = _type_meta_at_start(start[0]) if (start := _START.match(raw)) else decode_type_meta(raw)
-        if implied is not None and not type_meta.kind:
-            type_meta = implied
+        type_meta = (
+            _type_meta_at_start(item_prefix[0])
+            if (item_prefix := _START.match(raw_item))
+            else decode_type_meta(raw_item)
+        )
+        if implied_type is not None and not type_meta.kind:
+            type_meta = implied_type
         decoder = decoder_for(type_meta.api_version, type_meta.kind)
         if decoder is None:
             return None
-        obj = decoder.decode(raw)
+        obj = decoder.decode(raw_item)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
-    if type_meta is implied:
+    if type_meta is implied_type:
         return replace(obj, api_version=type_meta.api_version, kind=type_meta.kind)
     # A repeated key overrides the one at the start.
     return obj if obj.kind == type_meta.kind and obj.api_version == type_meta.api_version else None
 
 
-def item_from_data(data: Any) -> TopLevel | None:
+def item_from_data(raw_object: Any) -> TopLevel | None:
     """Decode an item from generic data, or return None."""
     try:
-        known_kind = KIND_BY_GVK[data["apiVersion"], data["kind"]]
+        known_kind = KIND_BY_GVK[raw_object["apiVersion"], raw_object["kind"]]
     except (KeyError, TypeError):
         return None
     try:
-        return None if known_kind.auxiliary else decode(data, known_kind.type)
+        return None if known_kind.auxiliary else decode(raw_object, known_kind.type)
     except SchemaMismatchError:
         return None

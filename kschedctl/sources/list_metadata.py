@@ -19,25 +19,34 @@ class ListRecords(Struct):
     pages: list[ListPage] = field(default_factory=list)
     headers: list[Header] = field(default_factory=list)
 
-    def add(self, file: str, kind: str, count: int, metadata: Any) -> list[FieldMismatch]:
+    def add(self, file: str, kind: str, item_count: int, metadata: Any) -> list[FieldMismatch]:
         """Record a List, given its metadata as generic data or raw JSON, and return the problems in it."""
         if isinstance(metadata, msgspec.Raw):
             try:
                 metadata = msgspec.json.decode(metadata)
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 return [FieldMismatch((), f"invalid JSON: {error}")]
-        fields = metadata if isinstance(metadata, dict) else {}
-        version, token = (str(fields.get(key) or "") for key in ("resourceVersion", "continue"))
-        remaining = fields.get("remainingItemCount")
-        remaining = remaining if isinstance(remaining, int) else 0
-        self.pages.append(ListPage(printable_path(file), kind, count, version, token, remaining))
-        if LIST_HEADER_KEY in fields:
+        metadata_fields = metadata if isinstance(metadata, dict) else {}
+        resource_version, continue_token = (
+            str(metadata_fields.get(key) or "") for key in ("resourceVersion", "continue")
+        )
+        remaining_item_count = metadata_fields.get("remainingItemCount")
+        remaining_item_count = remaining_item_count if isinstance(remaining_item_count, int) else 0
+        self.pages.append(
+            ListPage(
+                printable_path(file), kind, item_count, resource_version, continue_token, remaining_item_count
+            )
+        )
+        if LIST_HEADER_KEY in metadata_fields:
             from kschedctl.sources.snapshot_reader import read_header
 
             try:
-                header = read_header(fields[LIST_HEADER_KEY])
+                header = read_header(metadata_fields[LIST_HEADER_KEY])
             except SchemaMismatchError as error:
-                return [FieldMismatch((LIST_HEADER_KEY, *m.path), m.message) for m in error.mismatches]
+                return [
+                    FieldMismatch((LIST_HEADER_KEY, *mismatch.path), mismatch.message)
+                    for mismatch in error.mismatches
+                ]
             if header not in self.headers:  # each file of a converted directory repeats it
                 self.headers.append(header)
         return []

@@ -24,8 +24,8 @@ def write_list(objects: Iterable[TopLevel], stream: BinaryWriter, header: Header
     """Write a List with one object per line. The header goes in its metadata, so caveats are not lost."""
     stream.write(b'{\n  "apiVersion": "v1",\n  "kind": "List",\n')
     if header is not None:
-        shortened = replace(header, origin=RecordedOrigin(), resource_versions={})
-        header = with_unstored_kinds(shortened, unstored_kinds(header))
+        shortened_header = replace(header, origin=RecordedOrigin(), resource_versions={})
+        header = with_unstored_kinds(shortened_header, unstored_kinds(header))
         stream.write(b'  "metadata": %s,\n' % _encode({LIST_HEADER_KEY: header}))
     stream.write(b'  "items": [')
     write_lines(stream, (_encode(with_digest(obj, None)) for obj in objects))
@@ -55,6 +55,6 @@ def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None
             f"cannot create the directory: {error.strerror or error}", place=Place(path)
         ) from None
     for kind in STORED_KINDS:
-        if of_kind := [obj for obj in objects if type(obj) is kind.type]:
-            name = kind.plural if find_kind(kind.plural) is kind else kind.resource
-            save_list(of_kind, str(Path(path) / f"{name}.json"), header)
+        if objects_of_kind := [obj for obj in objects if type(obj) is kind.type]:
+            file_stem = kind.plural if find_kind(kind.plural) is kind else kind.resource
+            save_list(objects_of_kind, str(Path(path) / f"{file_stem}.json"), header)

@@ -53,10 +53,17 @@ class LoadedObjects(Struct, frozen=True, dict=True):
         headers = (*self.snapshots, *self.other_headers)
         if not any(header.missing for header in headers):
             return headers
-        supplied = {(KIND_BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in set(map(type, self.objects))}
+        supplied_kinds = {
+            (KIND_BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in set(map(type, self.objects))
+        }
         return tuple(
             replace(
-                header, missing=tuple(m for m in header.missing if (m.resource, m.reason) not in supplied)
+                header,
+                missing=tuple(
+                    missing_kind
+                    for missing_kind in header.missing
+                    if (missing_kind.resource, missing_kind.reason) not in supplied_kinds
+                ),
             )
             for header in headers
         )
@@ -66,9 +73,11 @@ class LoadedObjects(Struct, frozen=True, dict=True):
         """Kinds with no objects that the cluster may still have. Only a live read shows that it has none."""
         if any(header.taken_at for header in self.headers):
             return frozenset()
-        reported = {entry.resource for header in self.headers for entry in header.missing}
-        unreported = frozenset(kind.type for kind in KINDS if kind.resource not in reported)
-        return unreported - set(map(type, self.objects))
+        reported_missing = {
+            missing_kind.resource for header in self.headers for missing_kind in header.missing
+        }
+        unreported_kinds = frozenset(kind.type for kind in KINDS if kind.resource not in reported_missing)
+        return unreported_kinds - set(map(type, self.objects))
 
     @cached_property
     def unstored(self) -> frozenset[type[TopLevel]]:
@@ -77,8 +86,8 @@ class LoadedObjects(Struct, frozen=True, dict=True):
             return frozenset()
         from kschedctl.sources.stored_kinds import unstored_kinds
 
-        unstored = frozenset(type_ for header in self.headers for type_ in unstored_kinds(header))
-        return unstored and unstored - set(map(type, self.objects))
+        unstored_types = frozenset(type_ for header in self.headers for type_ in unstored_kinds(header))
+        return unstored_types and unstored_types - set(map(type, self.objects))
 
     def place_of(self, obj: TopLevel | int, field: FieldPath = ()) -> Place:
         """Locate an object, given directly or by index, or one of its fields.
@@ -88,10 +97,12 @@ class LoadedObjects(Struct, frozen=True, dict=True):
         Raises:
             KeyError: The object is not in `objects`.
         """
-        return self._provenance.place_of(obj if isinstance(obj, int) else self._indices[id(obj)], field)
+        return self._provenance.place_of(
+            obj if isinstance(obj, int) else self._index_by_object_id[id(obj)], field
+        )
 
     @cached_property
-    def _indices(self) -> dict[int, int]:
+    def _index_by_object_id(self) -> dict[int, int]:
         return {id(obj): i for i, obj in enumerate(self.objects)}
 
 
@@ -127,8 +138,8 @@ def load(
     for field in collector.unknown:
         observer.warning(str(field))
     raise_all(loader.problems)
-    for (api_version, kind), count in sorted(collector.skipped.items()):
-        observer.note(f"skipped {count} {kind} ({api_version}){_skip_reason(api_version, kind)}")
+    for (api_version, kind), skipped_count in sorted(collector.skipped.items()):
+        observer.note(f"skipped {skipped_count} {kind} ({api_version}){_skip_reason(api_version, kind)}")
     return LoadedObjects(
         collector.objects,
         collector.skipped,
@@ -141,22 +152,26 @@ def load(
     )
 
 
-def concat_loaded(first: LoadedObjects, second: LoadedObjects) -> LoadedObjects:
+def concat_loaded(first_loaded: LoadedObjects, second_loaded: LoadedObjects) -> LoadedObjects:
     """Concatenate the results of two loads."""
-    count = len(first.objects)
-    later = [replace(origin, first_index=origin.first_index + count) for origin in second._provenance.origins]
+    first_object_count = len(first_loaded.objects)
+    shifted_origins = [
+        replace(origin, first_index=origin.first_index + first_object_count)
+        for origin in second_loaded._provenance.origins
+    ]
     provenance = Provenance(
-        [*first._provenance.origins, *later], [*first._provenance.paths, *second._provenance.paths]
+        [*first_loaded._provenance.origins, *shifted_origins],
+        [*first_loaded._provenance.paths, *second_loaded._provenance.paths],
     )
     return LoadedObjects(
-        [*first.objects, *second.objects],
-        first.skipped + second.skipped,
+        [*first_loaded.objects, *second_loaded.objects],
+        first_loaded.skipped + second_loaded.skipped,
         provenance,
-        (*first.snapshots, *second.snapshots),
-        (*first.unknown, *second.unknown),
-        (*first.skipped_objects, *second.skipped_objects),
-        (*first.skipped_directories, *second.skipped_directories),
-        (*first.other_headers, *second.other_headers),
+        (*first_loaded.snapshots, *second_loaded.snapshots),
+        (*first_loaded.unknown, *second_loaded.unknown),
+        (*first_loaded.skipped_objects, *second_loaded.skipped_objects),
+        (*first_loaded.skipped_directories, *second_loaded.skipped_directories),
+        (*first_loaded.other_headers, *second_loaded.other_headers),
     )
 
 

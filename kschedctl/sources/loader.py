@@ -30,68 +30,77 @@ class DuplicateChecker:
 
     def __init__(self, collector: ObjectCollector) -> None:
         self._collector = collector
-        self._indices: dict[tuple[type, str, str], int] = {}  # by kind, namespace and name
-        self._dropped: dict[int, int] = {}  # redundant copy -> the copy that stays
+        self._index_by_identity: dict[tuple[type, str, str], int] = {}  # by kind, namespace and name
+        self._kept_by_duplicate: dict[int, int] = {}  # redundant copy -> the copy that stays
 
-    def check(self, start: int, dump_start: int | None = None) -> list[KschedError]:
-        """Check the objects from index `start` on; unnamed ones are left to admission.
+    def check(self, first_object_index: int, dump_start: int | None = None) -> list[KschedError]:
+        """Check the objects from index `first_object_index` on; unnamed ones are left to admission.
 
         Args:
-            start: The first object that has not been checked.
+            first_object_index: The first object that has not been checked.
             dump_start: The first object of the dump being read. A dump may list an object twice, at different
                 times, so within it the higher resourceVersion wins.
         """
         problems: list[KschedError] = []
         objects, provenance = self._collector.objects, self._collector.provenance
-        for i in range(start, len(objects)):
+        for i in range(first_object_index, len(objects)):
             obj = objects[i]
             name = obj.metadata.name
             if not name:
                 continue
             kind = KIND_BY_TYPE[type(obj)]
-            key = (type(obj), obj.namespace if kind.namespaced else "", name)
-            earlier = self._indices.setdefault(key, i)
-            if earlier == i:
+            object_identity = (type(obj), obj.namespace if kind.namespaced else "", name)
+            earlier_index = self._index_by_identity.setdefault(object_identity, i)
+            if earlier_index == i:
                 continue
-            version, earlier_version = _version(obj), _version(objects[earlier])
-            in_dump = dump_start is not None and earlier >= dump_start
-            if _unversioned(obj) == _unversioned(objects[earlier]):
-                self._dropped[i] = earlier
+            version, earlier_version = (
+                _resource_version_key(obj),
+                _resource_version_key(objects[earlier_index]),
+            )
+            in_dump = dump_start is not None and earlier_index >= dump_start
+            if _without_resource_version(obj) == _without_resource_version(objects[earlier_index]):
+                self._kept_by_duplicate[i] = earlier_index
             elif in_dump and obj.metadata.resource_version:
-                self._indices[key], older = (i, earlier) if version > earlier_version else (earlier, i)
-                self._dropped[older] = self._indices[key]
+                self._index_by_identity[object_identity], older_index = (
+                    (i, earlier_index) if version > earlier_version else (earlier_index, i)
+                )
+                self._kept_by_duplicate[older_index] = self._index_by_identity[object_identity]
             else:
                 message = (
                     f"{kind.kind} {obj.full_name if kind.namespaced else name} is given twice with different "
-                    f"content; first at {provenance.place_of(earlier)}"
+                    f"content; first at {provenance.place_of(earlier_index)}"
                 )
                 problems.append(InputError(message, place=provenance.place_of(i)))
         return problems
 
     def remove(self) -> None:
         """Remove the redundant copies and renumber everything that refers to objects by index."""
-        if not self._dropped:
+        if not self._kept_by_duplicate:
             return
-        collector, dropped, ordered = self._collector, self._dropped, sorted(self._dropped)
-        collector.objects = [obj for i, obj in enumerate(collector.objects) if i not in dropped]
+        collector, kept_by_duplicate, dropped_indices = (
+            self._collector,
+            self._kept_by_duplicate,
+            sorted(self._kept_by_duplicate),
+        )
+        collector.objects = [obj for i, obj in enumerate(collector.objects) if i not in kept_by_duplicate]
         collector.provenance.paths = [
-            path for i, path in enumerate(collector.provenance.paths) if i not in dropped
+            path for i, path in enumerate(collector.provenance.paths) if i not in kept_by_duplicate
         ]
         for origin in collector.provenance.origins:
-            origin.first_index -= bisect_left(ordered, origin.first_index)
+            origin.first_index -= bisect_left(dropped_indices, origin.first_index)
         # Copies that differ only in an unknown field decode identically. Move its warning to the kept copy.
-        owners = [dropped.get(field.index, field.index) for field in collector.unknown]
+        owner_indices = [kept_by_duplicate.get(field.index, field.index) for field in collector.unknown]
         collector.unknown = [
-            replace(field, index=owner - bisect_left(ordered, owner))
-            for field, owner in zip(collector.unknown, owners, strict=True)
+            replace(field, index=owner_index - bisect_left(dropped_indices, owner_index))
+            for field, owner_index in zip(collector.unknown, owner_indices, strict=True)
         ]
 
 
-def _unversioned(obj: TopLevel) -> TopLevel:
+def _without_resource_version(obj: TopLevel) -> TopLevel:
     return replace(obj, metadata=replace(obj.metadata, resource_version=""))
 
 
-def _version(obj: TopLevel) -> tuple[int, str]:
+def _resource_version_key(obj: TopLevel) -> tuple[int, str]:
     return len(obj.metadata.resource_version), obj.metadata.resource_version
 
 
@@ -105,26 +114,26 @@ class Loader:
         self._is_cluster = not collector.check_fields
         self._stdin = stdin
         self._observer = observer
-        self._duplicates = DuplicateChecker(collector)
+        self._duplicate_checker = DuplicateChecker(collector)
         self._headers: list[Header] = []
         self._notes: list[Note] = []
 
     def load_path(self, path: str) -> None:
         """Load a file, a directory, an archive or standard input."""
         try:
-            resolved = resolve(path, self._stdin, is_cluster=self._is_cluster)
-            self.skipped_directories += resolved.skipped_directories
+            resolved_inputs = resolve(path, self._stdin, is_cluster=self._is_cluster)
+            self.skipped_directories += resolved_inputs.skipped_directories
             dump_start = len(self.collector.objects)
-            for dump in resolved.dumps:
+            for dump in resolved_inputs.dumps:
                 self._load_dump(path, dump, dump_start)
-            for source in resolved.files:
-                self._load_input(source, may_be_empty=not resolved.is_single_file)
+            for source in resolved_inputs.files:
+                self._load_input(source, may_be_empty=not resolved_inputs.is_single_file)
         except InputError as error:
             self.problems.append(error)
 
     def finish(self) -> tuple[Header, ...]:
         """Remove duplicates and return headers that describe the inputs other than snapshots."""
-        self._duplicates.remove()
+        self._duplicate_checker.remove()
         notes = [
             *self._notes,
             *self.collector.notes,
@@ -142,15 +151,15 @@ class Loader:
         return (*headers, *([Header(notes=tuple(notes))] if notes else []))
 
     def _load_dump(self, path: str, dump: Dump, dump_start: int) -> None:
-        first, count = len(self.collector.objects), 0
+        first_object_index, read_file_count = len(self.collector.objects), 0
         for file, source in dump.inputs():
             # An empty pod list is a failed write, not a namespace without pods.
             self._load_input(source, may_be_empty=not dump.namespace_listed_in(file), dump_start=dump_start)
-            count += 1
+            read_file_count += 1
         self._observer.note(
-            f"{path}: {dump.layout.name}; read {count} of {len(dump.paths)} YAML and JSON files"
+            f"{path}: {dump.layout.name}; read {read_file_count} of {len(dump.paths)} YAML and JSON files"
         )
-        objects = self.collector.objects[first:]
+        objects = self.collector.objects[first_object_index:]
         namespaces = {obj.name if isinstance(obj, Namespace) else obj.metadata.namespace for obj in objects}
         header = dump.header(namespaces - {""})
         if header not in self._headers:
@@ -158,59 +167,65 @@ class Loader:
 
     def _load_input(self, source: Input, *, may_be_empty: bool, dump_start: int | None = None) -> None:
         collector = self.collector
-        first, first_page = len(collector.objects), len(collector.lists.pages)
+        first_object_index, first_page = len(collector.objects), len(collector.lists.pages)
         try:
-            parsed, cleaned = self._parse(source)
+            parsed_input, cleaned_output = self._parse(source)
         except InputError as error:
             self.problems.append(error)
             return
-        for part in parsed.json:
-            collector.add_json(part)
-        for document in parsed.yaml:
+        for json_part in parsed_input.json:
+            collector.add_json(json_part)
+        for document in parsed_input.yaml:
             collector.add_data(document.data, document.position)
-        problems = parsed.problems + collector.problems
+        problems = parsed_input.problems + collector.problems
         collector.problems.clear()
-        if not may_be_empty and not (parsed.json or parsed.yaml or problems):
+        if not may_be_empty and not (parsed_input.json or parsed_input.yaml or problems):
             problems.append(
-                source.error(EMPTY_INPUT_MESSAGE if cleaned is None else "contains messages but no objects")
+                source.error(
+                    EMPTY_INPUT_MESSAGE if cleaned_output is None else "contains messages but no objects"
+                )
             )
-        elif cleaned is not None:
-            self._notes += cleaned.notes
-            self._set_release_namespaces(first, cleaned.releases)
+        elif cleaned_output is not None:
+            self._notes += cleaned_output.notes
+            self._set_release_namespaces(first_object_index, cleaned_output.releases)
         if self._is_cluster:
-            problems += self._unnamed_object_errors(first)
+            problems += self._unnamed_object_errors(first_object_index)
             if pages := collector.lists.pages[first_page:]:
-                header = completeness.cluster_info_header(pages, has_logs=bool(cleaned and cleaned.has_logs))
+                header = completeness.cluster_info_header(
+                    pages, has_logs=bool(cleaned_output and cleaned_output.has_logs)
+                )
                 self._headers += filter(None, [header])
-        problems += self._duplicates.check(first, dump_start)
-        for part in parsed.json:
-            part.lines.release()
+        problems += self._duplicate_checker.check(first_object_index, dump_start)
+        for json_part in parsed_input.json:
+            json_part.lines.release()
         self.problems += sorted(problems, key=_problem_line)
 
     def _parse(self, source: Input) -> tuple[ParsedInput, CleanedOutput | None]:
         """Parse an input. Search it for tool messages only if it is not plain objects, to keep those fast."""
         decode_item = self.collector.decode_item
-        parsed = parse(source, decode_item)
-        if not parsed.problems and all(_is_plain(document.data) for document in parsed.yaml):
-            return parsed, None
+        parsed_input = parse(source, decode_item)
+        if not parsed_input.problems and all(
+            _looks_like_api_object(document.data) for document in parsed_input.yaml
+        ):
+            return parsed_input, None
         from kschedctl.sources.tool_output import clean_tool_output
 
-        cleaned = clean_tool_output(source, is_cluster=self._is_cluster)
-        if cleaned is None:
-            return parsed, None
-        return parse(Input.from_bytes(source.name, cleaned.content), decode_item), cleaned
+        cleaned_output = clean_tool_output(source, is_cluster=self._is_cluster)
+        if cleaned_output is None:
+            return parsed_input, None
+        return parse(Input.from_bytes(source.name, cleaned_output.content), decode_item), cleaned_output
 
-    def _set_release_namespaces(self, start: int, releases: list[tuple[int, str]]) -> None:
+    def _set_release_namespaces(self, first_object_index: int, helm_releases: list[tuple[int, str]]) -> None:
         """Put objects without a namespace in that of their Helm release; `default` is left for `-n` to override."""
         objects = self.collector.objects
-        for i in range(start, len(objects)) if releases else ():
+        for i in range(first_object_index, len(objects)) if helm_releases else ():
             obj, line = objects[i], self.collector.provenance.place_of(i).line or 0
-            after = bisect_right(releases, line, key=lambda release: release[0])
-            namespace = releases[after - 1][1] if after else "default"
+            next_release_index = bisect_right(helm_releases, line, key=lambda release: release[0])
+            namespace = helm_releases[next_release_index - 1][1] if next_release_index else "default"
             if namespace != "default" and KIND_BY_TYPE[type(obj)].namespaced and not obj.metadata.namespace:
                 objects[i] = replace(obj, metadata=replace(obj.metadata, namespace=namespace))
 
-    def _unnamed_object_errors(self, start: int) -> list[KschedError]:
+    def _unnamed_object_errors(self, first_object_index: int) -> list[KschedError]:
         """Report cluster objects without a name. Admission checks the names in manifests."""
         objects, provenance = self.collector.objects, self.collector.provenance
         return [
@@ -219,15 +234,16 @@ class Loader:
                 place=provenance.place_of(i),
                 hint="Pass objects that do not exist yet with -f FILE.",
             )
-            for i in range(start, len(objects))
+            for i in range(first_object_index, len(objects))
             if not objects[i].metadata.name
         ]
 
 
-def _is_plain(data: Any) -> bool:
+def _looks_like_api_object(document_data: Any) -> bool:
     """Return whether all keys look like API fields; a line such as `Warning: text` also parses as a key."""
-    return isinstance(data, dict) and all(
-        key.isalnum() and key[0].islower() and key != "error" for key in data
+    return isinstance(document_data, dict) and all(
+        top_level_key.isalnum() and top_level_key[0].islower() and top_level_key != "error"
+        for top_level_key in document_data
     )
 
 

@@ -39,12 +39,12 @@ def is_misplaced(type_meta: TypeMeta) -> bool:
     """Return whether an object is one of `MISPLACED_KINDS`, and not a custom resource with the same kind."""
     if type_meta.kind not in MISPLACED_KINDS:
         return False
-    group = type_meta.api_version.rpartition("/")[0]
-    return group in ("", MISPLACED_KINDS[type_meta.kind][0])
+    api_group = type_meta.api_version.rpartition("/")[0]
+    return api_group in ("", MISPLACED_KINDS[type_meta.kind][0])
 
 
-def missing_kind_hint(data: Mapping[str, Any], file: str | None) -> str | None:
+def missing_kind_hint(raw_object: Mapping[str, Any], file: str | None) -> str | None:
     """Return a hint if an object without a kind is a truncated List, or a Helm or Kustomize source file."""
-    if "items" in data:
+    if "items" in raw_object:
         return _TRUNCATED_HINT
     return _HINT_BY_FILE_NAME.get(os.path.basename(file or ""))

@@ -58,27 +58,31 @@ def not_served(kind: Kind) -> MissingKind:
 
 def unsupported_version(kind: Kind, versions: tuple[str, ...]) -> MissingKind:
     """Describe a kind that the cluster serves only in unsupported API versions."""
-    served, supported = ", ".join(versions), ", ".join(kind.versions)
+    served_versions, supported_versions = ", ".join(versions), ", ".join(kind.versions)
     return MissingKind(
         resource=kind.resource,
         reason="OtherVersion",
-        message=f"served as {served}; supported: {supported}",
+        message=f"served as {served_versions}; supported: {supported_versions}",
         weakens=_missing_effects(kind),
     )
 
 
 def cluster_role() -> dict[str, Any]:
     """Return the minimal ClusterRole for reading a whole cluster."""
-    groups: dict[str, list[str]] = {}
+    resources_by_api_group: dict[str, list[str]] = {}
     for kind in KINDS:
-        groups.setdefault(kind.group, []).append(kind.plural)
+        resources_by_api_group.setdefault(kind.group, []).append(kind.plural)
     return {
         "apiVersion": "rbac.authorization.k8s.io/v1",
         "kind": "ClusterRole",
         "metadata": {"name": ROLE_NAME},
         "rules": [
-            {"apiGroups": [group], "resources": sorted(groups[group]), "verbs": list(VERBS)}
-            for group in sorted(groups)
+            {
+                "apiGroups": [api_group],
+                "resources": sorted(resources_by_api_group[api_group]),
+                "verbs": list(VERBS),
+            }
+            for api_group in sorted(resources_by_api_group)
         ]
         + [{key: list(values) for key, values in msgspec.to_builtins(_CONFIG_MAP_RULE).items()}],
     }

@@ -28,14 +28,14 @@ def with_default_namespace(obj: TopLevel, namespace: str | None) -> TopLevel:
     return replace(obj, metadata=replace(obj.metadata, namespace=str(namespace)))
 
 
-def namespace_conflicts(loaded: LoadedObjects, namespace: str | None) -> Iterator[InputError]:
+def namespace_conflicts(loaded_objects: LoadedObjects, namespace: str | None) -> Iterator[InputError]:
     """Yield an error for each object whose namespace conflicts with `-n`."""
     if not explicit_namespace(namespace):
         return
-    for i, obj in enumerate(loaded.objects):
+    for i, obj in enumerate(loaded_objects.objects):
         if KIND_BY_TYPE[type(obj)].namespaced and obj.metadata.namespace not in ("", namespace):
             yield InputError(
                 f"{obj.kind} {obj.full_name} has a namespace that does not match -n {namespace}",
-                place=loaded.place_of(i),
+                place=loaded_objects.place_of(i),
                 hint="For manifests in several namespaces, omit -n and any namespace key of a scenario.",
             )

@@ -15,12 +15,16 @@ def load_node_templates(path: str) -> list[Node]:
         InputError: The input has one problem.
         InputErrors: The input has several problems.
     """
-    loaded = load([path], check_fields=True)
+    loaded_objects = load([path], check_fields=True)
     problems: list[KschedError] = [
-        InputError("unknown field", place=field.place, hint=field.hint) for field in loaded.unknown
+        InputError("unknown field", place=unknown_field.place, hint=unknown_field.hint)
+        for unknown_field in loaded_objects.unknown
     ]
-    nodes = [(obj, i) for i, obj in enumerate(loaded.objects) if isinstance(obj, Node)]
-    nameless = [loaded.place_of(i) for node, i in nodes if not node.name]
-    problems += [InputError("Node without metadata.name", place=place) for place in nameless]
+    nodes = [(obj, i) for i, obj in enumerate(loaded_objects.objects) if isinstance(obj, Node)]
+    unnamed_node_locations = [loaded_objects.place_of(i) for node, i in nodes if not node.name]
+    problems += [
+        InputError("Node without metadata.name", place=source_location)
+        for source_location in unnamed_node_locations
+    ]
     raise_all(problems)
     return [node for node, _ in nodes]

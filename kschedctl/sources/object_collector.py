@@ -57,230 +57,252 @@ class ObjectCollector(CollectedObjects):
     _in_snapshot: bool = False
     _shared_specs: SharedSpecs = field(default_factory=SharedSpecs)
 
-    def add_json(self, part: JsonPart) -> None:
+    def add_json(self, json_part: JsonPart) -> None:
         """Add the objects in a JSON document."""
-        first = self._begin_document(part.position)
-        envelope = part.envelope
+        first_object_index = self._begin_document(json_part.position)
+        envelope = json_part.envelope
         if envelope is not None and is_snapshot(envelope.api_version, envelope.kind):
             try:
-                self._add_snapshot(part.text.view, ())
+                self._add_snapshot(json_part.text.view, ())
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-                problem = syntax_problem(error, part.text.buffer, part.text.start)
-                self.problems.append(InputError(problem.message, place=part.position.at_line(problem.line)))
+                problem = syntax_problem(error, json_part.text.buffer, json_part.text.start)
+                self.problems.append(
+                    InputError(problem.message, place=json_part.position.at_line(problem.line))
+                )
         elif envelope is not None and envelope.items is not None and envelope.kind.endswith(_LIST):
             self._record_list(envelope.kind, len(envelope.items), envelope.metadata, ())
-            self._add_items(envelope.items, _item_head(envelope.api_version, envelope.kind), (), part.text)
+            self._add_items(
+                envelope.items, _implied_item_type(envelope.api_version, envelope.kind), (), json_part.text
+            )
         else:
-            self._add_raw(part.text.view, (), None)
-        self._check_quantities(first)
+            self._add_raw(json_part.text.view, (), None)
+        self._check_quantities(first_object_index)
 
-    def add_data(self, data: Any, position: DocumentPosition) -> None:
+    def add_data(self, raw_object: Any, position: DocumentPosition) -> None:
         """Add the objects in a document that was decoded to generic data."""
-        first = self._begin_document(position)
-        self._add_generic(data, (), None)
-        self._check_quantities(first)
+        first_object_index = self._begin_document(position)
+        self._add_generic(raw_object, (), None)
+        self._check_quantities(first_object_index)
 
-    def decode_item(self, data: Any) -> Any:
+    def decode_item(self, raw_object: Any) -> Any:
         """Decode an item of a cluster's List ahead of `add_data` or `add_json`, or return it unchanged."""
         if self.check_fields:
-            return data
-        obj = item_from_json(data, None) if data.__class__ is msgspec.Raw else item_from_data(data)
-        return data if obj is None else self._finalize(obj, data)
+            return raw_object
+        obj = (
+            item_from_json(raw_object, None)
+            if raw_object.__class__ is msgspec.Raw
+            else item_from_data(raw_object)
+        )
+        return raw_object if obj is None else self._finalize_object(obj, raw_object)
 
-    def _finalize(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw) -> TopLevel:
+    def _finalize_object(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw) -> TopLevel:
         if obj.__class__ is not Pod:
             return self._with_digest(obj, source)
         self._shared_parts.share(obj)
         return obj
 
-    def _add_snapshot(self, text: bytes | memoryview | msgspec.Raw, path: FieldPath) -> None:
+    def _add_snapshot(self, json_text: bytes | memoryview | msgspec.Raw, object_path: FieldPath) -> None:
         """Add a snapshot's objects, validating each pod template once."""
         from kschedctl.sources.snapshot_reader import read_snapshot
         from kschedctl.sources.stored_kinds import unstored_kinds, with_unstored_kinds
 
         try:
-            snapshot = read_snapshot(text)
+            snapshot = read_snapshot(json_text)
         except SchemaMismatchError as error:
             for mismatch in error.mismatches:
-                self.report_problem(path + mismatch.path, mismatch.message)
+                self.report_problem(object_path + mismatch.path, mismatch.message)
             return
         problem_count = len(self.problems)
         for i, template in enumerate(snapshot.templates):
-            for field_, raw in self._quantities.find_invalid(template):
-                self.report_problem((*path, "podTemplates", i, *field_), quantity_message(field_, raw))
+            for quantity_path, raw_quantity in self._quantities.find_invalid(template):
+                self.report_problem(
+                    (*object_path, "podTemplates", i, *quantity_path),
+                    quantity_message(quantity_path, raw_quantity),
+                )
         if len(self.problems) > problem_count:
             return
-        first = len(self.objects)
+        first_object_index = len(self.objects)
         self.objects += snapshot.pods()
-        self.provenance.paths += [(*path, "pods", i) for i in range(len(snapshot.rows))]
+        self.provenance.paths += [(*object_path, "pods", i) for i in range(len(snapshot.rows))]
         self._in_snapshot = True
-        self._add_items(snapshot.items, None, path)
+        self._add_items(snapshot.items, None, object_path)
         self._in_snapshot = False
         # Only the snapshot's own objects show which release wrote it.
-        unstored = unstored_kinds(snapshot.header, set(map(type, self.objects[first:])))
-        self.snapshots.append(with_unstored_kinds(snapshot.header, unstored))
+        unstored_types = unstored_kinds(snapshot.header, set(map(type, self.objects[first_object_index:])))
+        self.snapshots.append(with_unstored_kinds(snapshot.header, unstored_types))
 
     def _add_items(
         self,
         items: Sequence[msgspec.Raw | TopLevel],
         implied_type: TypeMeta | None,
-        path: FieldPath,
-        text: JsonText | None = None,
+        object_path: FieldPath,
+        json_text: JsonText | None = None,
     ) -> None:
         """Add the items of a List.
 
-        If `text` is given, its memory is released as the items are decoded.
+        If `json_text` is given, its memory is released as the items are decoded.
         """
-        if len(path) > 2 * _MAX_LIST_DEPTH:
-            self.report_problem(path, f"Lists are nested more than {_MAX_LIST_DEPTH} deep")
+        if len(object_path) > 2 * _MAX_LIST_DEPTH:
+            self.report_problem(object_path, f"Lists are nested more than {_MAX_LIST_DEPTH} deep")
             return
-        read = released = 0 if text is None else text.start
-        if text is not None:  # finding the items has already paged in the whole text
-            release_pages(text.buffer, text.start, text.end)
-        for i, raw in enumerate(items):
-            if isinstance(raw, TopLevel):
-                self.add_object(raw, (*path, "items", i))
+        read_offset = released_offset = 0 if json_text is None else json_text.start
+        if json_text is not None:  # finding the items has already paged in the whole text
+            release_pages(json_text.buffer, json_text.start, json_text.end)
+        for i, raw_json in enumerate(items):
+            if isinstance(raw_json, TopLevel):
+                self.add_object(raw_json, (*object_path, "items", i))
                 continue
-            read += len(raw)
-            obj = None if self.check_fields else item_from_json(raw, implied_type)
+            read_offset += len(raw_json)
+            obj = None if self.check_fields else item_from_json(raw_json, implied_type)
             if obj is None:
-                self._add_raw(raw, (*path, "items", i), implied_type)
+                self._add_raw(raw_json, (*object_path, "items", i), implied_type)
             else:
-                self.add_object(self._finalize(obj, raw), (*path, "items", i))
-            if text is not None and i % _ITEMS_PER_RELEASE == 0:
-                release_pages(text.buffer, released, read)
-                released = read
+                self.add_object(self._finalize_object(obj, raw_json), (*object_path, "items", i))
+            if json_text is not None and i % _ITEMS_PER_RELEASE == 0:
+                release_pages(json_text.buffer, released_offset, read_offset)
+                released_offset = read_offset
 
-    def _add_raw(self, raw: msgspec.Raw | memoryview, path: FieldPath, implied_type: TypeMeta | None) -> None:
+    def _add_raw(
+        self, raw_json: msgspec.Raw | memoryview, object_path: FieldPath, implied_type: TypeMeta | None
+    ) -> None:
         """Add one raw JSON object; `implied_type` supplies the type for List items that omit it."""
         try:
-            type_meta = decode_type_meta(raw)
+            type_meta = decode_type_meta(raw_json)
             decoder = decoder_for(type_meta.api_version, type_meta.kind)
             if decoder is not None:
-                self.add_object(obj := self._with_digest(decoder.decode(raw), raw), path)
+                self.add_object(obj := self._with_digest(decoder.decode(raw_json), raw_json), object_path)
                 if self.check_fields:
-                    data = msgspec.json.decode(raw)
-                    is_repeated = isinstance(obj, Pod) and self._shared_specs.share(obj, data, raw)
-                    self._attach_source_data(data, path, spec_is_checked=is_repeated and not self.unknown)
+                    raw_object = msgspec.json.decode(raw_json)
+                    has_repeated_spec = isinstance(obj, Pod) and self._shared_specs.share(
+                        obj, raw_object, raw_json
+                    )
+                    self._attach_source_data(
+                        raw_object, object_path, spec_is_checked=has_repeated_spec and not self.unknown
+                    )
                 return
             if is_snapshot(type_meta.api_version, type_meta.kind):
-                self._add_snapshot(raw, path)
+                self._add_snapshot(raw_json, object_path)
                 return
             gvk = type_meta.api_version, type_meta.kind
-            is_read = (
+            is_supported_kind = (
                 gvk in OLDER_VERSIONS
                 or gvk in KIND_BY_GVK
-                or (gvk == _CONFIG_MAP and CONFIG_MAP_MARKER.search(bytes(raw)))
+                or (gvk == _CONFIG_MAP and CONFIG_MAP_MARKER.search(bytes(raw_json)))
             )
-            if _is_skipped(type_meta) and not is_read and not template_rules(self, type_meta):
-                self._skip(type_meta, path)
+            if _is_skipped(type_meta) and not is_supported_kind and not template_rules(self, type_meta):
+                self._skip_object(type_meta, object_path)
                 return
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             pass  # the slow path handles nulls and describes errors
         try:
-            data = msgspec.json.decode(raw)
+            raw_object = msgspec.json.decode(raw_json)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            self.report_problem(path, syntax_problem(error, bytes(raw)).message)
+            self.report_problem(object_path, syntax_problem(error, bytes(raw_json)).message)
         else:
-            self._add_generic(data, path, implied_type)
+            self._add_generic(raw_object, object_path, implied_type)
 
-    def _add_generic(self, data: Any, path: FieldPath, implied_type: TypeMeta | None) -> None:
+    def _add_generic(self, raw_object: Any, object_path: FieldPath, implied_type: TypeMeta | None) -> None:
         """Add one object or List from generic data."""
-        if not isinstance(data, Mapping):
-            self.report_problem(path, f"expected an object with apiVersion and kind, got {describe(data)}")
+        if not isinstance(raw_object, Mapping):
+            self.report_problem(
+                object_path, f"expected an object with apiVersion and kind, got {describe(raw_object)}"
+            )
             return
-        if implied_type is not None and not data.get("kind"):
-            data = {**data, "apiVersion": implied_type.api_version, "kind": implied_type.kind}
-        type_meta = self._read_type_meta(data, path)
+        if implied_type is not None and not raw_object.get("kind"):
+            raw_object = {**raw_object, "apiVersion": implied_type.api_version, "kind": implied_type.kind}
+        type_meta = self._read_type_meta(raw_object, object_path)
         if type_meta is None:
             return
-        older = OLDER_VERSIONS.get((type_meta.api_version, type_meta.kind))
+        older_version = OLDER_VERSIONS.get((type_meta.api_version, type_meta.kind))
         # kubectl cannot apply an API version that has been removed.
-        if older is not None and not (older.removed_in and self.check_fields):
-            data, type_meta = older.upgrade(data), TypeMeta(older.current_version, type_meta.kind)
+        if older_version is not None and not (older_version.removed_in and self.check_fields):
+            raw_object, type_meta = (
+                older_version.upgrade(raw_object),
+                TypeMeta(older_version.current_version, type_meta.kind),
+            )
         known_kind = KIND_BY_GVK.get((type_meta.api_version, type_meta.kind))
         if (type_meta.api_version, type_meta.kind) == _CONFIG_MAP and not self.check_fields:
-            known_kind = AUTOSCALER_CONFIG_MAPS if is_autoscaler_config_map(data) else None
+            known_kind = AUTOSCALER_CONFIG_MAPS if is_autoscaler_config_map(raw_object) else None
         if is_snapshot(type_meta.api_version, type_meta.kind):
-            self._add_snapshot(_encode_json(data), path)
+            self._add_snapshot(_encode_json(raw_object), object_path)
         elif known_kind is not None:
-            self._add_known_kind(data, path, known_kind)
+            self._add_known_kind(raw_object, object_path, known_kind)
         elif type_meta.kind in MISPLACED_KINDS and not _is_skipped(type_meta):
             _, description, hint = MISPLACED_KINDS[type_meta.kind]
-            self.report_problem(path, f"this is {description}, not a cluster object", hint=hint)
-        elif type_meta.kind.endswith(_LIST) and "items" in data:
-            self._add_list(data, path, type_meta)
+            self.report_problem(object_path, f"this is {description}, not a cluster object", hint=hint)
+        elif type_meta.kind.endswith(_LIST) and "items" in raw_object:
+            self._add_list(raw_object, object_path, type_meta)
         elif (
             type_meta.kind == _LIST
             or (type_meta.api_version, type_meta.kind.removesuffix(_LIST)) in KIND_BY_GVK
         ):
-            self.report_problem((*path, "items"), f"missing; a {type_meta.kind} requires this field")
-        elif not add_custom_resource(self, data, path, type_meta):
-            self._skip(type_meta, path)
+            self.report_problem((*object_path, "items"), f"missing; a {type_meta.kind} requires this field")
+        elif not add_custom_resource(self, raw_object, object_path, type_meta):
+            self._skip_object(type_meta, object_path)
 
-    def _add_known_kind(self, data: Mapping[str, Any], path: FieldPath, kind: Kind) -> None:
+    def _add_known_kind(self, raw_object: Mapping[str, Any], object_path: FieldPath, kind: Kind) -> None:
         try:
-            obj = decode_auxiliary(data, kind) if kind.auxiliary else decode(data, kind.type)
+            obj = decode_auxiliary(raw_object, kind) if kind.auxiliary else decode(raw_object, kind.type)
         except SchemaMismatchError as error:
             if kind.auxiliary and not self.check_fields:
-                self.notes.append(malformed_note(data, kind, error))
+                self.notes.append(malformed_note(raw_object, kind, error))
                 return
             for mismatch in error.mismatches:
-                self.report_problem(path + mismatch.path, mismatch.message)
+                self.report_problem(object_path + mismatch.path, mismatch.message)
             return
-        self.add_object(self._with_digest(obj, data), path)
+        self.add_object(self._with_digest(obj, raw_object), object_path)
         if self.check_fields:
-            self._attach_source_data(data, path)
+            self._attach_source_data(raw_object, object_path)
 
-    def _record_list(self, kind: str, count: int, metadata: Any, path: FieldPath) -> None:
-        for mismatch in self.lists.add(self.provenance.origins[-1].position.file, kind, count, metadata):
-            self.report_problem((*path, "metadata", *mismatch.path), mismatch.message)
+    def _record_list(self, kind: str, item_count: int, metadata: Any, object_path: FieldPath) -> None:
+        for mismatch in self.lists.add(self.provenance.origins[-1].position.file, kind, item_count, metadata):
+            self.report_problem((*object_path, "metadata", *mismatch.path), mismatch.message)
 
-    def _add_list(self, data: Mapping[str, Any], path: FieldPath, type_meta: TypeMeta) -> None:
-        items = [] if data["items"] is None else data["items"]
+    def _add_list(self, raw_object: Mapping[str, Any], object_path: FieldPath, type_meta: TypeMeta) -> None:
+        items = [] if raw_object["items"] is None else raw_object["items"]
         if not isinstance(items, list):
-            self.report_problem((*path, "items"), f"expected a list, got {describe(items)}")
-        elif len(path) > 2 * _MAX_LIST_DEPTH:
-            self.report_problem(path, f"Lists are nested more than {_MAX_LIST_DEPTH} deep")
+            self.report_problem((*object_path, "items"), f"expected a list, got {describe(items)}")
+        elif len(object_path) > 2 * _MAX_LIST_DEPTH:
+            self.report_problem(object_path, f"Lists are nested more than {_MAX_LIST_DEPTH} deep")
         else:
-            self._record_list(type_meta.kind, len(items), data.get("metadata"), path)
-            implied_type = _item_head(type_meta.api_version, type_meta.kind)
+            self._record_list(type_meta.kind, len(items), raw_object.get("metadata"), object_path)
+            implied_type = _implied_item_type(type_meta.api_version, type_meta.kind)
             for i, item in enumerate(items):
                 if isinstance(item, TopLevel):
-                    self.add_object(item, (*path, "items", i))
+                    self.add_object(item, (*object_path, "items", i))
                 else:
-                    self._add_generic(item, (*path, "items", i), implied_type)
+                    self._add_generic(item, (*object_path, "items", i), implied_type)
 
-    def _read_type_meta(self, data: Mapping[str, Any], path: FieldPath) -> TypeMeta | None:
+    def _read_type_meta(self, raw_object: Mapping[str, Any], object_path: FieldPath) -> TypeMeta | None:
         """Return the apiVersion and kind, or record a problem and return None."""
-        values = []
+        type_meta_values = []
         for name in ("apiVersion", "kind"):
-            value = data.get(name)
-            if isinstance(value, str) and value:
-                values.append(value)
-            elif value is None or value == "":
+            field_value = raw_object.get(name)
+            if isinstance(field_value, str) and field_value:
+                type_meta_values.append(field_value)
+            elif field_value is None or field_value == "":
                 file = self.provenance.origins[-1].position.file
-                hint = missing_kind_hint(data, file) if name == "kind" else None
-                self.report_problem((*path, name), f"missing; every object must set {name}", hint=hint)
+                hint = missing_kind_hint(raw_object, file) if name == "kind" else None
+                self.report_problem((*object_path, name), f"missing; every object must set {name}", hint=hint)
             else:
-                self.report_problem((*path, name), f"expected a string, got {describe(value)}")
-        return TypeMeta(*values) if len(values) == 2 else None
+                self.report_problem((*object_path, name), f"expected a string, got {describe(field_value)}")
+        return TypeMeta(*type_meta_values) if len(type_meta_values) == 2 else None
 
-    def _skip(self, type_meta: TypeMeta, path: FieldPath) -> None:
+    def _skip_object(self, type_meta: TypeMeta, object_path: FieldPath) -> None:
         if template_rules(self, type_meta) == ():
             return  # declared to create no pods
         suggested_kind = suggest_kind(type_meta.api_version, type_meta.kind)
         if suggested_kind is not None or not _KIND_NAME.fullmatch(type_meta.kind):
             message = f'no matches for kind "{type_meta.kind}" in version "{type_meta.api_version}"'
             self.report_problem(
-                (*path, "kind"), message, hint=suggested_kind and f"did you mean {suggested_kind}?"
+                (*object_path, "kind"), message, hint=suggested_kind and f"did you mean {suggested_kind}?"
             )
             return
         self.skipped[type_meta.api_version, type_meta.kind] += 1
         if self.check_fields:
             position = self.provenance.origins[-1].position
             self.skipped_objects.append(
-                SkippedObject(type_meta.api_version, type_meta.kind, position.place_of_object(path))
+                SkippedObject(type_meta.api_version, type_meta.kind, position.place_of_object(object_path))
             )
 
     def _with_digest(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> TopLevel:
@@ -290,18 +312,18 @@ class ObjectCollector(CollectedObjects):
         return with_autoscaler_command(with_digest(obj, source), source)
 
 
-def _encode_json(data: Any) -> bytes:
+def _encode_json(raw_object: Any) -> bytes:
     """Encode generic data, which may hold integers of any size."""
     try:
-        return msgspec.json.encode(data)
+        return msgspec.json.encode(raw_object)
     except OverflowError:
-        return json.dumps(data).encode()
+        return json.dumps(raw_object).encode()
 
 
-def _item_head(api_version: str, kind: str) -> TypeMeta | None:
+def _implied_item_type(api_version: str, kind: str) -> TypeMeta | None:
     """Return the item type that a typed list such as PodList implies."""
-    item = kind.removesuffix(_LIST)
-    return TypeMeta(api_version, item) if item else None
+    item_kind = kind.removesuffix(_LIST)
+    return TypeMeta(api_version, item_kind) if item_kind else None
 
 
 def _is_skipped(type_meta: TypeMeta) -> bool:

@@ -27,74 +27,97 @@ class OlderVersion(Struct, frozen=True):
 
     current_version: str
     removed_in: str = ""
-    convert: Callable[[Data], Data] = lambda data: data
+    convert: Callable[[Data], Data] = lambda raw_object: raw_object
 
-    def upgrade(self, data: Data) -> Data:
+    def upgrade(self, raw_object: Data) -> Data:
         """Convert an object to the current version."""
-        return {**self.convert(data), "apiVersion": self.current_version}
+        return {**self.convert(raw_object), "apiVersion": self.current_version}
 
 
-def _with_selector(data: Data) -> Data:
+def _with_selector(raw_object: Data) -> Data:
     """Default a workload's selector to its template labels."""
-    spec = data.get("spec")
-    labels = mapping_at(data, "spec", "template", "metadata", "labels")
+    spec = raw_object.get("spec")
+    labels = mapping_at(raw_object, "spec", "template", "metadata", "labels")
     if not isinstance(spec, Mapping) or spec.get("selector") is not None or not labels:
-        return data
-    return {**data, "spec": {**spec, "selector": {"matchLabels": dict(labels)}}}
+        return raw_object
+    return {**raw_object, "spec": {**spec, "selector": {"matchLabels": dict(labels)}}}
 
 
-def _with_strategy(field: str, kind: str, **rolling: int) -> Callable[[Data], Data]:
+def _with_strategy(
+    strategy_field: str, strategy_type: str, **rolling_update_defaults: int
+) -> Callable[[Data], Data]:
     """Apply the old default update strategy."""
 
-    def convert(data: Data) -> Data:
-        data = _with_selector(data)
-        spec, strategy = data.get("spec"), mapping_at(data, "spec", field)
-        if not isinstance(spec, Mapping) or strategy.get("type", kind) != kind:
-            return data
-        defaulted: dict[str, Any] = {**strategy, "type": kind}
-        if rolling:
-            defaulted["rollingUpdate"] = {**rolling, **mapping_at(strategy, "rollingUpdate")}
-        return {**data, "spec": {**spec, field: defaulted}}
+    def convert(raw_object: Data) -> Data:
+        raw_object = _with_selector(raw_object)
+        spec, strategy = raw_object.get("spec"), mapping_at(raw_object, "spec", strategy_field)
+        if not isinstance(spec, Mapping) or strategy.get("type", strategy_type) != strategy_type:
+            return raw_object
+        defaulted_strategy: dict[str, Any] = {**strategy, "type": strategy_type}
+        if rolling_update_defaults:
+            defaulted_strategy["rollingUpdate"] = {
+                **rolling_update_defaults,
+                **mapping_at(strategy, "rollingUpdate"),
+            }
+        return {**raw_object, "spec": {**spec, strategy_field: defaulted_strategy}}
 
     return convert
 
 
-def _drop_empty_selector(data: Data) -> Data:
+def _drop_empty_selector(raw_object: Data) -> Data:
     """Preserve the meaning of an empty PDB selector, which matched no pods before policy/v1."""
-    spec = data.get("spec")
+    spec = raw_object.get("spec")
     selector = spec.get("selector") if isinstance(spec, Mapping) else None
     if not isinstance(spec, Mapping) or not isinstance(selector, Mapping) or any(selector.values()):
-        return data
-    return {**data, "spec": {name: value for name, value in spec.items() if name != "selector"}}
+        return raw_object
+    return {
+        **raw_object,
+        "spec": {
+            field_name: field_value for field_name, field_value in spec.items() if field_name != "selector"
+        },
+    }
 
 
 def _wrap_in_exactly(request: Any) -> Any:
     """Move a device request's fields under `exactly`."""
     if not isinstance(request, Mapping) or "exactly" in request or "firstAvailable" in request:
         return request
-    rest = {name: value for name, value in request.items() if name != "name"}
-    return {"name": request.get("name"), "exactly": rest}
+    request_fields = {
+        field_name: field_value for field_name, field_value in request.items() if field_name != "name"
+    }
+    return {"name": request.get("name"), "exactly": request_fields}
 
 
-def _map_list_at(data: Data, path: tuple[str, ...], transform: Callable[[Any], Any]) -> Data:
+def _map_list_at(raw_object: Data, path: tuple[str, ...], transform: Callable[[Any], Any]) -> Data:
     """Return a copy of the document with `transform` applied to each entry of the list at `path`."""
-    name, *rest = path
-    inner = data.get(name)
-    if not rest:
-        return {**data, name: [transform(entry) for entry in inner]} if isinstance(inner, list) else data
-    return {**data, name: _map_list_at(inner, tuple(rest), transform)} if isinstance(inner, Mapping) else data
+    field_name, *remaining_path = path
+    nested_value = raw_object.get(field_name)
+    if not remaining_path:
+        return (
+            {**raw_object, field_name: [transform(list_element) for list_element in nested_value]}
+            if isinstance(nested_value, list)
+            else raw_object
+        )
+    return (
+        {**raw_object, field_name: _map_list_at(nested_value, tuple(remaining_path), transform)}
+        if isinstance(nested_value, Mapping)
+        else raw_object
+    )
 
 
 def _requests_converter(*path: str) -> Callable[[Data], Data]:
-    return lambda data: _map_list_at(data, (*path, "devices", "requests"), _wrap_in_exactly)
+    return lambda raw_object: _map_list_at(raw_object, (*path, "devices", "requests"), _wrap_in_exactly)
 
 
 def _flatten_basic(device: Any) -> Any:
-    """Move a device's fields out of `basic`."""
-    basic = device.get("basic") if isinstance(device, Mapping) else None
-    if not isinstance(basic, Mapping):
+    """Move a device's fields out of `basic_device_fields`."""
+    basic_device_fields = device.get("basic") if isinstance(device, Mapping) else None
+    if not isinstance(basic_device_fields, Mapping):
         return device
-    return {**basic, **{name: value for name, value in device.items() if name != "basic"}}
+    return {
+        **basic_device_fields,
+        **{field_name: field_value for field_name, field_value in device.items() if field_name != "basic"},
+    }
 
 
 _APPS_V1: Final = "apps/v1"
@@ -134,7 +157,7 @@ OLDER_VERSIONS: Final[Mapping[tuple[str, str], OlderVersion]] = MappingProxyType
             _RESOURCE_V1, "", _requests_converter("spec", "spec")
         ),
         ("resource.k8s.io/v1beta1", "ResourceSlice"): OlderVersion(
-            _RESOURCE_V1, "", lambda data: _map_list_at(data, ("spec", "devices"), _flatten_basic)
+            _RESOURCE_V1, "", lambda raw_object: _map_list_at(raw_object, ("spec", "devices"), _flatten_basic)
         ),
     }
 )

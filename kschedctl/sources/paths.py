@@ -63,49 +63,55 @@ def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> ResolvedI
 
 
 def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> ResolvedInputs:
-    errors: list[OSError] = []
-    paths = _manifests_below(directory, errors.append)
-    top_level = [path for path in paths if "/" not in path]
+    walk_errors: list[OSError] = []
+    paths = _manifests_below(directory, walk_errors.append)
+    top_level_paths = [path for path in paths if "/" not in path]
 
     def open_file(path: str) -> Input:
         return Input(os.path.join(directory, *path.split("/")))
 
-    _reject_charts(paths if recursive else top_level, lambda path: os.path.dirname(open_file(path).name))
+    _reject_charts(
+        paths if recursive else top_level_paths, lambda path: os.path.dirname(open_file(path).name)
+    )
     # Matching with the directory's own name also recognizes BUNDLE/cluster-resources.
     directory_name = os.path.basename(os.path.abspath(directory)) + "/"
-    resolved = _group_by_dump(paths, open_file, is_cluster=is_cluster, prefix=directory_name)
-    if not recursive and (resolved.files or not resolved.dumps):
+    resolved_inputs = _group_by_dump(paths, open_file, is_cluster=is_cluster, prefix=directory_name)
+    if not recursive and (resolved_inputs.files or not resolved_inputs.dumps):
         subdirectories = dict.fromkeys(path.partition("/")[0] for path in paths if "/" in path)
-        skipped = [os.path.join(directory, name) for name in subdirectories]
-        resolved = ResolvedInputs(list(map(open_file, top_level)), skipped_directories=skipped)
-        errors = [error for error in errors if error.filename == directory]
-    _reject_several_dumps(resolved, Input(directory))
-    if errors:
-        raise errors[0]
-    if not (resolved.files or resolved.dumps):
+        skipped_paths = [os.path.join(directory, name) for name in subdirectories]
+        resolved_inputs = ResolvedInputs(
+            list(map(open_file, top_level_paths)), skipped_directories=skipped_paths
+        )
+        walk_errors = [error for error in walk_errors if error.filename == directory]
+    _reject_several_dumps(resolved_inputs, Input(directory))
+    if walk_errors:
+        raise walk_errors[0]
+    if not (resolved_inputs.files or resolved_inputs.dumps):
         hint = (
             f"To read subdirectories, pass '{directory}{RECURSIVE_SUFFIX}'{'' if is_cluster else ' or -R'}."
         )
         raise Input(directory).error(f"the directory holds {_NO_MANIFESTS}", hint=hint if paths else None)
-    return resolved
+    return resolved_inputs
 
 
 def _resolve_archive(source: Input, *, is_cluster: bool) -> ResolvedInputs:
-    members = read_members(source, lambda path: bool(_MANIFEST_NAME.fullmatch(posixpath.basename(path))))
-    if not members:
+    archive_members = read_members(
+        source, lambda path: bool(_MANIFEST_NAME.fullmatch(posixpath.basename(path)))
+    )
+    if not archive_members:
         raise source.error(f"the archive holds {_NO_MANIFESTS}")
-    _reject_charts(members, lambda _: source.name)
+    _reject_charts(archive_members, lambda _: source.name)
 
     def open_file(path: str) -> Input:
-        content = members[path]
+        content = archive_members[path]
         # Nested compression would get around the size limit of the archive.
         if content is None or content.startswith(b"\x1f\x8b"):
             raise source.error(f"{path} is a link, a special file or compressed", hint=EXTRACT_HINT)
         return Input.from_bytes(f"{source.name}:{path}", content)
 
-    resolved = _group_by_dump(_in_kubectl_order(members), open_file, is_cluster=is_cluster)
-    _reject_several_dumps(resolved, source)
-    return resolved
+    resolved_inputs = _group_by_dump(_in_kubectl_order(archive_members), open_file, is_cluster=is_cluster)
+    _reject_several_dumps(resolved_inputs, source)
+    return resolved_inputs
 
 
 def _group_by_dump(
@@ -115,28 +121,33 @@ def _group_by_dump(
     from kschedctl.sources.dump_layouts import find_dumps
     from kschedctl.sources.dumps import Dump
 
-    def opener(root: str) -> Callable[[str], Input]:
-        return lambda path: open_file((root + path).removeprefix(prefix))
+    def file_opener_for(dump_root: str) -> Callable[[str], Input]:
+        return lambda path: open_file((dump_root + path).removeprefix(prefix))
 
-    layouts = find_dumps([prefix + path for path in paths]) if is_cluster else {}
-    dumps = {root: Dump(layout, root, [], opener(root)) for root, layout in layouts.items()}
+    layout_by_root = find_dumps([prefix + path for path in paths]) if is_cluster else {}
+    dump_by_root = {
+        dump_root: Dump(layout, dump_root, [], file_opener_for(dump_root))
+        for dump_root, layout in layout_by_root.items()
+    }
     files = []
     for path in paths:
-        root = full_path = prefix + path
-        while root and root not in dumps:
-            root = root[: root.rfind("/", 0, -1) + 1]
-        if root in dumps:
-            dumps[root].paths.append(full_path.removeprefix(root))
+        dump_root = full_path = prefix + path
+        while dump_root and dump_root not in dump_by_root:
+            dump_root = dump_root[: dump_root.rfind("/", 0, -1) + 1]
+        if dump_root in dump_by_root:
+            dump_by_root[dump_root].paths.append(full_path.removeprefix(dump_root))
         else:
             files.append(open_file(path))
-    return ResolvedInputs(files, list(dumps.values()))
+    return ResolvedInputs(files, list(dump_by_root.values()))
 
 
-def _reject_several_dumps(resolved: ResolvedInputs, source: Input) -> None:
+def _reject_several_dumps(resolved_inputs: ResolvedInputs, source: Input) -> None:
     """Refuse to merge dumps of different clusters or times, which would add up their capacity."""
-    if len({dump.run_directory for dump in resolved.dumps}) > 1:
-        roots = format_names([dump.root for dump in resolved.dumps])
-        raise source.error(f"holds several cluster dumps: {printable_path(roots)}", hint="Pass one of them.")
+    if len({dump.run_directory for dump in resolved_inputs.dumps}) > 1:
+        dump_roots_text = format_names([dump.root for dump in resolved_inputs.dumps])
+        raise source.error(
+            f"holds several cluster dumps: {printable_path(dump_roots_text)}", hint="Pass one of them."
+        )
 
 
 def _reject_charts(paths: Iterable[str], chart_of: Callable[[str], str]) -> None:
@@ -150,11 +161,11 @@ def _reject_charts(paths: Iterable[str], chart_of: Callable[[str], str]) -> None
 def _manifests_below(directory: str, on_error: Callable[[OSError], None]) -> list[str]:
     """Return relative POSIX paths. Skip linked directories, and pipes and devices, which could block."""
     paths = []
-    for folder, _, names in os.walk(directory, onerror=on_error):
-        parent = folder.removeprefix(directory).replace(os.sep, "/").lstrip("/")
+    for folder, _, file_names in os.walk(directory, onerror=on_error):
+        relative_folder = folder.removeprefix(directory).replace(os.sep, "/").lstrip("/")
         paths += [
-            posixpath.join(parent, name)
-            for name in names
+            posixpath.join(relative_folder, name)
+            for name in file_names
             if _MANIFEST_NAME.fullmatch(name) and os.path.isfile(os.path.join(folder, name))
         ]
     return _in_kubectl_order(paths)

@@ -15,41 +15,47 @@ _encode = msgspec.json.Encoder(order="deterministic").encode
 
 def fold_pods(pods: Iterable[Pod]) -> tuple[list[bytes], list[PodRow]]:
     """Return the distinct templates, as JSON, and a row for each pod."""
-    index: dict[bytes, int] = {}
-    rows = []
+    index_by_template: dict[bytes, int] = {}
+    pod_rows = []
     for pod in pods:
-        meta, spec, status = pod.metadata, pod.spec, pod.status
+        metadata, spec, status = pod.metadata, pod.spec, pod.status
         template = replace(
             pod,
             api_version="",
             kind="",
-            metadata=replace(meta, name="", uid="", creation_timestamp=None),
+            metadata=replace(metadata, name="", uid="", creation_timestamp=None),
             spec=replace(spec, node_name=""),
             status=replace(status, start_time=None),
         )
-        number = index.setdefault(_encode(template), len(index))
-        rows.append(
+        template_index = index_by_template.setdefault(_encode(template), len(index_by_template))
+        pod_rows.append(
             PodRow(
-                template=number,
-                name=meta.name,
-                uid=meta.uid,
+                template=template_index,
+                name=metadata.name,
+                uid=metadata.uid,
                 node_name=spec.node_name,
-                creation_timestamp=meta.creation_timestamp,
+                creation_timestamp=metadata.creation_timestamp,
                 start_time=status.start_time,
             )
         )
-    return list(index), rows
+    return list(index_by_template), pod_rows
 
 
-def unfold_pods(templates: Sequence[Pod], rows: Iterable[PodRow]) -> Iterator[Pod]:
+def unfold_pods(templates: Sequence[Pod], pod_rows: Iterable[PodRow]) -> Iterator[Pod]:
     """Yield the pods. Replicas share their identical parts in memory."""
-    parts = [(t.metadata, t.spec, t.status) for t in templates]
-    for row in rows:
-        meta, spec, status = parts[row.template]
+    template_parts = [
+        (template_pod.metadata, template_pod.spec, template_pod.status) for template_pod in templates
+    ]
+    for pod_row in pod_rows:
+        metadata, spec, status = template_parts[pod_row.template]
         yield Pod(
             api_version="v1",
             kind="Pod",
-            metadata=replace(meta, name=row.name, uid=row.uid, creation_timestamp=row.creation_timestamp),
-            spec=replace(spec, node_name=row.node_name) if row.node_name else spec,
-            status=replace(status, start_time=row.start_time) if row.start_time is not None else status,
+            metadata=replace(
+                metadata, name=pod_row.name, uid=pod_row.uid, creation_timestamp=pod_row.creation_timestamp
+            ),
+            spec=replace(spec, node_name=pod_row.node_name) if pod_row.node_name else spec,
+            status=replace(status, start_time=pod_row.start_time)
+            if pod_row.start_time is not None
+            else status,
         )

@@ -48,19 +48,19 @@ class LazyYamlLines:
     def __init__(self, document: YamlDocument) -> None:
         self._text = document.text
         self._first_line = document.first_line
-        self._number = document.number
-        self._start = document.line
+        self._document_number = document.number
+        self._start_line = document.line
 
     def __call__(self, path: FieldPath) -> int:
         """Return the line of a field."""
-        return self._lines.line_of(path) if path else self._start
+        return self._line_map.line_of(path) if path else self._start_line
 
     @cached_property
-    def _lines(self) -> LineMap:
+    def _line_map(self) -> LineMap:
         from kschedctl.sources.yaml_line_numbers import yaml_line_map
 
         with paused_gc():
-            return yaml_line_map(self._text, self._first_line, self._number)
+            return yaml_line_map(self._text, self._first_line, self._document_number)
 
 
 class LazyListLines:
@@ -68,32 +68,44 @@ class LazyListLines:
 
     def __init__(self, source: Input, document: YamlDocument, layout: ListLayout) -> None:
         self._source, self._layout = source, layout
-        self._first_line, self._start = document.first_line, document.line
-        self._last: tuple[int, LineMap] | None = None  # an item's problems are looked up consecutively
+        self._first_line, self._start_line = document.first_line, document.line
+        self._last_item_line_map: tuple[int, LineMap] | None = (
+            None  # an item's problems are looked up consecutively
+        )
 
     def __call__(self, path: FieldPath) -> int | None:
         """Return the line of a field, or None if the input has changed since it was read."""
-        offsets, lines = self._layout.item_offsets, self._layout.item_lines
+        item_offsets, item_line_numbers = self._layout.item_offsets, self._layout.item_lines
         match path:
             case ():
-                return self._start
-            case ("items", int(index)) if index + 1 < len(offsets):
-                return lines[index]
-            case ("items", int(index), *rest) if index + 1 < len(offsets):
-                return self._line_in(offsets[index], offsets[index + 1], lines[index], (0, *rest))
+                return self._start_line
+            case ("items", int(item_index)) if item_index + 1 < len(item_offsets):
+                return item_line_numbers[item_index]
+            case ("items", int(item_index), *path_in_item) if item_index + 1 < len(item_offsets):
+                return self._line_in(
+                    item_offsets[item_index],
+                    item_offsets[item_index + 1],
+                    item_line_numbers[item_index],
+                    (0, *path_in_item),
+                )
             case _:
                 return self._line_in(self._layout.start, self._layout.end, self._first_line, path)
 
-    def _line_in(self, start: int, end: int, first_line: int, path: FieldPath) -> int | None:
+    def _line_in(self, start_offset: int, end_offset: int, first_line: int, path: FieldPath) -> int | None:
         from kschedctl.sources.yaml_line_numbers import yaml_line_map
 
         if self._text is None:
             return None
-        if self._last is None or self._last[0] != start:
-            base = self._layout.start
+        if self._last_item_line_map is None or self._last_item_line_map[0] != start_offset:
+            list_start = self._layout.start
             with paused_gc():
-                self._last = start, yaml_line_map(self._text[start - base : end - base], first_line)
-        return self._last[1].line_of(path)
+                self._last_item_line_map = (
+                    start_offset,
+                    yaml_line_map(
+                        self._text[start_offset - list_start : end_offset - list_start], first_line
+                    ),
+                )
+        return self._last_item_line_map[1].line_of(path)
 
     @cached_property
     def _text(self) -> bytes | None:
@@ -109,7 +121,7 @@ class LazyJsonLines:
 
     def __init__(self, source: Input, text: JsonText) -> None:
         self._source = source
-        self._bounds = (text.start, text.end)
+        self._byte_range = (text.start, text.end)
         self._cached_text: JsonText | None = text
         self._last_item: tuple[int, LineMap] | None = None  # an item's problems are looked up consecutively
 
@@ -118,12 +130,12 @@ class LazyJsonLines:
         match path:
             case ():
                 return self._first_line
-            case ("items", int(index)) if index < len(self._item_lines):
-                return self._item_lines[index]
-            case ("items", int(index), *rest) if index < len(self._item_lines):
-                return self._item(index).line_of(rest)
+            case ("items", int(item_index)) if item_index < len(self._item_lines):
+                return self._item_lines[item_index]
+            case ("items", int(item_index), *path_in_item) if item_index < len(self._item_lines):
+                return self._item_line_map(item_index).line_of(path_in_item)
             case _:
-                return self._lines.line_of(path) if self._lines else None
+                return self._line_map.line_of(path) if self._line_map else None
 
     def release(self) -> None:
         """Drop the text so that a large file does not stay in memory."""
@@ -133,7 +145,7 @@ class LazyJsonLines:
         if self._cached_text is not None:
             return self._cached_text
         content = self._source.read_again()
-        return None if content is None else JsonText(content, *self._bounds)
+        return None if content is None else JsonText(content, *self._byte_range)
 
     @cached_property
     def _first_line(self) -> int | None:
@@ -146,12 +158,12 @@ class LazyJsonLines:
         if text is None:
             return []
         line, position = 1, 0
-        lines = []
-        for begin, _ in self._item_spans:
-            line += count_lines(text.buffer, position, begin)
-            lines.append(line)
-            position = begin
-        return lines
+        item_line_numbers = []
+        for item_start, _ in self._item_spans:
+            line += count_lines(text.buffer, position, item_start)
+            item_line_numbers.append(line)
+            position = item_start
+        return item_line_numbers
 
     @cached_property
     def _item_spans(self) -> list[tuple[int, int]]:
@@ -160,14 +172,14 @@ class LazyJsonLines:
             return text.item_spans() if text else []
 
     @cached_property
-    def _lines(self) -> LineMap | None:
+    def _line_map(self) -> LineMap | None:
         text = self._text()
         return json_line_map(bytes(text.view), text.first_line) if text else None
 
-    def _item(self, index: int) -> LineMap:
-        if self._last_item is None or self._last_item[0] != index:
+    def _item_line_map(self, item_index: int) -> LineMap:
+        if self._last_item is None or self._last_item[0] != item_index:
             text = self._text()
-            begin, end = self._item_spans[index]
-            item = bytes(text.buffer[begin:end]) if text else b"{}"
-            self._last_item = (index, json_line_map(item, self._item_lines[index]))
+            item_start, end_offset = self._item_spans[item_index]
+            item_bytes = bytes(text.buffer[item_start:end_offset]) if text else b"{}"
+            self._last_item = (item_index, json_line_map(item_bytes, self._item_lines[item_index]))
         return self._last_item[1]

@@ -26,10 +26,10 @@ class Provenance(Struct):
     paths: list[FieldPath] = field(default_factory=list)
     """Each object's path in its document, such as `("items", 3)`."""
 
-    def place_of(self, index: int, field: FieldPath = ()) -> Place:
+    def place_of(self, object_index: int, field: FieldPath = ()) -> Place:
         """Locate an object or one of its fields, falling back to the nearest existing parent."""
-        after = bisect_right(self.origins, index, key=lambda origin: origin.first_index)
-        return self.origins[after - 1].position.place_of_object(self.paths[index] + field)
+        next_origin_index = bisect_right(self.origins, object_index, key=lambda origin: origin.first_index)
+        return self.origins[next_origin_index - 1].position.place_of_object(self.paths[object_index] + field)
 
 
 class SkippedObject(Struct, frozen=True):

@@ -26,72 +26,86 @@ class QuantityCheck:
     """Finds invalid quantities. Valid quantities are cached for the duration of a load."""
 
     def __init__(self) -> None:
-        self._valid: set[RawQuantity] = set()
-        self._last_valid: dict[
+        self._valid_quantities: set[RawQuantity] = set()
+        self._last_valid_by_plan: dict[
             _ScanPlan, object
         ] = {}  # replicas follow each other and share their containers
 
-    def find_invalid(self, value: TopLevel) -> Iterable[tuple[FieldPath, RawQuantity]]:
+    def find_invalid(self, api_struct: TopLevel) -> Iterable[tuple[FieldPath, RawQuantity]]:
         """Return an object's invalid quantities, each with its field path."""
-        plan = _scan_plan(type(value))
-        if plan is None or self._all_valid(value, plan):
+        scan_plan = _scan_plan(type(api_struct))
+        if scan_plan is None or self._all_valid(api_struct, scan_plan):
             return ()
-        return self._find(value, plan, ())
+        return self._find_invalid_in(api_struct, scan_plan, ())
 
-    def _all_valid(self, value: Any, plan: _ScanPlan) -> bool:
+    def _all_valid(self, api_struct: Any, scan_plan: _ScanPlan) -> bool:
         """Return whether all quantities are valid. This fast pass does not track field paths."""
-        valid, last_valid = self._valid, self._last_valid
-        values = plan.values(value)
-        if "" in values:
+        valid_quantities, last_valid_by_plan = self._valid_quantities, self._last_valid_by_plan
+        field_values = scan_plan.values(api_struct)
+        if "" in field_values:
             return False
-        for i in compress(plan.indices, values):
-            child, step = values[i], plan.steps[i]
-            nested_plan = step.nested_plan
-            members = child.values() if child.__class__ is dict else child if step.is_collection else (child,)
+        for i in compress(scan_plan.indices, field_values):
+            field_value, scan_step = field_values[i], scan_plan.steps[i]
+            nested_plan = scan_step.nested_plan
+            members = (
+                field_value.values()
+                if field_value.__class__ is dict
+                else field_value
+                if scan_step.is_collection
+                else (field_value,)
+            )
             if nested_plan is None:
-                if not valid.issuperset(members) and not all(map(self._is_valid, members)):
+                if not valid_quantities.issuperset(members) and not all(map(self._is_valid, members)):
                     return False
-            elif child is not last_valid.get(nested_plan):
+            elif field_value is not last_valid_by_plan.get(nested_plan):
                 for member in members:
                     if not self._all_valid(member, nested_plan):
                         return False
-                last_valid[nested_plan] = child
+                last_valid_by_plan[nested_plan] = field_value
         return True
 
-    def _find(self, value: Any, plan: _ScanPlan, path: FieldPath) -> Iterator[tuple[FieldPath, RawQuantity]]:
-        for child, step in zip(plan.values(value), plan.steps, strict=True):
-            if child is None:
+    def _find_invalid_in(
+        self, api_struct: Any, scan_plan: _ScanPlan, path: FieldPath
+    ) -> Iterator[tuple[FieldPath, RawQuantity]]:
+        for field_value, scan_step in zip(scan_plan.values(api_struct), scan_plan.steps, strict=True):
+            if field_value is None:
                 continue
-            field_path = path + step.field
-            for key, member in _keyed_items(child) if step.is_collection else [(None, child)]:
+            field_path = path + scan_step.field
+            for key, member in (
+                _keyed_items(field_value) if scan_step.is_collection else [(None, field_value)]
+            ):
                 member_path = field_path if key is None else (*field_path, key)
-                if step.nested_plan is not None:
-                    yield from self._find(member, step.nested_plan, member_path)
+                if scan_step.nested_plan is not None:
+                    yield from self._find_invalid_in(member, scan_step.nested_plan, member_path)
                 elif not self._is_valid(member):
                     yield member_path, member
 
-    def _is_valid(self, raw: RawQuantity) -> bool:
-        if raw in self._valid:
+    def _is_valid(self, raw_quantity: RawQuantity) -> bool:
+        if raw_quantity in self._valid_quantities:
             return True
         try:
-            parse_quantity(raw)
+            parse_quantity(raw_quantity)
         except QuantityError:
             return False
-        self._valid.add(raw)
+        self._valid_quantities.add(raw_quantity)
         return True
 
 
-def quantity_message(path: FieldPath, raw: RawQuantity) -> str:
+def quantity_message(path: FieldPath, raw_quantity: RawQuantity) -> str:
     """Describe an invalid quantity, with examples for its resource."""
     resource = str(path[-1])
     if resource == "cpu":
-        examples = "4, 4000m or 0.5"
+        example_quantities = "4, 4000m or 0.5"
     elif resource.startswith(_BYTE_RESOURCES):
-        examples = "512Mi, 2Gi or 1G"
+        example_quantities = "512Mi, 2Gi or 1G"
     else:
-        examples = "a whole number"
-    shown = raw if len(str(raw)) <= MAX_DIGITS else f"{str(raw)[:20]}… ({len(str(raw)):,} digits)"
-    return f'"{shown}" is not a valid quantity; write {examples}'
+        example_quantities = "a whole number"
+    displayed_quantity = (
+        raw_quantity
+        if len(str(raw_quantity)) <= MAX_DIGITS
+        else f"{str(raw_quantity)[:20]}… ({len(str(raw_quantity)):,} digits)"
+    )
+    return f'"{displayed_quantity}" is not a valid quantity; write {example_quantities}'
 
 
 def _keyed_items(container: Any) -> Iterable[tuple[str | int, Any]]:
@@ -121,25 +135,25 @@ class _ScanStep(Struct, frozen=True):
 @cache
 def _scan_plan(type_: type[Struct]) -> _ScanPlan | None:
     """Return the plan for a struct type, or None if it holds no quantities."""
-    steps = tuple(_scan_steps(type_))
-    if not steps:
+    scan_steps = tuple(_scan_steps(type_))
+    if not scan_steps:
         return None
-    indices = range(len(steps))
-    names = [step.attribute for step in steps]
-    if len(names) > 1:
-        return _ScanPlan(attrgetter(*names), steps, indices)
-    getter = attrgetter(names[0])
-    return _ScanPlan(lambda value: (getter(value),), steps, indices)
+    indices = range(len(scan_steps))
+    attribute_names = [scan_step.attribute for scan_step in scan_steps]
+    if len(attribute_names) > 1:
+        return _ScanPlan(attrgetter(*attribute_names), scan_steps, indices)
+    getter = attrgetter(attribute_names[0])
+    return _ScanPlan(lambda api_struct: (getter(api_struct),), scan_steps, indices)
 
 
 def _scan_steps(type_: type[Struct]) -> Iterator[_ScanStep]:
     for field in field_types(type_):
-        struct, is_collection = field.struct, field.container is not None
-        if struct is not None and not is_collection and not field.optional:
-            for step in _scan_steps(struct):
-                attribute = f"{field.name}.{step.attribute}"
-                yield replace(step, attribute=attribute, field=(field.encode_name, *step.field))
+        struct_type, is_collection = field.struct, field.container is not None
+        if struct_type is not None and not is_collection and not field.optional:
+            for scan_step in _scan_steps(struct_type):
+                attribute = f"{field.name}.{scan_step.attribute}"
+                yield replace(scan_step, attribute=attribute, field=(field.encode_name, *scan_step.field))
             continue
-        nested_plan = None if struct is None else _scan_plan(struct)
+        nested_plan = None if struct_type is None else _scan_plan(struct_type)
         if nested_plan is not None or field.member == RawQuantity:
             yield _ScanStep(field.name, (field.encode_name,), is_collection, nested_plan)

@@ -37,27 +37,31 @@ _Struct = TypeVar("_Struct", bound=Struct)
 
 def reduce_object(obj: _Object, keep_annotations: AnnotationFilter | None = None) -> _Object:
     """Return the object with only the fields that affect scheduling."""
-    return _reduced(obj, keep_annotations or AnnotationFilter())
+    return _reduce_struct(obj, keep_annotations or AnnotationFilter())
 
 
-def _reduced(value: _Struct, keep: AnnotationFilter) -> _Struct:
+def _reduce_struct(api_struct: _Struct, keep_annotations: AnnotationFilter) -> _Struct:
     """Apply `_RULES` to a struct and to those nested in it, innermost first."""
-    type_ = type(value)
+    type_ = type(api_struct)
     if type_ is not Pod:  # pods are too numerous to walk; their rule covers their parts
-        changes: dict[str, Any] = {}
+        reduced_fields: dict[str, Any] = {}
         for field in _reducible_fields(type_):
-            if not (child := getattr(value, field.name)):
+            if not (field_value := getattr(api_struct, field.name)):
                 continue
             if field.container is ContainerKind.LIST:
-                changes[field.name] = tuple(_reduced(member, keep) for member in child)
+                reduced_fields[field.name] = tuple(
+                    _reduce_struct(member, keep_annotations) for member in field_value
+                )
             elif field.container is ContainerKind.MAP:
-                changes[field.name] = {key: _reduced(member, keep) for key, member in child.items()}
+                reduced_fields[field.name] = {
+                    key: _reduce_struct(member, keep_annotations) for key, member in field_value.items()
+                }
             else:
-                changes[field.name] = _reduced(child, keep)
-        if changes:
-            value = replace(value, **changes)
+                reduced_fields[field.name] = _reduce_struct(field_value, keep_annotations)
+        if reduced_fields:
+            api_struct = replace(api_struct, **reduced_fields)
     rule = _RULES.get(type_)
-    return cast(_Struct, rule(value, keep)) if rule else value
+    return cast(_Struct, rule(api_struct, keep_annotations)) if rule else api_struct
 
 
 @cache
@@ -66,40 +70,45 @@ def _reducible_fields(type_: type[Struct]) -> tuple[FieldType, ...]:
     return tuple(field for field in field_types(type_) if _reaches_rule(field.struct, set()))
 
 
-def _reaches_rule(type_: type[Struct] | None, visited: set[type[Struct]]) -> bool:
-    if type_ is None or type_ in visited:
+def _reaches_rule(type_: type[Struct] | None, visited_types: set[type[Struct]]) -> bool:
+    if type_ is None or type_ in visited_types:
         return False
-    visited.add(type_)
-    return type_ in _RULES or any(_reaches_rule(field.struct, visited) for field in field_types(type_))
+    visited_types.add(type_)
+    return type_ in _RULES or any(_reaches_rule(field.struct, visited_types) for field in field_types(type_))
 
 
-def _pod(pod: Pod, keep: AnnotationFilter) -> Pod:
-    metadata, status = _reduce_metadata(pod.metadata, keep), _reduce_pod_status(pod.status, pod.spec)
-    if status.conditions and any(c.type == RESIZE_EVALUATED for c in status.conditions):
+def _reduce_pod(pod: Pod, keep_annotations: AnnotationFilter) -> Pod:
+    metadata, status = (
+        _reduce_metadata(pod.metadata, keep_annotations),
+        _reduce_pod_status(pod.status, pod.spec),
+    )
+    if status.conditions and any(
+        pod_condition.type == RESIZE_EVALUATED for pod_condition in status.conditions
+    ):
         metadata = replace(metadata, generation=pod.metadata.generation)
-    return replace(pod, metadata=metadata, spec=_reduce_pod_spec(pod.spec, keep), status=status)
+    return replace(pod, metadata=metadata, spec=_reduce_pod_spec(pod.spec, keep_annotations), status=status)
 
 
 def _aks_scheduler(spec: AksSchedulerSpec, _: AnnotationFilter) -> AksSchedulerSpec:
-    data = embedded_configuration(spec.raw_config)
-    return replace(spec, raw_config=json.dumps(data, default=str) if data else "")
+    raw_configuration = embedded_configuration(spec.raw_config)
+    return replace(spec, raw_config=json.dumps(raw_configuration, default=str) if raw_configuration else "")
 
 
-def _node_info(info: NodeSystemInfo | None) -> NodeSystemInfo | None:
+def _reduce_node_info(system_info: NodeSystemInfo | None) -> NodeSystemInfo | None:
     """Keep the kubelet's release without its build suffix, which may name a company."""
-    return info and NodeSystemInfo(info.kubelet_version.partition("-")[0].partition("+")[0])
+    return system_info and NodeSystemInfo(system_info.kubelet_version.partition("-")[0].partition("+")[0])
 
 
-def _reduce_metadata(meta: ObjectMeta, keep_annotations: AnnotationFilter) -> ObjectMeta:
-    if meta.annotations or meta.resource_version or meta.generate_name or meta.generation:
+def _reduce_metadata(metadata: ObjectMeta, keep_annotations: AnnotationFilter) -> ObjectMeta:
+    if metadata.annotations or metadata.resource_version or metadata.generate_name or metadata.generation:
         return replace(
-            meta,
-            annotations=keep_annotations(meta.annotations),
+            metadata,
+            annotations=keep_annotations(metadata.annotations),
             resource_version="",
             generation=0,
-            generate_name="" if meta.name else meta.generate_name,
+            generate_name="" if metadata.name else metadata.generate_name,
         )
-    return meta
+    return metadata
 
 
 def _reduce_pod_spec(spec: PodSpec, keep_annotations: AnnotationFilter) -> PodSpec:
@@ -109,7 +118,9 @@ def _reduce_pod_spec(spec: PodSpec, keep_annotations: AnnotationFilter) -> PodSp
         containers=tuple(_reduce_container(container) for container in spec.containers),
         init_containers=tuple(_reduce_container(container) for container in spec.init_containers),
         volumes=tuple(
-            _reduce_volume(v, keep_annotations) for v in spec.volumes if v.has_source or v.is_local_storage
+            _reduce_volume(pod_volume, keep_annotations)
+            for pod_volume in spec.volumes
+            if pod_volume.has_source or pod_volume.is_local_storage
         ),
     )
 
@@ -118,8 +129,8 @@ def _reduce_container(container: Container) -> Container:
     """Drop the volume mounts that do not affect scheduling."""
     if not container.volume_mounts:
         return container
-    mounts = tuple(mount for mount in container.volume_mounts if mount.bind_mount_options)
-    return replace(container, volume_mounts=mounts)
+    kept_mounts = tuple(mount for mount in container.volume_mounts if mount.bind_mount_options)
+    return replace(container, volume_mounts=kept_mounts)
 
 
 def _reduce_volume(volume: Volume, keep_annotations: AnnotationFilter) -> Volume:
@@ -129,14 +140,14 @@ def _reduce_volume(volume: Volume, keep_annotations: AnnotationFilter) -> Volume
     if volume.ephemeral is None:
         return volume
     template = volume.ephemeral.volume_claim_template
-    kept = {key: template[key] for key in ("metadata", "spec") if key in template}
-    meta = kept.get("metadata")
-    if isinstance(meta, dict):
-        kept["metadata"] = _generic_metadata(meta, keep_annotations)
-    return replace(volume, ephemeral=replace(volume.ephemeral, volume_claim_template=kept))
+    kept_fields = {key: template[key] for key in ("metadata", "spec") if key in template}
+    metadata = kept_fields.get("metadata")
+    if isinstance(metadata, dict):
+        kept_fields["metadata"] = _generic_metadata(metadata, keep_annotations)
+    return replace(volume, ephemeral=replace(volume.ephemeral, volume_claim_template=kept_fields))
 
 
-def _volume_spec(spec: PersistentVolumeSpec) -> PersistentVolumeSpec:
+def _reduce_volume_spec(spec: PersistentVolumeSpec) -> PersistentVolumeSpec:
     """Drop driver attributes, share names and host paths; only the volume type matters."""
     if spec.csi is not None:
         spec = replace(spec, csi=replace(spec.csi, volume_attributes={}))
@@ -147,12 +158,14 @@ def _volume_spec(spec: PersistentVolumeSpec) -> PersistentVolumeSpec:
     return spec if spec.host_path is None else replace(spec, host_path=replace(spec.host_path, path=""))
 
 
-def _generic_metadata(meta: Mapping[str, object], keep_annotations: AnnotationFilter) -> dict[str, object]:
-    kept = {key: meta[key] for key in ("name", "labels") if key in meta}
-    annotations = meta.get("annotations")
+def _generic_metadata(
+    metadata: Mapping[str, object], keep_annotations: AnnotationFilter
+) -> dict[str, object]:
+    kept_fields = {key: metadata[key] for key in ("name", "labels") if key in metadata}
+    annotations = metadata.get("annotations")
     if isinstance(annotations, dict) and (kept_annotations := keep_annotations(annotations)):
-        kept["annotations"] = kept_annotations
-    return kept
+        kept_fields["annotations"] = kept_annotations
+    return kept_fields
 
 
 def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
@@ -166,10 +179,20 @@ def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
         )
     if not status.conditions:
         return status
-    kept = [c for c in status.conditions if c.type in _POD_CONDITIONS or _is_unready(c)]
-    scheduled = [c for c in kept if c.type == _SCHEDULER_MESSAGE and c.status == "False"]
-    others = tuple(c for c in kept if c.type != _SCHEDULER_MESSAGE)
-    return replace(status, conditions=(*map(_without_message, others), *scheduled))
+    kept_conditions = [
+        pod_condition
+        for pod_condition in status.conditions
+        if pod_condition.type in _POD_CONDITIONS or _is_unready(pod_condition)
+    ]
+    unscheduled_conditions = [
+        pod_condition
+        for pod_condition in kept_conditions
+        if pod_condition.type == _SCHEDULER_MESSAGE and pod_condition.status == "False"
+    ]
+    other_conditions = tuple(
+        pod_condition for pod_condition in kept_conditions if pod_condition.type != _SCHEDULER_MESSAGE
+    )
+    return replace(status, conditions=(*map(_without_message, other_conditions), *unscheduled_conditions))
 
 
 def _is_unready(condition: Condition) -> bool:
@@ -181,18 +204,18 @@ def _container_statuses(
     statuses: tuple[ContainerStatus, ...], phase: str, containers: tuple[Container, ...]
 ) -> tuple[ContainerStatus, ...]:
     """Keep actual resources, the waiting reasons of a Pending pod, and the state of a container being resized."""
-    kept = []
+    kept_statuses = []
     requests = {container.name: container.resources.requests for container in containers}
     for status in statuses:
         if phase == "Pending" and status.waiting_reason:
-            kept.append(status)
+            kept_statuses.append(status)
         elif status.resources is not None or status.allocated_resources:
             # The state matters if the container was removed from the spec, or is getting its first requests.
             needs_state = status.name not in requests or (
                 requests[status.name] and not status.allocated_resources
             )
-            kept.append(status if needs_state and status.is_running else replace(status, state=None))
-    return tuple(kept)
+            kept_statuses.append(status if needs_state and status.is_running else replace(status, state=None))
+    return tuple(kept_statuses)
 
 
 def _without_message(condition: Condition) -> Condition:
@@ -203,10 +226,12 @@ def _without_message(condition: Condition) -> Condition:
 _RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
     ObjectMeta: _reduce_metadata,
     Condition: lambda condition, _: _without_message(condition),
-    Pod: _pod,
+    Pod: _reduce_pod,
     PodSpec: _reduce_pod_spec,
-    NodeStatus: lambda status, _: replace(status, conditions=(), node_info=_node_info(status.node_info)),
-    PersistentVolumeSpec: lambda spec, _: _volume_spec(spec),
+    NodeStatus: lambda status, _: replace(
+        status, conditions=(), node_info=_reduce_node_info(status.node_info)
+    ),
+    PersistentVolumeSpec: lambda spec, _: _reduce_volume_spec(spec),
     StorageClass: lambda obj, _: replace(obj, parameters={}),
     VolumeAttributesClass: lambda obj, _: replace(obj, parameters={}),
     WorkloadSpec: lambda spec, _: replace(spec, pod_group_templates=(), composite_pod_group_templates=()),

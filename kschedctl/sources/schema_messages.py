@@ -26,20 +26,24 @@ _TYPE_DESCRIPTIONS = {
 }
 
 
-def violations(schema: Schema, data: object) -> Iterator[ValidationError]:
+def violations(schema: Schema, document_data: object) -> Iterator[ValidationError]:
     """Find schema violations. Integers must have no decimal point, and numbers must be finite."""
     from jsonschema import Draft202012Validator
     from jsonschema.validators import extend
 
-    def is_integer(_: object, value: object) -> bool:
-        return isinstance(value, int) and not isinstance(value, bool)
+    def is_integer(_: object, actual_value: object) -> bool:
+        return isinstance(actual_value, int) and not isinstance(actual_value, bool)
 
-    def is_number(_: object, value: object) -> bool:
-        return is_integer(_, value) or (isinstance(value, float) and math.isfinite(value))
+    def is_number(_: object, actual_value: object) -> bool:
+        return is_integer(_, actual_value) or (
+            isinstance(actual_value, float) and math.isfinite(actual_value)
+        )
 
-    types = Draft202012Validator.TYPE_CHECKER.redefine_many({"integer": is_integer, "number": is_number})
-    strict: Any = extend(Draft202012Validator, type_checker=types)  # type: ignore[no-untyped-call]
-    yield from strict(schema).iter_errors(data)
+    type_checker = Draft202012Validator.TYPE_CHECKER.redefine_many(
+        {"integer": is_integer, "number": is_number}
+    )
+    strict_validator: Any = extend(Draft202012Validator, type_checker=type_checker)  # type: ignore[no-untyped-call]
+    yield from strict_validator(schema).iter_errors(document_data)
 
 
 class SchemaMessages:
@@ -50,31 +54,37 @@ class SchemaMessages:
 
     def problems(self, error: ValidationError) -> Iterator[tuple[FieldPath, str]]:
         """Yield the path and a message for each field involved in a schema violation."""
-        if inner := _nested_errors(error):
-            for other in inner:
-                yield from self.problems(other)
+        if nested_errors := _nested_errors(error):
+            for nested_error in nested_errors:
+                yield from self.problems(nested_error)
             return
         path = tuple(error.absolute_path)
-        schema, value = _schema_and_value(error)
+        schema, actual_value = _schema_and_value(error)
         match error.validator:
             case "additionalProperties":
-                for name in sorted(set(value) - set(schema["properties"])):
-                    yield (*path, name), f"unknown field; {_did_you_mean(name, list(schema['properties']))}"
+                for field_name in sorted(set(actual_value) - set(schema["properties"])):
+                    yield (
+                        (*path, field_name),
+                        f"unknown field; {_did_you_mean(field_name, list(schema['properties']))}",
+                    )
             case "required":
                 # Each missing field has its own violation, and only the message says which field it is.
-                for name in schema["required"]:
-                    if error.message.startswith(repr(name)):
+                for field_name in schema["required"]:
+                    if error.message.startswith(repr(field_name)):
                         yield (
-                            (*path, name),
-                            f"missing; expected {self.describe_expected(schema['properties'][name])}",
+                            (*path, field_name),
+                            f"missing; expected {self.describe_expected(schema['properties'][field_name])}",
                         )
             case "maxProperties":
-                field_names = " and ".join(value)
+                field_names = " and ".join(actual_value)
                 yield path, f'expected one field, got {field_names}; start each with "- "'
             case _:
                 yield (
                     path,
-                    f"expected {self.describe_expected(schema)}, got {_describe_value(value)}{_quoting_hint(error)}",
+                    (
+                        f"expected {self.describe_expected(schema)}, got "
+                        f"{_describe_value(actual_value)}{_quoting_hint(error)}"
+                    ),
                 )
 
     def describe_expected(self, schema: Schema) -> str:
@@ -82,28 +92,28 @@ class SchemaMessages:
         return join_with_or(list(self._alternatives(schema)))
 
     def _alternatives(self, schema: Schema) -> Iterator[str]:
-        schema = self._resolved(schema)
-        kind = schema.get("type", "")
+        schema = self._resolve_reference(schema)
+        schema_type = schema.get("type", "")
         if "anyOf" in schema:
-            for option in schema["anyOf"]:
-                yield from self._alternatives(option)
+            for alternative_schema in schema["anyOf"]:
+                yield from self._alternatives(alternative_schema)
         elif "const" in schema:
             yield "true (or leave it out)" if schema["const"] is True else schema["const"]
         elif "enum" in schema:
             yield from schema["enum"]
-        elif kind == "integer":
+        elif schema_type == "integer":
             yield _describe_integer(schema)
-        elif kind == "array":
-            example = self._resolved(schema["items"]).get("examples")
+        elif schema_type == "array":
+            example = self._resolve_reference(schema["items"]).get("examples")
             yield f"a list such as [{example[0]}]" if example else "a list"
         elif "examples" in schema:
-            yield f"{_TYPE_DESCRIPTIONS[kind]} such as {join_with_or(schema['examples'])}"
-        elif kind == "number" and "maximum" in schema:
+            yield f"{_TYPE_DESCRIPTIONS[schema_type]} such as {join_with_or(schema['examples'])}"
+        elif schema_type == "number" and "maximum" in schema:
             yield f"a number from {schema.get('minimum', 0)} to {schema['maximum']}"
         else:
-            yield _TYPE_DESCRIPTIONS[kind] + _required_choice_text(schema)
+            yield _TYPE_DESCRIPTIONS[schema_type] + _required_choice_text(schema)
 
-    def _resolved(self, schema: Schema) -> Schema:
+    def _resolve_reference(self, schema: Schema) -> Schema:
         reference = schema.get("$ref")
         return schema if reference is None else self._schema["$defs"][reference.rpartition("/")[2]]
 
@@ -119,12 +129,16 @@ def _nested_errors(error: ValidationError) -> list[ValidationError]:
     if not error.context or not isinstance(error.instance, list | Mapping):
         return []
     type_validators = ("type", "enum", "const")
-    return [other for other in error.context if other.relative_path or other.validator not in type_validators]
+    return [
+        nested_error
+        for nested_error in error.context
+        if nested_error.relative_path or nested_error.validator not in type_validators
+    ]
 
 
-def _did_you_mean(name: str, known_names: Sequence[str]) -> str:
-    similar = get_close_matches(str(name), known_names, n=1, cutoff=_SIMILARITY_CUTOFF)
-    return f'did you mean "{similar[0]}"?' if similar else f"expected {join_with_or(known_names)}"
+def _did_you_mean(field_name: str, known_names: Sequence[str]) -> str:
+    similar_names = get_close_matches(str(field_name), known_names, n=1, cutoff=_SIMILARITY_CUTOFF)
+    return f'did you mean "{similar_names[0]}"?' if similar_names else f"expected {join_with_or(known_names)}"
 
 
 def _describe_integer(schema: Schema) -> str:
@@ -138,28 +152,36 @@ def _describe_integer(schema: Schema) -> str:
 
 def _required_choice_text(schema: Schema) -> str:
     """Return the optional fields of which a mapping needs at least one."""
-    required = schema.get("required", ())
-    optional = [name for name in schema.get("properties", ()) if name not in required]
-    if schema.get("minProperties", 0) <= len(required) or not optional:
+    required_fields = schema.get("required", ())
+    optional_fields = [
+        field_name for field_name in schema.get("properties", ()) if field_name not in required_fields
+    ]
+    if schema.get("minProperties", 0) <= len(required_fields) or not optional_fields:
         return ""
-    return f" with {join_with_or(optional)}"
+    return f" with {join_with_or(optional_fields)}"
 
 
-def _describe_value(value: object) -> str:
-    if isinstance(value, Mapping | list) and not value:
+def _describe_value(actual_value: object) -> str:
+    if isinstance(actual_value, Mapping | list) and not actual_value:
         return "an empty one"
-    fields = f" with {' and '.join(map(str, value))}" if isinstance(value, Mapping) else ""
-    return describe(value) + fields
+    field_names_text = (
+        f" with {' and '.join(map(str, actual_value))}" if isinstance(actual_value, Mapping) else ""
+    )
+    return describe(actual_value) + field_names_text
 
 
 def _quoting_hint(error: ValidationError) -> str:
     """Suggest adding or removing quotes if that would fix a scalar."""
-    schema, value = _schema_and_value(error)
-    if schema.get("type") == "integer" and isinstance(value, str) and value.isdecimal():
+    schema, actual_value = _schema_and_value(error)
+    if schema.get("type") == "integer" and isinstance(actual_value, str) and actual_value.isdecimal():
         return "; write it without quotes"
     needs_quotes = (
-        isinstance(value, int | float) and not isinstance(value, bool) and schema.get("type") == "string"
+        isinstance(actual_value, int | float)
+        and not isinstance(actual_value, bool)
+        and schema.get("type") == "string"
     )
     return (
-        "; put quotes around it" if needs_quotes and re.search(schema.get("pattern", ""), str(value)) else ""
+        "; put quotes around it"
+        if needs_quotes and re.search(schema.get("pattern", ""), str(actual_value))
+        else ""
     )

@@ -28,11 +28,11 @@ def schema_errors(document: Document, kind: str, schema: Schema, hint: str) -> I
     """Yield a document's schema violations, or one error with `hint` if it has the wrong kind."""
     actual_kind = document_kind(document)
     if actual_kind != kind:
-        detail = f"got kind {actual_kind}" if actual_kind else "but kind is missing"
+        kind_mismatch_text = f"got kind {actual_kind}" if actual_kind else "but kind is missing"
         article = "" if kind.endswith("s") else "a "
-        yield InputError(f"expected {article}{kind}, {detail}", place=document.place(), hint=hint)
+        yield InputError(f"expected {article}{kind}, {kind_mismatch_text}", place=document.place(), hint=hint)
         return
-    messages = SchemaMessages(schema)
+    schema_messages = SchemaMessages(schema)
     for violation in violations(schema, document.data):
-        for path, message in messages.problems(violation):
+        for path, message in schema_messages.problems(violation):
             yield InputError(message, place=document.place(*path))

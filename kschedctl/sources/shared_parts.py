@@ -30,7 +30,7 @@ class SharedParts:
     """A cache of the parts of recently read pods, keyed by content."""
 
     def __init__(self) -> None:
-        self._spec, self._metadata, self._status = (
+        self._spec_cache, self._metadata_cache, self._status_cache = (
             _FieldCache(_SPEC_FIELDS),
             _FieldCache(_METADATA_FIELDS),
             _FieldCache(_STATUS_FIELDS),
@@ -39,9 +39,9 @@ class SharedParts:
     def share(self, pod: Pod) -> None:
         """Replace a pod's parts in place with equal ones from an earlier pod."""
         spec, metadata, status = pod.spec, pod.metadata, pod.status
-        self._spec.share(spec)
-        self._metadata.share(metadata)
-        self._status.share(status)
+        self._spec_cache.share(spec)
+        self._metadata_cache.share(metadata)
+        self._status_cache.share(status)
         force_setattr(spec, "node_name", intern(spec.node_name))
         force_setattr(metadata, "namespace", intern(metadata.namespace))
         force_setattr(status, "phase", intern(status.phase))
@@ -58,37 +58,39 @@ class SharedSpecs:
         self._decode = msgspec.json.Decoder(_SpecText).decode
         self._cache: dict[bytes, tuple[PodSpec, Any]] = {}
 
-    def share(self, pod: Pod, data: dict[str, Any], text: msgspec.Raw | memoryview) -> bool:
+    def share(self, pod: Pod, raw_pod: dict[str, Any], pod_json: msgspec.Raw | memoryview) -> bool:
         """Replace the spec in a pod and its source data with an earlier equal one. Return whether one exists."""
-        key = bytes(self._decode(text).spec)
-        if key in self._cache:
-            spec, data["spec"] = self._cache[key]
+        cache_key = bytes(self._decode(pod_json).spec)
+        if cache_key in self._cache:
+            spec, raw_pod["spec"] = self._cache[cache_key]
             force_setattr(pod, "spec", spec)
             return True
         if len(self._cache) >= _MAX_CACHE_SIZE:
             self._cache.clear()
-        if key:
-            self._cache[key] = pod.spec, data["spec"]
+        if cache_key:
+            self._cache[cache_key] = pod.spec, raw_pod["spec"]
         return False
 
 
 class _FieldCache:
     """A cache for a group of fields that usually repeat together."""
 
-    def __init__(self, names: tuple[str, ...]) -> None:
-        self._names = names
-        self._values = attrgetter(*names)
+    def __init__(self, field_names: tuple[str, ...]) -> None:
+        self._field_names = field_names
+        self._get_field_values = attrgetter(*field_names)
         self._encode = msgspec.msgpack.Encoder().encode
         self._cache: dict[bytes, tuple[tuple[str, Any], ...]] = {}
 
     def share(self, owner: Struct) -> None:
-        values = self._values(owner)
-        key = self._encode(values)
-        cached = self._cache.get(key)
-        if cached is not None:
-            for name, value in cached:
-                force_setattr(owner, name, value)
+        field_values = self._get_field_values(owner)
+        cache_key = self._encode(field_values)
+        cached_fields = self._cache.get(cache_key)
+        if cached_fields is not None:
+            for field_name, field_value in cached_fields:
+                force_setattr(owner, field_name, field_value)
         else:
             if len(self._cache) >= _MAX_CACHE_SIZE:
                 self._cache.clear()
-            self._cache[key] = tuple(compress(zip(self._names, values, strict=True), values))
+            self._cache[cache_key] = tuple(
+                compress(zip(self._field_names, field_values, strict=True), field_values)
+            )

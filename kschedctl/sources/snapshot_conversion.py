@@ -22,45 +22,51 @@ from kschedctl.sources.stored_kinds import with_unstored_kinds
 
 
 def to_snapshot(
-    loaded: LoadedObjects, source: Sequence[str], keep_annotations: Sequence[str] = ()
+    loaded_objects: LoadedObjects, source: Sequence[str], keep_annotations: Sequence[str] = ()
 ) -> Snapshot:
     """Reduce loaded objects to a snapshot whose header preserves everything known to be missing.
 
     Args:
-        loaded: The objects.
+        loaded_objects: The objects.
         source: The input paths, recorded unless exactly one input is a snapshot.
         keep_annotations: Patterns for extra annotations to keep.
     """
     annotation_filter = AnnotationFilter(keep_annotations)
-    objects = [reduce_object(obj, annotation_filter) for obj in loaded.objects]
-    headers = loaded.headers
-    if len(loaded.snapshots) == 1:
-        header = loaded.snapshots[0]
+    objects = [reduce_object(obj, annotation_filter) for obj in loaded_objects.objects]
+    headers = loaded_objects.headers
+    if len(loaded_objects.snapshots) == 1:
+        header = loaded_objects.snapshots[0]
     else:
         origin = RecordedOrigin(files=tuple(map(printable_path, source)))
         header = Header(taken_by=f"kschedctl {__version__}", origin=origin)
-    notes = [note for part in headers for note in part.notes]
-    if loaded.skipped_directories:
-        notes.append(skipped_directories_note(list(map(printable_path, loaded.skipped_directories))))
-    missing = [entry for part in headers for entry in part.missing]
-    missing += [
+    notes = [note for source_header in headers for note in source_header.notes]
+    if loaded_objects.skipped_directories:
+        notes.append(skipped_directories_note(list(map(printable_path, loaded_objects.skipped_directories))))
+    absent_kinds = [missing_kind for source_header in headers for missing_kind in source_header.missing]
+    absent_kinds += [
         unsupported_version(kind, (api_version,))
-        for api_version, name in sorted(loaded.skipped)
+        for api_version, name in sorted(loaded_objects.skipped)
         if (kind := kind_of(api_version, name)) is not None
     ]
-    previously_kept = [part.kept_annotations for part in headers if part.is_reduced]
+    previous_kept_patterns = [
+        source_header.kept_annotations for source_header in headers if source_header.is_reduced
+    ]
     header = replace(
         header,
-        taken_at=min((part.taken_at for part in headers if part.taken_at), default=""),
-        kubernetes_version=next(filter(None, (part.kubernetes_version for part in headers)), ""),
-        missing=tuple(dict.fromkeys(missing)),
+        taken_at=min(
+            (source_header.taken_at for source_header in headers if source_header.taken_at), default=""
+        ),
+        kubernetes_version=next(
+            filter(None, (source_header.kubernetes_version for source_header in headers)), ""
+        ),
+        missing=tuple(dict.fromkeys(absent_kinds)),
         notes=tuple(dict.fromkeys(notes)),
-        kept_annotations=reduce(common_patterns, previously_kept, annotation_filter.intact_patterns),
+        kept_annotations=reduce(common_patterns, previous_kept_patterns, annotation_filter.intact_patterns),
     )
-    return Snapshot(with_unstored_kinds(header, loaded.unstored), objects)
+    return Snapshot(with_unstored_kinds(header, loaded_objects.unstored), objects)
 
 
-def save_name_map(originals: Mapping[str, str], path: str) -> None:
+def save_name_map(original_names: Mapping[str, str], path: str) -> None:
     """Write the map from redacted to original names to a file that only its owner can read.
 
     Raises:
@@ -68,5 +74,5 @@ def save_name_map(originals: Mapping[str, str], path: str) -> None:
     """
     with open_atomic(path, private=True) as file:
         file.write(
-            msgspec.json.format(msgspec.json.encode(dict(sorted(originals.items()))), indent=2) + b"\n"
+            msgspec.json.format(msgspec.json.encode(dict(sorted(original_names.items()))), indent=2) + b"\n"
         )

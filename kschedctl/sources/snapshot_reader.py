@@ -33,10 +33,10 @@ class _Envelope(msgspec.Struct, frozen=True, rename="camel"):
     api_version: str = ""
 
 
-_header = msgspec.json.Decoder(Header)
-_body = msgspec.json.Decoder(_Body)
-_envelope = msgspec.json.Decoder(_Envelope)
-_template = msgspec.json.Decoder(Pod)
+_header_decoder = msgspec.json.Decoder(Header)
+_body_decoder = msgspec.json.Decoder(_Body)
+_envelope_decoder = msgspec.json.Decoder(_Envelope)
+_template_decoder = msgspec.json.Decoder(Pod)
 
 
 class SnapshotText(Struct, frozen=True):
@@ -59,32 +59,32 @@ class SnapshotText(Struct, frozen=True):
         return unfold_pods(self.templates, self.rows)
 
 
-def read_snapshot(text: memoryview | bytes | msgspec.Raw) -> SnapshotText:
+def read_snapshot(snapshot_json: memoryview | bytes | msgspec.Raw) -> SnapshotText:
     """Decode a snapshot.
 
     Raises:
         ShapeError: Its version is unsupported or a field is invalid.
         msgspec.DecodeError, UnicodeDecodeError: It is not valid JSON.
     """
-    _check_version(text)
+    _check_version(snapshot_json)
     try:
-        header, body = _header.decode(text), _body.decode(text)
+        header, snapshot_body = _header_decoder.decode(snapshot_json), _body_decoder.decode(snapshot_json)
     except msgspec.ValidationError:
-        header, body = _decode_slowly(text)
+        header, snapshot_body = _decode_slowly(snapshot_json)
     _check_time(header.taken_at)
-    templates = _decode_templates(body.pod_templates)
-    if body.pods:
-        _check_templates(body.pods, len(templates))
-    return SnapshotText(header, templates, body.pods, body.items)
+    templates = _decode_templates(snapshot_body.pod_templates)
+    if snapshot_body.pods:
+        _check_templates(snapshot_body.pods, len(templates))
+    return SnapshotText(header, templates, snapshot_body.pods, snapshot_body.items)
 
 
-def read_header(data: object) -> Header:
+def read_header(raw_data: object) -> Header:
     """Decode the header that a converted List carries.
 
     Raises:
         ShapeError: A field is invalid.
     """
-    header = decode(data, Header)
+    header = decode(raw_data, Header)
     _check_time(header.taken_at)
     return header
 
@@ -104,58 +104,60 @@ def _check_time(taken_at: str) -> None:
         raise SchemaMismatchError([FieldMismatch(("takenAt",), message)])
 
 
-def _check_version(text: memoryview | bytes | msgspec.Raw) -> None:
-    version = _envelope.decode(text).api_version
+def _check_version(snapshot_json: memoryview | bytes | msgspec.Raw) -> None:
+    version = _envelope_decoder.decode(snapshot_json).api_version
     if version != API_VERSION:
         message = f"unsupported snapshot version {version}; expected {API_VERSION}"
         raise SchemaMismatchError([FieldMismatch(("apiVersion",), message)])
 
 
-def _decode_slowly(text: memoryview | bytes | msgspec.Raw) -> tuple[Header, _Body]:
+def _decode_slowly(snapshot_json: memoryview | bytes | msgspec.Raw) -> tuple[Header, _Body]:
     """Decode a snapshot that may contain nulls, and report every mismatch in the header and pod rows."""
-    data = msgspec.json.decode(text)
+    raw_data = msgspec.json.decode(snapshot_json)
     mismatches: list[FieldMismatch] = []
     try:
-        header = decode_slowly(data, Header)
+        header = decode_slowly(raw_data, Header)
     except SchemaMismatchError as error:
         mismatches += error.mismatches
     for key in ("podTemplates", "items"):
-        if isinstance(data.get(key), list):
-            data[key] = [msgspec.Raw(msgspec.json.encode(item)) for item in data[key]]
+        if isinstance(raw_data.get(key), list):
+            raw_data[key] = [msgspec.Raw(msgspec.json.encode(raw_item)) for raw_item in raw_data[key]]
     try:
-        body = decode_slowly(data, _Body)
+        snapshot_body = decode_slowly(raw_data, _Body)
     except SchemaMismatchError as error:
         mismatches += error.mismatches
     if mismatches:
         raise SchemaMismatchError(mismatches)
-    return header, body
+    return header, snapshot_body
 
 
-def _decode_templates(texts: list[msgspec.Raw]) -> list[Pod]:
+def _decode_templates(raw_templates: list[msgspec.Raw]) -> list[Pod]:
     templates: list[Pod] = []
     mismatches: list[FieldMismatch] = []
-    for i, raw in enumerate(texts):
+    for i, raw_template in enumerate(raw_templates):
         try:
-            templates.append(_template.decode(raw))
+            templates.append(_template_decoder.decode(raw_template))
         except msgspec.ValidationError:
             try:
-                templates.append(decode(msgspec.json.decode(raw), Pod))
+                templates.append(decode(msgspec.json.decode(raw_template), Pod))
             except SchemaMismatchError as error:
                 path: FieldPath = ("podTemplates", i)
-                mismatches += (FieldMismatch(path + m.path, m.message) for m in error.mismatches)
+                mismatches += (
+                    FieldMismatch(path + mismatch.path, mismatch.message) for mismatch in error.mismatches
+                )
     if mismatches:
         raise SchemaMismatchError(mismatches)
     return templates
 
 
-def _check_templates(rows: list[PodRow], count: int) -> None:
-    invalid_rows = [i for i, row in enumerate(rows) if not 0 <= row.template < count]
+def _check_templates(pod_rows: list[PodRow], template_count: int) -> None:
+    invalid_rows = [i for i, row in enumerate(pod_rows) if not 0 <= row.template < template_count]
     if invalid_rows:
         raise SchemaMismatchError(
             [
                 FieldMismatch(
                     ("pods", i, "template"),
-                    f"pod template {rows[i].template} not found; the file has {count}",
+                    f"pod template {pod_rows[i].template} not found; the file has {template_count}",
                 )
                 for i in invalid_rows
             ]

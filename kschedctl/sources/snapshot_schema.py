@@ -17,30 +17,30 @@ def snapshot_schema() -> dict[str, Any]:
     """Return the schema. The packaged `snapshot.schema.json` is generated from it."""
     kinds = [kind for kind in STORED_KINDS if kind.type is not Pod]
     types = [Header, PodRow, Pod, *(kind.type for kind in kinds)]
-    (_, row, pod, *others), components = msgspec.json.schema_components(
+    (_, pod_row_schema, pod, *other_kind_schemas), components = msgspec.json.schema_components(
         types, ref_template=_REF, schema_hook=_any_value_schema
     )
-    head = components.pop("Header")["properties"]
-    head["apiVersion"], head["kind"] = {"const": API_VERSION}, {"const": KIND}
-    items = [
+    header_properties = components.pop("Header")["properties"]
+    header_properties["apiVersion"], header_properties["kind"] = {"const": API_VERSION}, {"const": KIND}
+    item_schemas = [
         {
             "properties": {"apiVersion": {"enum": list(kind.api_versions)}, "kind": {"const": kind.kind}},
             "required": ["apiVersion", "kind"],
-            **reference,
+            **schema_reference,
         }
-        for kind, reference in zip(kinds, others, strict=True)
+        for kind, schema_reference in zip(kinds, other_kind_schemas, strict=True)
     ]
-    lists = {
+    list_properties = {
         "podTemplates": {"type": "array", "items": pod},
-        "pods": {"type": "array", "items": row},
-        "items": {"type": "array", "items": {"anyOf": items}},
+        "pods": {"type": "array", "items": pod_row_schema},
+        "items": {"type": "array", "items": {"anyOf": item_schemas}},
     }
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": KIND,
         "description": "A cluster's objects, reduced to the fields that affect scheduling.",
         "type": "object",
-        "properties": head | lists,
+        "properties": header_properties | list_properties,
         "required": ["apiVersion", "kind"],
         "$defs": components,
     }

@@ -29,23 +29,23 @@ def save_snapshot(snapshot: Snapshot, path: str) -> None:
 
 def write_snapshot(snapshot: Snapshot, stream: BinaryWriter) -> None:
     """Write a snapshot as JSON text."""
-    templates, rows = fold_pods(obj for obj in snapshot.objects if isinstance(obj, Pod))
+    templates, pod_rows = fold_pods(obj for obj in snapshot.objects if isinstance(obj, Pod))
     header = msgspec.json.format(_encode_header(snapshot), indent=2)
     stream.write(header.removesuffix(b"\n}"))
     _write_list(stream, "podTemplates", templates)
-    _write_list(stream, "pods", map(_encode, rows))
+    _write_list(stream, "pods", map(_encode, pod_rows))
     _write_list(stream, "items", (_encode(obj) for obj in snapshot.objects if not isinstance(obj, Pod)))
     stream.write(b"\n}\n")
 
 
 def _encode_header(snapshot: Snapshot) -> bytes:
     """Encode the header, always including its `apiVersion` and `kind`, which `omit_defaults` would drop."""
-    fields = msgspec.to_builtins(snapshot.header)
-    head = {"apiVersion": snapshot.header.api_version, "kind": snapshot.header.kind}
-    return msgspec.json.encode(head | fields)
+    header_fields = msgspec.to_builtins(snapshot.header)
+    type_meta_fields = {"apiVersion": snapshot.header.api_version, "kind": snapshot.header.kind}
+    return msgspec.json.encode(type_meta_fields | header_fields)
 
 
-def _write_list(stream: BinaryWriter, key: str, items: Iterable[bytes]) -> None:
-    stream.write(b',\n  "%s": [' % key.encode())
-    write_lines(stream, items)
+def _write_list(stream: BinaryWriter, list_key: str, encoded_items: Iterable[bytes]) -> None:
+    stream.write(b',\n  "%s": [' % list_key.encode())
+    write_lines(stream, encoded_items)
     stream.write(b"\n  ]")

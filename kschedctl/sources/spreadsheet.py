@@ -25,10 +25,10 @@ def is_spreadsheet(path: str) -> bool:
     return _FILE_NAME.search(path) is not None
 
 
-def read_rows(source: Input, required: Sequence[str]) -> Iterator[tuple[dict[str, str], Place]]:
+def read_rows(source: Input, required_columns: Sequence[str]) -> Iterator[tuple[dict[str, str], Place]]:
     """Yield the nonempty cells of each row by column name.
 
-    The header is the first row that has all `required` columns; it also determines the delimiter.
+    The header is the first row that has all `required_columns` columns; it also determines the delimiter.
 
     Raises:
         InputError: There is no header, a row does not match it, or a number is ambiguous.
@@ -37,27 +37,27 @@ def read_rows(source: Input, required: Sequence[str]) -> Iterator[tuple[dict[str
     if is_binary(content):
         raise source.error("not a text file", hint='Save the sheet as "CSV UTF-8".')
     # Valid cells are ASCII, so a legacy code page matters only in title rows, which are skipped.
-    text = bytes(content).decode("utf-8-sig", "replace")
-    if not text.strip():
+    csv_text = bytes(content).decode("utf-8-sig", "replace")
+    if not csv_text.strip():
         return
     for delimiter in _DELIMITERS:
-        rows = _split(text, delimiter, source.name)
-        for cells, place in islice(rows, _MAX_TITLE_ROWS):
+        rows = _split_rows(csv_text, delimiter, source.name)
+        for cells, source_location in islice(rows, _MAX_TITLE_ROWS):
             columns = _column_names(cells)
-            if set(required) <= set(columns):
-                _check_unique(columns, place)
+            if set(required_columns) <= set(columns):
+                _check_unique(columns, source_location)
                 for row, row_place in rows:
                     if _column_names(row) != columns:  # appended exports repeat the header
-                        yield _by_column(row, columns, delimiter, row_place), row_place
+                        yield _cells_by_column(row, columns, delimiter, row_place), row_place
                 return
     raise source.error(
-        f"no header row with the columns {' and '.join(required)}",
+        f"no header row with the columns {' and '.join(required_columns)}",
         hint="Name the columns in the first row, separated by commas, semicolons or tabs.",
     )
 
 
-def _split(text: str, delimiter: str, file: str) -> Iterator[tuple[list[str], Place]]:
-    reader = csv.reader(StringIO(text, newline=""), delimiter=delimiter, skipinitialspace=True)
+def _split_rows(csv_text: str, delimiter: str, file: str) -> Iterator[tuple[list[str], Place]]:
+    reader = csv.reader(StringIO(csv_text, newline=""), delimiter=delimiter, skipinitialspace=True)
     try:
         for row in reader:
             cells = [cell.strip().lstrip("\ufeff") for cell in row]
@@ -72,36 +72,38 @@ def _column_names(cells: list[str]) -> list[str]:
     return [cell if "/" in cell or cell.startswith("hugepages-") else cell.lower() for cell in cells]
 
 
-def _check_unique(columns: list[str], place: Place) -> None:
-    for name, count in Counter(columns).items():
-        if name and count > 1:
-            raise InputError(f"duplicate column {name!r}", place=place)
+def _check_unique(columns: list[str], source_location: Place) -> None:
+    for column_name, occurrences in Counter(columns).items():
+        if column_name and occurrences > 1:
+            raise InputError(f"duplicate column {column_name!r}", place=source_location)
 
 
-def _by_column(cells: list[str], columns: list[str], delimiter: str, place: Place) -> dict[str, str]:
+def _cells_by_column(
+    cells: list[str], columns: list[str], delimiter: str, source_location: Place
+) -> dict[str, str]:
     # pandas writes its index as an unnamed first column.
-    for number, (name, cell) in enumerate(zip_longest(columns[1:], cells[1:]), start=2):
-        if cell and not name:
+    for column_number, (column_name, cell) in enumerate(zip_longest(columns[1:], cells[1:]), start=2):
+        if cell and not column_name:
             raise InputError(
-                f"cell {number} ({cell!r:.40}) has no column in the header",
-                place=place,
+                f"cell {column_number} ({cell!r:.40}) has no column in the header",
+                place=source_location,
                 hint="Name the column. If this is part of a decimal number, write 2.5 instead of 2,5.",
             )
     return {
-        name: _with_decimal_point(cell, name, delimiter, place)
-        for name, cell in zip(columns, cells, strict=False)
-        if name and cell
+        column_name: _with_decimal_point(cell, column_name, delimiter, source_location)
+        for column_name, cell in zip(columns, cells, strict=False)
+        if column_name and cell
     }
 
 
-def _with_decimal_point(cell: str, column: str, delimiter: str, place: Place) -> str:
-    grouped = _THOUSANDS.fullmatch(cell)
+def _with_decimal_point(cell: str, column: str, delimiter: str, source_location: Place) -> str:
+    thousands_match = _THOUSANDS.fullmatch(cell)
     # Locales that separate cells with semicolons group thousands with a point.
-    if grouped and (grouped[1] == "," or delimiter == ";"):
-        integer_part, fraction = cell.split(grouped[1])
+    if thousands_match and (thousands_match[1] == "," or delimiter == ";"):
+        integer_part, fraction = cell.split(thousands_match[1])
         raise InputError(
             f"{column}: {cell!r} is ambiguous",
-            place=place,
+            place=source_location,
             hint=f"Write {integer_part}{fraction} or {integer_part}.{fraction[:3]}0{fraction[3:]}.",
         )
     return cell.replace(",", ".") if _DECIMAL_COMMA.fullmatch(cell) else cell

@@ -12,25 +12,41 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.sources.snapshot import Header
 
 
-def unstored_kinds(header: Header, types: Collection[type[TopLevel]] = ()) -> frozenset[type[TopLevel]]:
+def unstored_kinds(
+    header: Header, present_types: Collection[type[TopLevel]] = ()
+) -> frozenset[type[TopLevel]]:
     """Return the kinds that a snapshot's writer did not store, given the types of the snapshot's own objects.
 
     If several releases report the same version, the writer is the earliest that knows every kind in the snapshot.
     """
     if header.stored_kinds:
         return frozenset(kind.type for kind in STORED_KINDS if kind.resource not in header.stored_kinds)
-    match = re.fullmatch(r"kschedctl ([0-9]{1,9})\.([0-9]{1,9})\.([0-9]{1,9})", header.taken_by)
-    if match is None:
+    version_match = re.fullmatch(r"kschedctl ([0-9]{1,9})\.([0-9]{1,9})\.([0-9]{1,9})", header.taken_by)
+    if version_match is None:
         return frozenset()
-    version = tuple(map(int, match.groups()))
-    named = {*header.resource_versions, *(entry.resource for entry in header.missing)}
-    evidence = [kind.stored_since for kind in STORED_KINDS if kind.resource in named or kind.type in types]
-    writer = max((release for release in evidence if release[:3] == version), default=version)
-    return frozenset(kind.type for kind in STORED_KINDS if kind.stored_since > writer)
+    version = tuple(map(int, version_match.groups()))
+    mentioned_resources = {
+        *header.resource_versions,
+        *(missing_kind.resource for missing_kind in header.missing),
+    }
+    evidenced_releases = [
+        kind.stored_since
+        for kind in STORED_KINDS
+        if kind.resource in mentioned_resources or kind.type in present_types
+    ]
+    writer_release = max(
+        (release for release in evidenced_releases if release[:3] == version), default=version
+    )
+    return frozenset(kind.type for kind in STORED_KINDS if kind.stored_since > writer_release)
 
 
-def with_unstored_kinds(header: Header, unstored: frozenset[type[TopLevel]]) -> Header:
+def with_unstored_kinds(header: Header, unstored_types: frozenset[type[TopLevel]]) -> Header:
     """Return a header that implies these unstored kinds, listing the stored ones only if necessary."""
-    if unstored_kinds(header) == unstored:
+    if unstored_kinds(header) == unstored_types:
         return header
-    return replace(header, stored_kinds=tuple(k.resource for k in STORED_KINDS if k.type not in unstored))
+    return replace(
+        header,
+        stored_kinds=tuple(
+            stored_kind.resource for stored_kind in STORED_KINDS if stored_kind.type not in unstored_types
+        ),
+    )

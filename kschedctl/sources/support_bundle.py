@@ -35,9 +35,9 @@ def reports_errors(source: Input) -> bool:
 def with_kind(source: Input, kind: Kind) -> Input:
     """Wrap a bare array, or an object or list without `kind`, in a typed list. Line numbers are unchanged."""
     content = bytes(source.read())
-    head = f'{{"apiVersion":"{kind.api_versions[0]}","kind":"{kind.kind}List",'.encode()
+    list_header_json = f'{{"apiVersion":"{kind.api_versions[0]}","kind":"{kind.kind}List",'.encode()
     if content.lstrip().startswith((b"[", b"null")):
-        return Input.from_bytes(source.name, head + b'"items":' + content + b"}")
+        return Input.from_bytes(source.name, list_header_json + b'"items":' + content + b"}")
     try:
         envelope = msgspec.json.decode(content, type=ListEnvelope)
     except _UNREADABLE:
@@ -45,5 +45,5 @@ def with_kind(source: Input, kind: Kind) -> Input:
     if envelope.kind:
         return source
     if b'"items"' in content:
-        return Input.from_bytes(source.name, content.replace(b"{", head, 1))
-    return Input.from_bytes(source.name, head + b'"items":[' + content + b"]}")
+        return Input.from_bytes(source.name, content.replace(b"{", list_header_json, 1))
+    return Input.from_bytes(source.name, list_header_json + b'"items":[' + content + b"]}")

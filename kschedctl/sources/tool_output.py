@@ -65,22 +65,24 @@ def clean_tool_output(source: Input, *, is_cluster: bool) -> CleanedOutput | Non
         InputError: The input is output meant for people, such as a table.
     """
     content = source.read()
-    original = bytes(content[text_start(content) :])
-    cleaned = CleanedOutput(
-        _COLOR.sub(b"", original if b"\n" in original else original.replace(b"\r", b"\n"))
+    original_content = bytes(content[text_start(content) :])
+    cleaned_output = CleanedOutput(
+        _COLOR.sub(
+            b"", original_content if b"\n" in original_content else original_content.replace(b"\r", b"\n")
+        )
     )
-    _remove_logs(cleaned, source)
-    _remove_release_text(cleaned, source)
-    _remove_notices(cleaned, source)
+    _remove_logs(cleaned_output, source)
+    _remove_release_text(cleaned_output, source)
+    _remove_notices(cleaned_output, source)
     for description, pattern in _UNSTRUCTURED.items():
-        if pattern.match(cleaned.content):
+        if pattern.match(cleaned_output.content):
             hint = (
                 "Run: kschedctl snapshot take -o cluster.json (or kubectl get nodes,pods -A -o yaml > cluster.yaml)"
                 if is_cluster
-                else f"Run: kubectl get {_described_object(cleaned.content)} -o yaml > manifest.yaml"
+                else f"Run: kubectl get {_described_object(cleaned_output.content)} -o yaml > manifest.yaml"
             )
             raise source.error(f"this is {description}, which omits fields that scheduling needs", hint=hint)
-    return None if cleaned.content == original else cleaned
+    return None if cleaned_output.content == original_content else cleaned_output
 
 
 def chart_error(path: str) -> InputError:
@@ -90,53 +92,62 @@ def chart_error(path: str) -> InputError:
 
 
 def _described_object(content: bytes) -> str:
-    fields = dict(reversed(re.findall(rb"^(\w+):[ \t]+([-.\w]*)", content[: 2**16], re.MULTILINE)))
-    kind = "pod" if b"Node" in fields else "deployment" if b"StrategyType" in fields else "KIND"
-    name, namespace = fields.get(b"Name", b"NAME"), fields.get(b"Namespace", b"NAMESPACE")
+    described_fields = dict(reversed(re.findall(rb"^(\w+):[ \t]+([-.\w]*)", content[: 2**16], re.MULTILINE)))
+    kind = (
+        "pod"
+        if b"Node" in described_fields
+        else "deployment"
+        if b"StrategyType" in described_fields
+        else "KIND"
+    )
+    name, namespace = described_fields.get(b"Name", b"NAME"), described_fields.get(b"Namespace", b"NAMESPACE")
     return f"{kind} {name.decode()} -n {namespace.decode()}"
 
 
-def _blank(text: bytes) -> bytes:
+def _blank_lines_for(text: bytes) -> bytes:
     return b"\n" * text.count(b"\n")
 
 
-def _remove_logs(cleaned: CleanedOutput, source: Input) -> None:
-    content, position = cleaned.content, 0
-    pieces = []
-    while start := _LOG_START.search(content, position):
-        cleaned.has_logs = True
-        pieces.append(content[position : start.start()])
+def _remove_logs(cleaned_output: CleanedOutput, source: Input) -> None:
+    content, scan_offset = cleaned_output.content, 0
+    output_chunks = []
+    while log_start_match := _LOG_START.search(content, scan_offset):
+        cleaned_output.has_logs = True
+        output_chunks.append(content[scan_offset : log_start_match.start()])
         # A log need not end in a newline, so the end marker can be in the middle of a line.
-        marker = b"==== END " + start[1]
-        end = content.find(marker, start.end())
-        if end < 0:
-            cleaned.notes.append(truncated_dump_note(source.display_name))
-        position = len(content) if end < 0 else end + len(marker)
-        pieces.append(_blank(content[start.start() : position]))
-    cleaned.content = b"".join([*pieces, content[position:]])
+        log_end_marker = b"==== END " + log_start_match[1]
+        log_end_offset = content.find(log_end_marker, log_start_match.end())
+        if log_end_offset < 0:
+            cleaned_output.notes.append(truncated_dump_note(source.display_name))
+        scan_offset = len(content) if log_end_offset < 0 else log_end_offset + len(log_end_marker)
+        output_chunks.append(_blank_lines_for(content[log_start_match.start() : scan_offset]))
+    cleaned_output.content = b"".join([*output_chunks, content[scan_offset:]])
 
 
-def _remove_release_text(cleaned: CleanedOutput, source: Input) -> None:
+def _remove_release_text(cleaned_output: CleanedOutput, source: Input) -> None:
     """Keep the hooks and manifests of `helm install --dry-run`, which are what `helm template` prints."""
-    before, *releases = _RELEASE.split(cleaned.content)
-    pieces, line = [before], 1 + before.count(b"\n")
-    for release in releases:
-        section = _RELEASE_SECTION.search(release)
-        if section is None:
+    leading_content, *helm_releases = _RELEASE.split(cleaned_output.content)
+    output_chunks, line = [leading_content], 1 + leading_content.count(b"\n")
+    for release in helm_releases:
+        manifest_section_match = _RELEASE_SECTION.search(release)
+        if manifest_section_match is None:
             hint = "Run: helm get manifest RELEASE > rendered.yaml"
             raise source.error("this is the status of a Helm release, without its manifests", hint=hint)
-        summary, body = release[: section.start()], release[section.start() :]
-        namespace = _RELEASE_NAMESPACE.search(summary)
-        cleaned.releases.append((line, namespace[1].decode() if namespace else "default"))
-        body = _RELEASE_NOTES.sub(lambda notes: _blank(notes[0]), body)
-        pieces += [_blank(summary), _RELEASE_SECTION.sub(b"---", body)]
+        release_summary, release_manifests = (
+            release[: manifest_section_match.start()],
+            release[manifest_section_match.start() :],
+        )
+        namespace = _RELEASE_NAMESPACE.search(release_summary)
+        cleaned_output.releases.append((line, namespace[1].decode() if namespace else "default"))
+        release_manifests = _RELEASE_NOTES.sub(lambda notes: _blank_lines_for(notes[0]), release_manifests)
+        output_chunks += [_blank_lines_for(release_summary), _RELEASE_SECTION.sub(b"---", release_manifests)]
         line += release.count(b"\n")
-    cleaned.content = b"".join(pieces)
+    cleaned_output.content = b"".join(output_chunks)
 
 
-def _remove_notices(cleaned: CleanedOutput, source: Input) -> None:
-    error = next((notice for notice in _NOTICE.finditer(cleaned.content) if notice["error"]), None)
+def _remove_notices(cleaned_output: CleanedOutput, source: Input) -> None:
+    error = next((notice for notice in _NOTICE.finditer(cleaned_output.content) if notice["error"]), None)
     if error is not None:
-        line = 1 + cleaned.content.count(b"\n", 0, error.start())
-        cleaned.notes.append(collection_error_note(f"line {line} of {source.display_name}"))
-    cleaned.content = _NOTICE.sub(b"", cleaned.content)
+        line = 1 + cleaned_output.content.count(b"\n", 0, error.start())
+        cleaned_output.notes.append(collection_error_note(f"line {line} of {source.display_name}"))
+    cleaned_output.content = _NOTICE.sub(b"", cleaned_output.content)

@@ -37,31 +37,31 @@ class SchemaMismatchError(Exception):
         self.mismatches = mismatches
 
 
-def decode(data: Any, type_: type[_T]) -> _T:
+def decode(raw_data: Any, type_: type[_T]) -> _T:
     """Decode generic data into a typed object.
 
     Raises:
         ShapeError: with every mismatch, in the order of the fields.
     """
     try:
-        return msgspec.convert(data, type_)
+        return msgspec.convert(raw_data, type_)
     except msgspec.ValidationError:
-        return decode_slowly(data, type_)
+        return decode_slowly(raw_data, type_)
 
 
-def decode_slowly(data: Any, type_: type[_T]) -> _T:
+def decode_slowly(raw_data: Any, type_: type[_T]) -> _T:
     """Decode data that msgspec rejected, dropping nulls and reporting every mismatch.
 
     Raises:
         ShapeError: with every mismatch, in the order of the fields.
     """
     mismatches: list[FieldMismatch] = []
-    info = _type_info(cast(Hashable, type_))
-    cleaned = _TypeChecker(mismatches).value(data, info, ())
+    type_info = _type_info(cast(Hashable, type_))
+    cleaned_data = _TypeChecker(mismatches).value(raw_data, type_info, ())
     if mismatches:
         raise SchemaMismatchError(mismatches)
     try:
-        return msgspec.convert(cleaned, type_)
+        return msgspec.convert(cleaned_data, type_)
     except msgspec.ValidationError as error:
         raise SchemaMismatchError([FieldMismatch((), str(error))]) from None
 
@@ -77,129 +77,161 @@ class _TypeChecker:
     def __init__(self, mismatches: list[FieldMismatch]) -> None:
         self._mismatches = mismatches
 
-    def value(self, value: Any, type_: inspect.Type, path: FieldPath) -> Any:
+    def value(self, raw_value: Any, type_: inspect.Type, field_path: FieldPath) -> Any:
         match type_:
             case inspect.StructType():
-                return self._struct(value, type_, path)
+                return self._check_struct(raw_value, type_, field_path)
             case inspect.DictType():
-                return self._dict(value, type_, path)
+                return self._check_dict(raw_value, type_, field_path)
             case inspect.VarTupleType() | inspect.ListType():
-                return self._list(value, type_, path)
+                return self._check_list(raw_value, type_, field_path)
             case inspect.UnionType():
-                return self._union(value, type_, path)
+                return self._check_union(raw_value, type_, field_path)
             case inspect.StrType() | inspect.IntType() | inspect.BoolType() | inspect.FloatType():
-                return self._scalar(value, (type_,), path)
+                return self._check_scalar(raw_value, (type_,), field_path)
             case _:
-                return value
+                return raw_value
 
-    def _struct(self, value: Any, type_: inspect.StructType, path: FieldPath) -> Any:
-        if not isinstance(value, Mapping):
-            return self._mismatch(path, f"expected a mapping, got {describe(value)}")
+    def _check_struct(self, raw_value: Any, type_: inspect.StructType, field_path: FieldPath) -> Any:
+        if not isinstance(raw_value, Mapping):
+            return self._record_mismatch(field_path, f"expected a mapping, got {describe(raw_value)}")
         return {
-            field.encode_name: self.value(value[field.encode_name], field.type, (*path, field.encode_name))
+            field.encode_name: self.value(
+                raw_value[field.encode_name], field.type, (*field_path, field.encode_name)
+            )
             for field in type_.fields
-            if value.get(field.encode_name) is not None
+            if raw_value.get(field.encode_name) is not None
         }
 
-    def _dict(self, value: Any, type_: inspect.DictType, path: FieldPath) -> Any:
-        if not isinstance(value, Mapping):
-            return self._mismatch(path, f"expected a mapping, got {describe(value)}")
-        return {key: self._entry(item, type_.value_type, (*path, key)) for key, item in value.items()}
+    def _check_dict(self, raw_value: Any, type_: inspect.DictType, field_path: FieldPath) -> Any:
+        if not isinstance(raw_value, Mapping):
+            return self._record_mismatch(field_path, f"expected a mapping, got {describe(raw_value)}")
+        return {
+            key: self._check_element(raw_element, type_.value_type, (*field_path, key))
+            for key, raw_element in raw_value.items()
+        }
 
-    def _list(self, value: Any, type_: inspect.VarTupleType | inspect.ListType, path: FieldPath) -> Any:
-        if not isinstance(value, list):
-            help_ = '; start each item with "- "' if isinstance(value, Mapping) else ""
-            return self._mismatch(path, f"expected a list, got {describe(value)}{help_}")
-        return [self._entry(item, type_.item_type, (*path, i)) for i, item in enumerate(value)]
+    def _check_list(
+        self, raw_value: Any, type_: inspect.VarTupleType | inspect.ListType, field_path: FieldPath
+    ) -> Any:
+        if not isinstance(raw_value, list):
+            list_syntax_hint = '; start each item with "- "' if isinstance(raw_value, Mapping) else ""
+            return self._record_mismatch(
+                field_path, f"expected a list, got {describe(raw_value)}{list_syntax_hint}"
+            )
+        return [
+            self._check_element(raw_element, type_.item_type, (*field_path, i))
+            for i, raw_element in enumerate(raw_value)
+        ]
 
-    def _entry(self, value: Any, type_: inspect.Type, path: FieldPath) -> Any:
-        return _zero_value(type_) if value is None else self.value(value, type_, path)
+    def _check_element(self, raw_value: Any, type_: inspect.Type, field_path: FieldPath) -> Any:
+        return _zero_value(type_) if raw_value is None else self.value(raw_value, type_, field_path)
 
-    def _union(self, value: Any, type_: inspect.UnionType, path: FieldPath) -> Any:
-        options = tuple(t for t in type_.types if not isinstance(t, inspect.NoneType))
-        if len(options) == 1:
-            return self.value(value, options[0], path)
-        return self._scalar(value, options, path)
+    def _check_union(self, raw_value: Any, type_: inspect.UnionType, field_path: FieldPath) -> Any:
+        allowed_types = tuple(
+            candidate_type
+            for candidate_type in type_.types
+            if not isinstance(candidate_type, inspect.NoneType)
+        )
+        if len(allowed_types) == 1:
+            return self.value(raw_value, allowed_types[0], field_path)
+        return self._check_scalar(raw_value, allowed_types, field_path)
 
-    def _scalar(self, value: Any, options: tuple[inspect.Type, ...], path: FieldPath) -> Any:
-        option = next((t for t in options if _accepts(t, value)), None)
-        if option is None:
-            actual = f"got {describe(value)}{_quoting_hint(options, value)}"
-            return self._mismatch(path, f"expected {_describe_expected(options)}, {actual}")
-        if isinstance(option, inspect.IntType) and (bound_text := _out_of_range(option, value)):
-            if _is_quantity(options):
-                return str(Decimal(value))
-            return self._mismatch(path, f"{value} is out of range: {bound_text}")
-        return value
+    def _check_scalar(
+        self, raw_value: Any, allowed_types: tuple[inspect.Type, ...], field_path: FieldPath
+    ) -> Any:
+        allowed_type = next(
+            (candidate_type for candidate_type in allowed_types if _accepts(candidate_type, raw_value)), None
+        )
+        if allowed_type is None:
+            actual_description = f"got {describe(raw_value)}{_quoting_hint(allowed_types, raw_value)}"
+            return self._record_mismatch(
+                field_path, f"expected {_describe_expected(allowed_types)}, {actual_description}"
+            )
+        if isinstance(allowed_type, inspect.IntType) and (
+            bound_text := _out_of_range(allowed_type, raw_value)
+        ):
+            if _is_quantity(allowed_types):
+                return str(Decimal(raw_value))
+            return self._record_mismatch(field_path, f"{raw_value} is out of range: {bound_text}")
+        return raw_value
 
-    def _mismatch(self, path: FieldPath, message: str) -> None:
-        self._mismatches.append(FieldMismatch(path, message))
+    def _record_mismatch(self, field_path: FieldPath, message: str) -> None:
+        self._mismatches.append(FieldMismatch(field_path, message))
 
 
-def describe(value: Any) -> str:
+def describe(raw_value: Any) -> str:
     """Describe a JSON value briefly enough to fit on one line."""
-    match value:
+    match raw_value:
         case None:
             return "null"
         case bool():
-            return f"the boolean {str(value).lower()}"
+            return f"the boolean {str(raw_value).lower()}"
         case int() | float():
-            return f"the number {value}"
+            return f"the number {raw_value}"
         case str():
-            shown = value if len(value) <= _MAX_QUOTED_LENGTH else value[:_MAX_QUOTED_LENGTH] + "…"
-            return f'the string "{shown}"'
+            truncated_text = (
+                raw_value if len(raw_value) <= _MAX_QUOTED_LENGTH else raw_value[:_MAX_QUOTED_LENGTH] + "…"
+            )
+            return f'the string "{truncated_text}"'
         case Mapping():
             return "a mapping"
         case _:
             return "a list"
 
 
-def _accepts(type_: inspect.Type, value: Any) -> bool:
+def _accepts(type_: inspect.Type, raw_value: Any) -> bool:
     match type_:
         case inspect.StrType():
-            return isinstance(value, str) and (not type_.pattern or bool(re.search(type_.pattern, value)))
+            return isinstance(raw_value, str) and (
+                not type_.pattern or bool(re.search(type_.pattern, raw_value))
+            )
         case inspect.BoolType():
-            return isinstance(value, bool)
+            return isinstance(raw_value, bool)
         case inspect.IntType():
-            return isinstance(value, int) and not isinstance(value, bool)
+            return isinstance(raw_value, int) and not isinstance(raw_value, bool)
         case inspect.FloatType():
-            return isinstance(value, int | float) and not isinstance(value, bool)
+            return isinstance(raw_value, int | float) and not isinstance(raw_value, bool)
         case _:
             return False
 
 
-def _describe_expected(options: tuple[inspect.Type, ...]) -> str:
-    kinds = {type(option) for option in options}
-    if _is_quantity(options):
+def _describe_expected(allowed_types: tuple[inspect.Type, ...]) -> str:
+    allowed_type_classes = {type(allowed_type) for allowed_type in allowed_types}
+    if _is_quantity(allowed_types):
         return "a quantity such as 4, 500m or 2Gi"
-    if inspect.StrType in kinds:
-        return "a whole number or a percentage such as 25%" if inspect.IntType in kinds else "a string"
-    if inspect.BoolType in kinds:
+    if inspect.StrType in allowed_type_classes:
+        return (
+            "a whole number or a percentage such as 25%"
+            if inspect.IntType in allowed_type_classes
+            else "a string"
+        )
+    if inspect.BoolType in allowed_type_classes:
         return "true or false"
-    return "a number" if inspect.FloatType in kinds else "a whole number"
+    return "a number" if inspect.FloatType in allowed_type_classes else "a whole number"
 
 
-def _is_quantity(options: tuple[inspect.Type, ...]) -> bool:
-    return {inspect.StrType, inspect.FloatType} <= {type(option) for option in options}
+def _is_quantity(allowed_types: tuple[inspect.Type, ...]) -> bool:
+    return {inspect.StrType, inspect.FloatType} <= {type(allowed_type) for allowed_type in allowed_types}
 
 
-def _quoting_hint(options: tuple[inspect.Type, ...], value: Any) -> str:
+def _quoting_hint(allowed_types: tuple[inspect.Type, ...], raw_value: Any) -> str:
     """Suggest adding or removing quotes if that would fix a scalar."""
-    if isinstance(options[0], inspect.StrType) and len(options) == 1:
-        return "; put quotes around it" if isinstance(value, bool | int | float) else ""
-    if not isinstance(value, str):
+    if isinstance(allowed_types[0], inspect.StrType) and len(allowed_types) == 1:
+        return "; put quotes around it" if isinstance(raw_value, bool | int | float) else ""
+    if not isinstance(raw_value, str):
         return ""
-    if isinstance(options[0], inspect.BoolType):
-        unquoted = value in ("true", "false")
+    if isinstance(allowed_types[0], inspect.BoolType):
+        is_valid_unquoted = raw_value in ("true", "false")
     else:
-        unquoted = _WHOLE_NUMBER.fullmatch(value) is not None
-    return "; write it without quotes" if unquoted else ""
+        is_valid_unquoted = _WHOLE_NUMBER.fullmatch(raw_value) is not None
+    return "; write it without quotes" if is_valid_unquoted else ""
 
 
-def _out_of_range(type_: inspect.IntType, value: int) -> str:
-    if type_.ge is not None and value < type_.ge:
+def _out_of_range(type_: inspect.IntType, raw_value: int) -> str:
+    if type_.ge is not None and raw_value < type_.ge:
         return f"at least {type_.ge}"
-    if type_.le is not None and value > type_.le:
+    if type_.le is not None and raw_value > type_.le:
         return f"at most {type_.le}"
     return ""
 

@@ -54,61 +54,63 @@ class _Field(Struct, frozen=True):
     is_list: bool = False
 
 
-def unknown_fields(data: Any, type_: _Type) -> Iterator[tuple[FieldPath, str | None]]:
+def unknown_fields(raw_object: Any, type_: _Type) -> Iterator[tuple[FieldPath, str | None]]:
     """Yield the path of each field that the type does not define, with a suggested correction if there is one."""
-    if not _has_only_known_fields(data, type_):
-        yield from _walk(data, type_, (), ())
+    if not _has_only_known_fields(raw_object, type_):
+        yield from _find_unknown_fields(raw_object, type_, (), ())
 
 
-def unknown_field_text(data: Any, type_: _Type) -> str | None:
+def unknown_field_text(raw_object: Any, type_: _Type) -> str | None:
     """Describe the first unknown field, for callers that treat it as an error."""
-    for path, hint in unknown_fields(data, type_):
+    for path, hint in unknown_fields(raw_object, type_):
         return f"{path_text(path)}: unknown field" + (f"; {hint}" if hint else "")
     return None
 
 
-def _has_only_known_fields(value: Any, type_: _Type) -> bool:
+def _has_only_known_fields(raw_value: Any, type_: _Type) -> bool:
     """Return whether the type defines all of these fields. This fast pass does not track field paths."""
-    if isinstance(value, dict):
-        known_fields = _fields(type_)
-        for name, item in value.items():
-            field = known_fields.get(name)
-            if field is None or (field.type is not None and not _has_only_known_fields(item, field.type)):
+    if isinstance(raw_value, dict):
+        known_fields = _known_fields_of(type_)
+        for field_name, nested_value in raw_value.items():
+            field = known_fields.get(field_name)
+            if field is None or (
+                field.type is not None and not _has_only_known_fields(nested_value, field.type)
+            ):
                 return False
         return True
-    if isinstance(value, list):
-        return all(_has_only_known_fields(item, type_) for item in value)
-    return not isinstance(value, Mapping)
+    if isinstance(raw_value, list):
+        return all(_has_only_known_fields(nested_value, type_) for nested_value in raw_value)
+    return not isinstance(raw_value, Mapping)
 
 
-def _walk(
-    value: Any, type_: _Type, path: FieldPath, ancestors: tuple[tuple[_Type, FieldPath], ...]
+def _find_unknown_fields(
+    raw_value: Any, type_: _Type, path: FieldPath, ancestors: tuple[tuple[_Type, FieldPath], ...]
 ) -> Iterator[tuple[FieldPath, str | None]]:
     """Walk data and its type in parallel. `ancestors` holds the enclosing types and their paths, outermost first."""
-    if isinstance(value, list):
-        for i, item in enumerate(value):
-            yield from _walk(item, type_, (*path, i), ancestors)
-    elif isinstance(value, Mapping):
+    if isinstance(raw_value, list):
+        for i, nested_value in enumerate(raw_value):
+            yield from _find_unknown_fields(nested_value, type_, (*path, i), ancestors)
+    elif isinstance(raw_value, Mapping):
         ancestors = (*ancestors, (type_, path))
-        known_fields = _fields(type_)
-        for name, item in value.items():
-            field = known_fields.get(name)
+        known_fields = _known_fields_of(type_)
+        for field_name, nested_value in raw_value.items():
+            field = known_fields.get(field_name)
             if field is None:
-                yield (*path, name), _hint(str(name), ancestors)
+                yield (*path, field_name), _unknown_field_hint(str(field_name), ancestors)
             elif field.type is not None:
-                yield from _walk(item, field.type, (*path, name), ancestors)
+                yield from _find_unknown_fields(nested_value, field.type, (*path, field_name), ancestors)
 
 
 @cache
-def _fields(type_: _Type) -> dict[str, _Field]:
+def _known_fields_of(type_: _Type) -> dict[str, _Field]:
     """Return all valid fields of a type."""
-    read = {field.encode_name: _field_info(field) for field in field_types(type_)}
-    unread = dict.fromkeys(type_.unread_fields.split(), _Field())
+    decoded_fields = {field.encode_name: _field_info(field) for field in field_types(type_)}
+    ignored_fields = dict.fromkeys(type_.unread_fields.split(), _Field())
     if type_ is EphemeralVolumeSource:
-        read["volumeClaimTemplate"] = _Field(PersistentVolumeClaim)
-    if "kind" in read and "metadata" in read:
-        read[_STATUS] = _Field()
-    return read | unread
+        decoded_fields["volumeClaimTemplate"] = _Field(PersistentVolumeClaim)
+    if "kind" in decoded_fields and "metadata" in decoded_fields:
+        decoded_fields[_STATUS] = _Field()
+    return decoded_fields | ignored_fields
 
 
 def _field_info(field: FieldType) -> _Field:
@@ -118,49 +120,49 @@ def _field_info(field: FieldType) -> _Field:
     return _Field(struct if struct is not None and issubclass(struct, KubeObject) else None, is_list=is_list)
 
 
-def _hint(name: str, ancestors: tuple[tuple[_Type, FieldPath], ...]) -> str | None:
+def _unknown_field_hint(field_name: str, ancestors: tuple[tuple[_Type, FieldPath], ...]) -> str | None:
     """Suggest a similarly named sibling, or a field with this name elsewhere in the object."""
-    siblings = _fields(ancestors[-1][0])
-    if (typo_match := _closest(name, siblings, _TYPO_CUTOFF)) is not None:
+    sibling_fields = _known_fields_of(ancestors[-1][0])
+    if (typo_match := _closest_field_name(field_name, sibling_fields, _TYPO_CUTOFF)) is not None:
         return f'did you mean "{typo_match}"?'
     locations = [
         (distance + len(field_path), ".".join((*_path_segments(path), *field_path)))
         for distance, (type_, path) in enumerate(reversed(ancestors))
-        if (field_path := _path_to_field(name, type_)) is not None
+        if (field_path := _path_to_field(field_name, type_)) is not None
     ]
     if locations:
-        _, nearest = min(locations)
-        return f"it belongs at {nearest}"
-    similar = _closest(name, siblings, _SIMILARITY_CUTOFF)
-    return None if similar is None else f'did you mean "{similar}"?'
+        _, nearest_location = min(locations)
+        return f"it belongs at {nearest_location}"
+    similar_name = _closest_field_name(field_name, sibling_fields, _SIMILARITY_CUTOFF)
+    return None if similar_name is None else f'did you mean "{similar_name}"?'
 
 
-def _closest(name: str, known_fields: Mapping[str, _Field], cutoff: float) -> str | None:
+def _closest_field_name(field_name: str, known_fields: Mapping[str, _Field], cutoff: float) -> str | None:
     from difflib import get_close_matches
 
-    by_lower = {other.lower(): other for other in known_fields}
-    close = get_close_matches(name.lower(), by_lower, n=1, cutoff=cutoff)
-    return by_lower[close[0]] if close else None
+    names_by_lowercase = {known_name.lower(): known_name for known_name in known_fields}
+    close_matches = get_close_matches(field_name.lower(), names_by_lowercase, n=1, cutoff=cutoff)
+    return names_by_lowercase[close_matches[0]] if close_matches else None
 
 
-def _path_to_field(name: str, top: _Type) -> tuple[str, ...] | None:
+def _path_to_field(field_name: str, root_type: _Type) -> tuple[str, ...] | None:
     """Return the shortest path from a type to a field with this name."""
-    queue: deque[tuple[_Type, tuple[str, ...]]] = deque([(top, ())])
-    seen = {top}
+    queue: deque[tuple[_Type, tuple[str, ...]]] = deque([(root_type, ())])
+    visited_types = {root_type}
     while queue:
         type_, field_path = queue.popleft()
-        for key, field in _fields(type_).items():
-            if key == name:
-                return (*field_path, name)
-            if field.type is not None and field.type not in seen:
-                seen.add(field.type)
+        for key, field in _known_fields_of(type_).items():
+            if key == field_name:
+                return (*field_path, field_name)
+            if field.type is not None and field.type not in visited_types:
+                visited_types.add(field.type)
                 queue.append((field.type, (*field_path, f"{key}[]" if field.is_list else key)))
     return None
 
 
 def _path_segments(path: FieldPath) -> Iterator[str]:
     """Return the segments of a path, with indices attached as in `containers[0]`."""
-    for i, step in enumerate(path):
-        if isinstance(step, str):
-            position = path[i + 1] if i + 1 < len(path) else None
-            yield f"{step}[{position}]" if isinstance(position, int) else step
+    for i, path_segment in enumerate(path):
+        if isinstance(path_segment, str):
+            next_segment = path[i + 1] if i + 1 < len(path) else None
+            yield f"{path_segment}[{next_segment}]" if isinstance(next_segment, int) else path_segment

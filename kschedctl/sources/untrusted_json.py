@@ -11,28 +11,31 @@ _MAYBE_SURROGATE: Final = re.compile(rb"\\u[dD][89a-fA-F]|\xed[\xa0-\xbf]")
 """Matches bytes that may encode a lone surrogate."""
 
 
-def parse_json(text: str | bytes) -> Any:
+def parse_json(json_text: str | bytes) -> Any:
     """Parse JSON, replacing lone surrogates with U+FFFD as Go does.
 
     Raises:
         ValueError: The JSON is invalid or nested too deeply.
     """
-    content = text.encode("utf-8", "surrogatepass") if isinstance(text, str) else text
+    content = json_text.encode("utf-8", "surrogatepass") if isinstance(json_text, str) else json_text
     try:
-        value = json.loads(content)
-        return _replace_surrogates(value) if _MAYBE_SURROGATE.search(content) else value
+        json_value = json.loads(content)
+        return _replace_surrogates(json_value) if _MAYBE_SURROGATE.search(content) else json_value
     except RecursionError:
         raise ValueError("it is nested too deeply") from None
 
 
-def _replace_surrogates(value: Any) -> Any:
+def _replace_surrogates(json_value: Any) -> Any:
     """Replace lone surrogates recursively."""
-    match value:
+    match json_value:
         case str():
-            return _SURROGATE.sub("\ufffd", value)
+            return _SURROGATE.sub("\ufffd", json_value)
         case dict():
-            return {_replace_surrogates(key): _replace_surrogates(item) for key, item in value.items()}
+            return {
+                _replace_surrogates(key): _replace_surrogates(nested_value)
+                for key, nested_value in json_value.items()
+            }
         case list():
-            return [_replace_surrogates(item) for item in value]
+            return [_replace_surrogates(nested_value) for nested_value in json_value]
         case _:
-            return value
+            return json_value

@@ -63,8 +63,8 @@ class BlockReader:
         self._read_scalar = lru_cache(maxsize=256)(_read_scalar)
         # The previous item, and the mapping that each of its lines wrote to.
         self._lines: list[str] = []
-        self._data: Any = None
-        self._owners: list[dict[str, Any] | None] = []
+        self._parsed_item: Any = None
+        self._mapping_by_line: list[dict[str, Any] | None] = []
 
     def read(self, lines: list[str], *, reuse: bool = False) -> Any:
         """Return the data of an item.
@@ -76,111 +76,121 @@ class BlockReader:
         Raises:
             UnsupportedYaml: The item is invalid or not in kubectl's style.
         """
-        previous, self._lines = self._lines, []
-        if not (reuse and len(lines) == len(previous) and self._patch(previous, lines)):
-            self._data = self._build(lines)
+        previous_lines, self._lines = self._lines, []
+        if not (
+            reuse and len(lines) == len(previous_lines) and self._patch_changed_lines(previous_lines, lines)
+        ):
+            self._parsed_item = self._build(lines)
         self._lines = lines
-        return self._data
+        return self._parsed_item
 
-    def _patch(self, previous: list[str], lines: list[str]) -> bool:
+    def _patch_changed_lines(self, previous_lines: list[str], lines: list[str]) -> bool:
         """Update the previous data, or return False if more than the values of single-line scalars differ."""
-        parse_line, owners = self._parse_line, self._owners
-        last_text, value = "", None
-        for i in compress(count(), map(ne, previous, lines)):
-            head, _, text = lines[i].partition(": ")
-            owner = owners[i]
-            if owner is None or not text or not previous[i].startswith(head + ": "):
+        parse_line, mapping_by_line = self._parse_line, self._mapping_by_line
+        last_text, parsed_value = "", None
+        for i in compress(count(), map(ne, previous_lines, lines)):
+            key_prefix, _, value_text = lines[i].partition(": ")
+            owning_mapping = mapping_by_line[i]
+            if (
+                owning_mapping is None
+                or not value_text
+                or not previous_lines[i].startswith(key_prefix + ": ")
+            ):
                 return False
-            _, _, key, opened = parse_line(head + ":")
-            if text != last_text:  # timestamps repeat within a pod
-                last_text, value = text, _value(text)
-            if opened is not _NESTED or value is _COMPLEX or value is _UNSUPPORTED:
+            _, _, key, key_line_value = parse_line(key_prefix + ":")
+            if value_text != last_text:  # timestamps repeat within a pod
+                last_text, parsed_value = value_text, _parse_value(value_text)
+            if key_line_value is not _NESTED or parsed_value is _COMPLEX or parsed_value is _UNSUPPORTED:
                 return False
-            owner[key] = value
+            owning_mapping[key] = parsed_value
         return True
 
     def _build(self, lines: list[str]) -> Any:
         """Read all lines. This is one loop because a call per line would double the time."""
-        owners = self._owners = []
-        containers: dict[int, Any] = {1: []}  # by depth
-        container, current = containers[1], 1
+        mapping_by_line = self._mapping_by_line = []
+        container_by_depth: dict[int, Any] = {1: []}  # by depth
+        container, current_depth = container_by_depth[1], 1
         parent_depth, parent_key = 0, None
-        remaining = iter(lines)
-        for depth, is_simple, key, value in map(self._parse_line, remaining):
-            if depth != current:
-                if depth < current:
-                    container = containers[depth]
-                elif current != _OPENING:
-                    self._continue_scalar(lines, remaining, container, current)
+        remaining_lines = iter(lines)
+        for depth, is_simple, key, parsed_value in map(self._parse_line, remaining_lines):
+            if depth != current_depth:
+                if depth < current_depth:
+                    container = container_by_depth[depth]
+                elif current_depth != _OPENING:
+                    self._continue_scalar(lines, remaining_lines, container, current_depth)
                     continue
                 elif depth == parent_depth + 2:
-                    container[parent_key] = container = containers[depth] = {}
-                    containers[depth - 1] = None
+                    container[parent_key] = container = container_by_depth[depth] = {}
+                    container_by_depth[depth - 1] = None
                 elif depth == parent_depth + 1:
-                    container[parent_key] = container = containers[depth] = []
+                    container[parent_key] = container = container_by_depth[depth] = []
                 else:
                     raise UnsupportedYaml
-                current = depth
+                current_depth = depth
             if is_simple:
                 if key in container:
                     raise UnsupportedYaml
-                container[key] = value
-                owners.append(container)
+                container[key] = parsed_value
+                mapping_by_line.append(container)
                 continue
             if depth & 1:
                 if container is None:
                     raise UnsupportedYaml
                 if key is None:
-                    container.append(value)
+                    container.append(parsed_value)
                     key = -1
                 else:
-                    current += 1
-                    container.append(container := {key: value})
-                    containers[current] = container
+                    current_depth += 1
+                    container.append(container := {key: parsed_value})
+                    container_by_depth[current_depth] = container
             elif key in container:
                 raise UnsupportedYaml
-            owners.append(None if current & 1 else container)
-            if value is _NESTED:
-                parent_depth, parent_key, current = current, key, _OPENING
-            elif value is _COMPLEX:
-                container[key] = self._scalar(lines, remaining, 1, current)
-        if current == _OPENING:
+            mapping_by_line.append(None if current_depth & 1 else container)
+            if parsed_value is _NESTED:
+                parent_depth, parent_key, current_depth = current_depth, key, _OPENING
+            elif parsed_value is _COMPLEX:
+                container[key] = self._read_multiline_scalar(lines, remaining_lines, 1, current_depth)
+        if current_depth == _OPENING:
             raise UnsupportedYaml
-        return containers[1][0]
+        return container_by_depth[1][0]
 
     def _continue_scalar(
-        self, lines: list[str], remaining: Iterator[str], container: Any, depth: int
+        self, lines: list[str], remaining_lines: Iterator[str], container: Any, depth: int
     ) -> None:
         """Reread the last value of a container, which turned out to continue on the current line."""
         if not container:
             raise UnsupportedYaml
-        container[-1 if depth & 1 else next(reversed(container))] = self._scalar(lines, remaining, 2, depth)
+        container[-1 if depth & 1 else next(reversed(container))] = self._read_multiline_scalar(
+            lines, remaining_lines, 2, depth
+        )
 
-    def _scalar(self, lines: list[str], remaining: Iterator[str], consumed: int, depth: int) -> Any:
-        """Read the scalar that starts `consumed` lines back, and advance `remaining` past it."""
-        position = len(lines) - length_hint(remaining)
-        start = position - consumed
+    def _read_multiline_scalar(
+        self, lines: list[str], remaining_lines: Iterator[str], consumed_line_count: int, depth: int
+    ) -> Any:
+        """Read the scalar that starts `consumed_line_count` lines back, and advance `remaining_lines` past it."""
+        position = len(lines) - length_hint(remaining_lines)
+        start = position - consumed_line_count
         end, indent = start + 1, " " * (depth + 1)
         while end < len(lines) and (lines[end].startswith(indent) or not lines[end]):
             end += 1
         if end < position:
             raise UnsupportedYaml
-        self._owners[start:] = [None] * (end - start)
-        next(islice(remaining, end - position, end - position), None)
+        self._mapping_by_line[start:] = [None] * (end - start)
+        next(islice(remaining_lines, end - position, end - position), None)
         return self._read_scalar("\n".join(lines[start:end]) + "\n", has_key=not depth & 1)
 
 
-def _read_scalar(entry: str, *, has_key: bool) -> Any:
+def _read_scalar(entry_yaml: str, *, has_key: bool) -> Any:
     """Return the scalar in `key: scalar`, `- key: scalar` or `- scalar`."""
-    (document, *others) = read_yaml(entry.encode())
-    if document.problems or others:
+    (document, *extra_documents) = read_yaml(entry_yaml.encode())
+    if document.problems or extra_documents:
         raise UnsupportedYaml
-    value = document.data[0] if isinstance(document.data, list) else document.data
+    parsed_value = document.data[0] if isinstance(document.data, list) else document.data
     if has_key:
-        (value,) = value.values()
-    if isinstance(value, dict | list):
+        (parsed_value,) = parsed_value.values()
+    if isinstance(parsed_value, dict | list):
         raise UnsupportedYaml
-    return value
+    return parsed_value
 
 
 class _ParsedLines(dict[str, _Line]):
@@ -190,40 +200,42 @@ class _ParsedLines(dict[str, _Line]):
         if len(self) >= _MAX_CACHED_LINES:
             self.clear()
         try:
-            parsed = self._parse(line)
+            parsed_line = self._parse(line)
         except ValueError:  # a null key
             return _OTHER_LINE
-        parsed = self[line] = _OTHER_LINE if parsed[3] is _UNSUPPORTED else parsed
-        return parsed
+        parsed_line = self[line] = _OTHER_LINE if parsed_line[3] is _UNSUPPORTED else parsed_line
+        return parsed_line
 
     def _parse(self, line: str) -> _Line:
-        head, _, text = line.partition(": ")
-        if text:  # a new line usually has a known key, such as uid
-            depth, _, key, value = self[head + ":"]
-            if value is _NESTED:
-                value = _value(text)
-                return depth, not depth & 1 and value is not _COMPLEX, key, value
-        match = _KEY.match(line)
-        assert match is not None
-        indent, dash, key = match.groups()
-        depth, text = len(indent) + bool(dash), line[match.end() :]
+        key_prefix, _, value_text = line.partition(": ")
+        if value_text:  # a new line usually has a known key, such as uid
+            depth, _, key, parsed_value = self[key_prefix + ":"]
+            if parsed_value is _NESTED:
+                parsed_value = _parse_value(value_text)
+                return depth, not depth & 1 and parsed_value is not _COMPLEX, key, parsed_value
+        key_match = _KEY.match(line)
+        assert key_match is not None
+        indent, list_marker, key = key_match.groups()
+        depth, value_text = len(indent) + bool(list_marker), line[key_match.end() :]
         if not 0 < depth < _MAX_LINE_DEPTH:
             return _OTHER_LINE
         if key is None:
-            return (depth, False, None, _value(text)) if dash and text else _OTHER_LINE
-        if text or len(key) > _MAX_KEY_LENGTH:
+            return (
+                (depth, False, None, _parse_value(value_text)) if list_marker and value_text else _OTHER_LINE
+            )
+        if value_text or len(key) > _MAX_KEY_LENGTH:
             return _OTHER_LINE
         return depth, False, key[1:-1] if key[0] in "\"'" else key_text(key), _NESTED
 
 
-def _value(text: str) -> Any:
-    if _STRING.fullmatch(text):
-        return text
-    if _VALUE.fullmatch(text):
+def _parse_value(value_text: str) -> Any:
+    if _STRING.fullmatch(value_text):
+        return value_text
+    if _VALUE.fullmatch(value_text):
         try:
-            return text[1:-1] if text[0] in "\"'" else finite_value(text)
+            return value_text[1:-1] if value_text[0] in "\"'" else finite_value(value_text)
         except ValueError:
             return _UNSUPPORTED
-    if text in ("{}", "[]"):
-        return {} if text == "{}" else []
-    return _UNSUPPORTED if text[0] in _NOT_SCALAR_STARTS else _COMPLEX
+    if value_text in ("{}", "[]"):
+        return {} if value_text == "{}" else []
+    return _UNSUPPORTED if value_text[0] in _NOT_SCALAR_STARTS else _COMPLEX

@@ -82,8 +82,8 @@ class YamlDocument(Struct):
     @property
     def template(self) -> str | None:
         """The Helm template named in the `# Source:` comment, if any."""
-        match = _HELM_SOURCE_COMMENT.match(self.text)
-        return None if match is None else match[1].decode(errors="replace")
+        source_comment_match = _HELM_SOURCE_COMMENT.match(self.text)
+        return None if source_comment_match is None else source_comment_match[1].decode(errors="replace")
 
 
 class _MergeKey(str):
@@ -113,14 +113,14 @@ class ScalarCaches:
         self.keys[_MERGE] = _MERGE
 
 
-def finite_value(text: str) -> JsonScalar:
+def finite_value(scalar_text: str) -> JsonScalar:
     """Return the value of a plain scalar, or raise ValueError for NaN and infinity."""
-    value = resolve(text)
-    if isinstance(value, float) and not math.isfinite(value):
+    parsed_value = resolve(scalar_text)
+    if isinstance(parsed_value, float) and not math.isfinite(parsed_value):
         raise ValueError(
-            f"{text} is not a valid number in Kubernetes; put quotes around it to make it a string"
+            f"{scalar_text} is not a valid number in Kubernetes; put quotes around it to make it a string"
         )
-    return value
+    return parsed_value
 
 
 class _MergedKeys(Struct):
@@ -134,19 +134,21 @@ class _MergedKeys(Struct):
 class YamlBuilder:
     """Builds the data of one document from its events."""
 
-    def __init__(self, get_event: Callable[[], Any], memo: ScalarCaches, document: YamlDocument) -> None:
+    def __init__(
+        self, get_event: Callable[[], Any], scalar_caches: ScalarCaches, document: YamlDocument
+    ) -> None:
         self._get_event = get_event
-        self._memo = memo
+        self._scalar_caches = scalar_caches
         self._document = document
         self._anchors: dict[str, tuple[Any, int]] = {}  # each anchor's value and YAML node count
         self._open_anchors: set[str] = set()
-        self._merged: dict[int, _MergedKeys] = {}  # by the id of the mapping
+        self._merged_keys_by_mapping: dict[int, _MergedKeys] = {}  # by the id of the mapping
         self._aliased_nodes = 0
 
     def build(self) -> Any:
         """Return the data of the document.
 
-        One loop with its own stack, because a call per event would cost more than the parser. `key` is the
+        One loop with its own stack, because a call per event would cost more than the parser. `mapping_key` is the
         pending key of the innermost mapping, None where a key is due, `_ITEM` in a sequence. What is rare is
         in methods.
 
@@ -154,136 +156,156 @@ class YamlBuilder:
             Refused: the document cannot be read.
             YAMLError: the YAML is invalid.
         """
-        get_event, values, keys = self._get_event, self._memo.values, self._memo.keys
+        get_event, value_cache, key_cache = (
+            self._get_event,
+            self._scalar_caches.values,
+            self._scalar_caches.keys,
+        )
         container: Any = []
-        key: Any = _ITEM
+        mapping_key: Any = _ITEM
         anchor: str | None = None  # the innermost container's anchor
-        nodes = start = 0  # YAML nodes read so far, and before the innermost container
-        stack: list[tuple[Any, Any, str | None, int]] = []
-        event = None
+        yaml_node_count = container_start_count = (
+            0  # YAML nodes read so far, and before the innermost container
+        )
+        open_containers: list[tuple[Any, Any, str | None, int]] = []
+        yaml_event = None
         try:
             while True:
-                event = get_event()
-                kind = event.__class__
-                nodes += 1
-                if kind is ScalarEvent:
-                    if key is None:
-                        key = keys[event.value] if event.implicit[0] else _quoted_key(event)
-                        if event.anchor is not None:
-                            self._anchors[event.anchor] = (key, 1)
-                        if key in container:
-                            self._on_duplicate_key(container, key, event)
+                yaml_event = get_event()
+                event_type = yaml_event.__class__
+                yaml_node_count += 1
+                if event_type is ScalarEvent:
+                    if mapping_key is None:
+                        mapping_key = (
+                            key_cache[yaml_event.value] if yaml_event.implicit[0] else _quoted_key(yaml_event)
+                        )
+                        if yaml_event.anchor is not None:
+                            self._anchors[yaml_event.anchor] = (mapping_key, 1)
+                        if mapping_key in container:
+                            self._on_duplicate_key(container, mapping_key, yaml_event)
                         continue
-                    value = values[event.value] if event.implicit[0] else _quoted_value(event)
-                    if event.anchor is not None:
-                        self._anchors[event.anchor] = (value, 1)
-                elif kind is MappingStartEvent or kind is SequenceStartEvent:
-                    self._check_start(event, key, len(stack))
-                    stack.append((container, key, anchor, start))
-                    container, key = ({}, None) if kind is MappingStartEvent else ([], _ITEM)
-                    anchor, start = event.anchor, nodes
+                    parsed_value = (
+                        value_cache[yaml_event.value] if yaml_event.implicit[0] else _quoted_value(yaml_event)
+                    )
+                    if yaml_event.anchor is not None:
+                        self._anchors[yaml_event.anchor] = (parsed_value, 1)
+                elif event_type is MappingStartEvent or event_type is SequenceStartEvent:
+                    self._check_start(yaml_event, mapping_key, len(open_containers))
+                    open_containers.append((container, mapping_key, anchor, container_start_count))
+                    container, mapping_key = ({}, None) if event_type is MappingStartEvent else ([], _ITEM)
+                    anchor, container_start_count = yaml_event.anchor, yaml_node_count
                     continue
-                elif kind is MappingEndEvent or kind is SequenceEndEvent:
-                    value = container
+                elif event_type is MappingEndEvent or event_type is SequenceEndEvent:
+                    parsed_value = container
                     if anchor is not None:
-                        self._close_anchor(anchor, value, nodes - start)
-                    container, key, anchor, start = stack.pop()
-                elif kind is AliasEvent:
-                    value, size = self._alias(event)
-                    nodes += size - 1
-                    if key is None:
-                        key = _alias_key(value)
-                        if key in container:
-                            self._on_duplicate_key(container, key, event)
+                        self._close_anchor(anchor, parsed_value, yaml_node_count - container_start_count)
+                    container, mapping_key, anchor, container_start_count = open_containers.pop()
+                elif event_type is AliasEvent:
+                    parsed_value, aliased_node_count = self._resolve_alias(yaml_event)
+                    yaml_node_count += aliased_node_count - 1
+                    if mapping_key is None:
+                        mapping_key = _alias_key(parsed_value)
+                        if mapping_key in container:
+                            self._on_duplicate_key(container, mapping_key, yaml_event)
                         continue
                 else:  # the end of the document
                     return container[0]
-                if key is _ITEM:
-                    container.append(value)
-                elif key is _MERGE:
-                    self._merge(container, value)
-                    key = None
+                if mapping_key is _ITEM:
+                    container.append(parsed_value)
+                elif mapping_key is _MERGE:
+                    self._merge(container, parsed_value)
+                    mapping_key = None
                 else:
-                    container[key] = value
-                    key = None
+                    container[mapping_key] = parsed_value
+                    mapping_key = None
         except ValueError as error:
-            raise FatalYamlError(self._line(event), str(error)) from None
+            raise FatalYamlError(self._event_line(yaml_event), str(error)) from None
 
-    def _line(self, event: Any) -> int:
-        return self._document.first_line + int(event.start_mark.line)
+    def _event_line(self, yaml_event: Any) -> int:
+        return self._document.first_line + int(yaml_event.start_mark.line)
 
-    def _on_duplicate_key(self, container: dict[str, Any], key: str, event: Any) -> None:
+    def _on_duplicate_key(self, container: dict[str, Any], mapping_key: str, yaml_event: Any) -> None:
         """Report a duplicate key, unless it overrides a value that came from a merge."""
-        merged = self._merged.get(id(container))
-        if merged is not None and key in merged.keys:
-            merged.keys.discard(key)
+        merged_keys = self._merged_keys_by_mapping.get(id(container))
+        if merged_keys is not None and mapping_key in merged_keys.keys:
+            merged_keys.keys.discard(mapping_key)
         else:
-            hint = "Separate objects with a line that contains only ---." if key == "apiVersion" else None
-            problem = YamlProblem(self._line(event), f'the key "{key}" is given twice in one mapping', hint)
+            hint = (
+                "Separate objects with a line that contains only ---."
+                if mapping_key == "apiVersion"
+                else None
+            )
+            problem = YamlProblem(
+                self._event_line(yaml_event), f'the key "{mapping_key}" is given twice in one mapping', hint
+            )
             self._document.problems.append(problem)
 
-    def _check_start(self, event: Any, key: Any, depth: int) -> None:
-        if key is None:
+    def _check_start(self, yaml_event: Any, mapping_key: Any, depth: int) -> None:
+        if mapping_key is None:
             raise ValueError("a mapping or a list cannot be a key")
         if depth >= MAX_DEPTH:
             raise ValueError(TOO_DEEP_MESSAGE)
-        if event.anchor is not None:
-            self._open_anchors.add(event.anchor)
+        if yaml_event.anchor is not None:
+            self._open_anchors.add(yaml_event.anchor)
 
-    def _close_anchor(self, anchor: str, value: Any, nodes: int) -> None:
-        self._anchors[anchor] = (value, nodes)
+    def _close_anchor(self, anchor: str, parsed_value: Any, yaml_node_count: int) -> None:
+        self._anchors[anchor] = (parsed_value, yaml_node_count)
         self._open_anchors.discard(anchor)
 
-    def _alias(self, event: Any) -> tuple[Any, int]:
+    def _resolve_alias(self, yaml_event: Any) -> tuple[Any, int]:
         """Return an alias's value and its YAML node count with all nested aliases expanded."""
-        if event.anchor in self._open_anchors:
-            raise ValueError(f"the anchor &{event.anchor} contains itself")
-        if event.anchor not in self._anchors:
-            raise ValueError(f"*{event.anchor} refers to an anchor that is not defined before it")
-        value, size = self._anchors[event.anchor]
-        self._aliased_nodes += size
+        if yaml_event.anchor in self._open_anchors:
+            raise ValueError(f"the anchor &{yaml_event.anchor} contains itself")
+        if yaml_event.anchor not in self._anchors:
+            raise ValueError(f"*{yaml_event.anchor} refers to an anchor that is not defined before it")
+        parsed_value, aliased_node_count = self._anchors[yaml_event.anchor]
+        self._aliased_nodes += aliased_node_count
         if self._aliased_nodes > MAX_ALIASED_NODES:
             raise ValueError(f"aliases expand to more than {MAX_ALIASED_NODES} values")
-        return value, size
+        return parsed_value, aliased_node_count
 
-    def _merge(self, container: dict[str, Any], value: Any) -> None:
+    def _merge(self, container: dict[str, Any], parsed_value: Any) -> None:
         """Merge a mapping or a list of mappings. In a list, earlier mappings take precedence.
 
         As in go-yaml v2, the merge applies at its position: it overrides keys before it and is
         overridden by keys after it.
         """
-        sources = value if isinstance(value, list) else [value]
-        merged = self._merged.setdefault(id(container), _MergedKeys(container))
-        for source in reversed(sources):
-            if not isinstance(source, dict):
+        merged_mappings = parsed_value if isinstance(parsed_value, list) else [parsed_value]
+        merged_keys = self._merged_keys_by_mapping.setdefault(id(container), _MergedKeys(container))
+        for merged_mapping in reversed(merged_mappings):
+            if not isinstance(merged_mapping, dict):
                 raise ValueError("a merge key << takes a mapping or a list of mappings")
-            container.update(source)
-            merged.keys.update(source)
+            container.update(merged_mapping)
+            merged_keys.keys.update(merged_mapping)
 
 
 _ITEM: Any = object()
 """The placeholder key for items in a sequence."""
 
 
-def event_key(event: Any) -> str:
+def event_key(yaml_event: Any) -> str:
     """Convert a scalar event to a JSON key."""
-    return key_text(event.value) if event.implicit[0] else _quoted_key(event)
+    return key_text(yaml_event.value) if yaml_event.implicit[0] else _quoted_key(yaml_event)
 
 
-def _quoted_value(event: Any) -> JsonScalar:
+def _quoted_value(yaml_event: Any) -> JsonScalar:
     """Return the value of a quoted or tagged scalar."""
-    if event.implicit[1]:
-        return str(event.value)
-    return resolve_tagged(event.value, event.tag)
+    if yaml_event.implicit[1]:
+        return str(yaml_event.value)
+    return resolve_tagged(yaml_event.value, yaml_event.tag)
 
 
-def _quoted_key(event: Any) -> str:
-    return str(event.value) if event.implicit[1] or event.tag == STRING_TAG else key_text(event.value)
+def _quoted_key(yaml_event: Any) -> str:
+    return (
+        str(yaml_event.value)
+        if yaml_event.implicit[1] or yaml_event.tag == STRING_TAG
+        else key_text(yaml_event.value)
+    )
 
 
-def _alias_key(value: Any) -> str:
-    if isinstance(value, str):
-        return value
-    if value is None or isinstance(value, dict | list):
+def _alias_key(parsed_value: Any) -> str:
+    if isinstance(parsed_value, str):
+        return parsed_value
+    if parsed_value is None or isinstance(parsed_value, dict | list):
         raise ValueError("an alias used as a key must refer to a string")
-    return key_text(str(value).lower())
+    return key_text(str(parsed_value).lower())

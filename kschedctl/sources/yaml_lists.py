@@ -32,77 +32,94 @@ _ITEMS_PER_RELEASE: Final = 512
 
 def read_lists(content: Buffer, decode_item: Callable[[Any], Any]) -> Iterator[YamlDocument]:
     """Yield the same documents as `read_yaml`, but pass the items of kubectl's Lists through `decode_item`."""
-    memo = ScalarCaches()
-    for start, end, line in split_parts(content):
+    scalar_caches = ScalarCaches()
+    for start_offset, end_offset, line in split_parts(content):
         try:
-            documents = list(_lists(content, start, end, line, decode_item))
+            documents = list(_read_list_documents(content, start_offset, end_offset, line, decode_item))
         except (UnsupportedYaml, UnicodeDecodeError):
             documents = None
-        yield from documents or read_part(bytes(content[start:end]), line, memo)
+        yield from documents or read_part(bytes(content[start_offset:end_offset]), line, scalar_caches)
 
 
-def _lists(
-    content: Buffer, start: int, end: int, line: int, decode_item: Callable[[Any], Any]
+def _read_list_documents(
+    content: Buffer, start_offset: int, end_offset: int, line: int, decode_item: Callable[[Any], Any]
 ) -> Iterator[YamlDocument]:
     """Yield the Lists between two separators. There are several if outputs were appended with `>>`."""
-    while start < end:
-        head = _HEAD.match(content, start, end)
-        if head is None:
+    while start_offset < end_offset:
+        list_header_match = _HEAD.match(content, start_offset, end_offset)
+        if list_header_match is None:
             raise UnsupportedYaml
-        offsets = _item_offsets(content, head.end(), end)
-        tail = _TAIL.match(content, offsets[-1], end)
-        assert tail is not None
-        envelope = _only_document(head[0] + tail[0])
+        item_start_offsets = _item_offsets(content, list_header_match.end(), end_offset)
+        list_trailer_match = _TAIL.match(content, item_start_offsets[-1], end_offset)
+        assert list_trailer_match is not None
+        envelope = _only_document(list_header_match[0] + list_trailer_match[0])
         if not str(envelope.data.get("kind")).endswith("List"):
             raise UnsupportedYaml
-        layout = ListLayout(start, tail.end(), offsets, [line + head[0].count(b"\n")])
-        release_pages(content, start, end)
-        data = envelope.data | {"items": list(_items(content, layout, decode_item))}
-        yield YamlDocument(b"", line, line + envelope.line - 1, data=data, layout=layout)
-        start, line = layout.end, layout.item_lines[-1] + tail[0].count(b"\n")
+        layout = ListLayout(
+            start_offset,
+            list_trailer_match.end(),
+            item_start_offsets,
+            [line + list_header_match[0].count(b"\n")],
+        )
+        release_pages(content, start_offset, end_offset)
+        raw_object = envelope.data | {"items": list(_decode_items(content, layout, decode_item))}
+        yield YamlDocument(b"", line, line + envelope.line - 1, data=raw_object, layout=layout)
+        start_offset, line = layout.end, layout.item_lines[-1] + list_trailer_match[0].count(b"\n")
 
 
-def _item_offsets(content: Buffer, start: int, end: int) -> list[int]:
+def _item_offsets(content: Buffer, start_offset: int, end_offset: int) -> list[int]:
     """Return the offset of each item, followed by the end of the last one."""
-    offsets = [start]
-    for match in _UNINDENTED.finditer(content, start, end):
-        if content[offsets[-1] : offsets[-1] + 2] != b"- ":
-            return offsets
-        offsets.append(match.start() + 1)
-    return [*offsets, end] if content[offsets[-1] : offsets[-1] + 2] == b"- " else offsets
+    item_start_offsets = [start_offset]
+    for match in _UNINDENTED.finditer(content, start_offset, end_offset):
+        if content[item_start_offsets[-1] : item_start_offsets[-1] + 2] != b"- ":
+            return item_start_offsets
+        item_start_offsets.append(match.start() + 1)
+    return (
+        [*item_start_offsets, end_offset]
+        if content[item_start_offsets[-1] : item_start_offsets[-1] + 2] == b"- "
+        else item_start_offsets
+    )
 
 
-def _items(content: Buffer, layout: ListLayout, decode_item: Callable[[Any], Any]) -> Iterator[Any]:
+def _decode_items(content: Buffer, layout: ListLayout, decode_item: Callable[[Any], Any]) -> Iterator[Any]:
     """Yield each decoded item, and record its lines in `layout`."""
-    reader, item = BlockReader(), None
-    for index, (start, end) in enumerate(pairwise(layout.item_offsets)):
-        lines = _lines(content[start:end].decode())
+    reader, decoded_item = BlockReader(), None
+    for index, (start_offset, end_offset) in enumerate(pairwise(layout.item_offsets)):
+        lines = _split_lines(content[start_offset:end_offset].decode())
         layout.item_lines.append(layout.item_lines[-1] + len(lines))
         try:
             # A decoded Pod has no untyped fields, so it shares no container with its data.
-            data = reader.read(lines, reuse=isinstance(item, Pod))
+            raw_object = reader.read(lines, reuse=isinstance(decoded_item, Pod))
         except UnsupportedYaml:
-            data = _only_document(b"items:\n" + content[start:end]).data["items"][0]
-        item = decode_item(data)
-        yield item
+            raw_object = _only_document(b"items:\n" + content[start_offset:end_offset]).data["items"][0]
+        decoded_item = decode_item(raw_object)
+        yield decoded_item
         if index % _ITEMS_PER_RELEASE == 0:
-            release_pages(content, layout.start, end)
+            release_pages(content, layout.start, end_offset)
 
 
-def _lines(text: str) -> list[str]:
-    if "\r" in text:
-        text = text.replace("\r\n", "\n")
-    lines = text.split("\n")
-    if lines.pop() or "\r" in text or (not text.isascii() and any(mark in text for mark in _UNICODE_MARKS)):
+def _split_lines(yaml_text: str) -> list[str]:
+    if "\r" in yaml_text:
+        yaml_text = yaml_text.replace("\r\n", "\n")
+    lines = yaml_text.split("\n")
+    if (
+        lines.pop()
+        or "\r" in yaml_text
+        or (not yaml_text.isascii() and any(unicode_mark in yaml_text for unicode_mark in _UNICODE_MARKS))
+    ):
         raise UnsupportedYaml
     return lines
 
 
-def _only_document(text: bytes) -> YamlDocument:
-    (document, *others) = read_yaml(text)
-    if document.problems or others:
+def _only_document(yaml_text: bytes) -> YamlDocument:
+    (document, *extra_documents) = read_yaml(yaml_text)
+    if document.problems or extra_documents:
         raise UnsupportedYaml
     # The limit on alias expansion applies to the whole document.
-    if b"&" in text and b"*" in text and any(isinstance(event, AliasEvent) for event in events(text)):
+    if (
+        b"&" in yaml_text
+        and b"*" in yaml_text
+        and any(isinstance(event, AliasEvent) for event in events(yaml_text))
+    ):
         raise UnsupportedYaml
     return document

@@ -46,60 +46,62 @@ _TYPES: dict[str, tuple[type, ...]] = {
 }
 
 
-def resolve(text: str) -> JsonScalar:
+def resolve(scalar_text: str) -> JsonScalar:
     """Return the JSON value of a plain (unquoted, untagged) scalar.
 
     Integral floats are returned as `int`, because Go writes them to JSON without a fraction. NaN and the
     infinities have no JSON representation, so the caller rejects them.
     """
-    if text in _KEYWORD_VALUES:
-        return _KEYWORD_VALUES[text]
-    if text[0] not in _NUMBER_STARTS:
-        return text
-    plain = text if text[0] == "." else text.replace("_", "")
-    if text[0] != "." and (integer := _integer(plain)) is not None:
+    if scalar_text in _KEYWORD_VALUES:
+        return _KEYWORD_VALUES[scalar_text]
+    if scalar_text[0] not in _NUMBER_STARTS:
+        return scalar_text
+    number_text = scalar_text if scalar_text[0] == "." else scalar_text.replace("_", "")
+    if scalar_text[0] != "." and (integer := _parse_integer(number_text)) is not None:
         return integer
-    if not _FLOAT.fullmatch(plain):
-        return text
-    value = float(plain)
-    return text if math.isinf(value) else _json_number(value)
+    if not _FLOAT.fullmatch(number_text):
+        return scalar_text
+    scalar_value = float(number_text)
+    return scalar_text if math.isinf(scalar_value) else _json_number(scalar_value)
 
 
-def resolve_tagged(text: str, tag: str) -> JsonScalar:
+def resolve_tagged(scalar_text: str, tag: str) -> JsonScalar:
     """Return the value of a scalar with an explicit tag; tags that YAML does not define give the string.
 
     Raises:
         ValueError: the text is not valid for the tag.
     """
     if tag == BINARY_TAG:
-        return _binary(text)
-    types = _TYPES.get(tag)
-    if types is None:
-        return text
-    value = resolve(text)
-    if not isinstance(value, types) or (isinstance(value, bool) and bool not in types):
-        raise ValueError(f'"{text}" is not a valid {tag.rpartition(":")[2]}')
-    return value
+        return _decode_binary(scalar_text)
+    allowed_types = _TYPES.get(tag)
+    if allowed_types is None:
+        return scalar_text
+    scalar_value = resolve(scalar_text)
+    if not isinstance(scalar_value, allowed_types) or (
+        isinstance(scalar_value, bool) and bool not in allowed_types
+    ):
+        raise ValueError(f'"{scalar_text}" is not a valid {tag.rpartition(":")[2]}')
+    return scalar_value
 
 
-def key_text(text: str) -> str:
+def key_text(scalar_text: str) -> str:
     """Convert a plain scalar to a JSON key: `8080` -> "8080", `0x10` -> "16", `on` -> "true".
 
     Raises:
         ValueError: the scalar is null, which cannot be a key.
     """
-    value = resolve(text)
-    match value:
+    scalar_value = resolve(scalar_text)
+    match scalar_value:
         case str():
-            return value
+            return scalar_value
         case bool():
-            return "true" if value else "false"
+            return "true" if scalar_value else "false"
         case None:
             raise ValueError("a key cannot be null")
-        case int() if _integer(text.replace("_", "")) is not None:
-            return str(value)
+        case int() if _parse_integer(scalar_text.replace("_", "")) is not None:
+            return str(scalar_value)
         case _:
-            return _single_precision(float(value))
+            return _single_precision(float(scalar_value))
 
 
 class ScalarCache(dict[str, _Value], Generic[_Value]):
@@ -111,51 +113,62 @@ class ScalarCache(dict[str, _Value], Generic[_Value]):
         super().__init__()
         self._function = function
 
-    def __missing__(self, text: str) -> _Value:
-        value = self._function(text)
+    def __missing__(self, scalar_text: str) -> _Value:
+        scalar_value = self._function(scalar_text)
         if len(self) < self._LIMIT:
-            self[text] = value
-        return value
+            self[scalar_text] = scalar_value
+        return scalar_value
 
 
-def _integer(plain: str) -> int | None:
+def _parse_integer(number_text: str) -> int | None:
     """Parse a 64-bit integer as Go's ParseInt or ParseUint does with base 0. Return None on failure."""
-    match = _INTEGER.fullmatch(plain)
-    if match is None:
+    integer_match = _INTEGER.fullmatch(number_text)
+    if integer_match is None:
         return None
-    sign, *digits = match.groups()
-    if len(plain) > _MAX_INTEGER_LENGTH:
+    sign, *digits = integer_match.groups()
+    if len(number_text) > _MAX_INTEGER_LENGTH:
         return None
-    value = next(int(d, base) for d, base in zip(digits, _BASES, strict=True) if d)
-    value = -value if sign == "-" else value
-    largest = 2**63 if sign else 2**64  # only ParseUint exceeds int64, and it accepts no sign
-    return value if -(2**63) <= value < largest else None
+    scalar_value = next(
+        int(digit_text, base) for digit_text, base in zip(digits, _BASES, strict=True) if digit_text
+    )
+    scalar_value = -scalar_value if sign == "-" else scalar_value
+    upper_bound = 2**63 if sign else 2**64  # only ParseUint exceeds int64, and it accepts no sign
+    return scalar_value if -(2**63) <= scalar_value < upper_bound else None
 
 
-def _json_number(value: float) -> int | float:
+def _json_number(scalar_value: float) -> int | float:
     """Return the float as it would be after a round trip through Go's JSON encoding."""
-    if value.is_integer() and abs(value) < _JSON_EXPONENT:
-        return int(Decimal(repr(value)))  # the shortest decimal text, padded with zeros, as Go prints it
-    return value
+    if scalar_value.is_integer() and abs(scalar_value) < _JSON_EXPONENT:
+        return int(
+            Decimal(repr(scalar_value))
+        )  # the shortest decimal text, padded with zeros, as Go prints it
+    return scalar_value
 
 
-def _single_precision(value: float) -> str:
+def _single_precision(scalar_value: float) -> str:
     """Format a float key as Go does, with `%g` at 32-bit precision."""
-    if math.isnan(value):
+    if math.isnan(scalar_value):
         return ".nan"
-    if math.isinf(value):
-        return ".inf" if value > 0 else "-.inf"
+    if math.isinf(scalar_value):
+        return ".inf" if scalar_value > 0 else "-.inf"
     import ctypes
 
-    single = ctypes.c_float(value).value
-    texts = (f"{single:.{digits}g}" for digits in _FLOAT32_DIGITS)
-    return next((t for t in texts if ctypes.c_float(float(t)).value == single), repr(single))
+    float32_value = ctypes.c_float(scalar_value).value
+    candidate_texts = (f"{float32_value:.{digits}g}" for digits in _FLOAT32_DIGITS)
+    return next(
+        (
+            candidate_text
+            for candidate_text in candidate_texts
+            if ctypes.c_float(float(candidate_text)).value == float32_value
+        ),
+        repr(float32_value),
+    )
 
 
-def _binary(text: str) -> str:
+def _decode_binary(scalar_text: str) -> str:
     import base64
 
     try:
-        return base64.b64decode(text, validate=False).decode(errors="replace")
+        return base64.b64decode(scalar_text, validate=False).decode(errors="replace")
     except ValueError as error:
         raise ValueError(f"!!binary is not valid base64: {error}") from None

@@ -50,17 +50,21 @@ class ManifestSet(Struct, frozen=True):
     skipped_objects: Sequence[SkippedObject] = ()
     raw_input: LoadedObjects | None = None
 
-    def locate_field(self, key: WorkloadKey, field: FieldPath = ()) -> Place | None:
+    def locate_field(self, target_key: WorkloadKey, field_path: FieldPath = ()) -> Place | None:
         """Locate an object's field, or its nearest existing parent. Return None if the object is not here."""
-        index = next(
+        object_index = next(
             (
-                index
-                for index, obj in enumerate(self.objects)
-                if key in (workload_key(obj), user_facing_key(obj))
+                object_index
+                for object_index, manifest_object in enumerate(self.objects)
+                if target_key in (workload_key(manifest_object), user_facing_key(manifest_object))
             ),
             None,
         )
-        return None if index is None or self.raw_input is None else self.raw_input.place_of(index, field)
+        return (
+            None
+            if object_index is None or self.raw_input is None
+            else self.raw_input.place_of(object_index, field_path)
+        )
 
     @property
     def skipped_directories(self) -> Sequence[str]:
@@ -70,22 +74,33 @@ class ManifestSet(Struct, frozen=True):
     @property
     def workload_locations(self) -> Mapping[WorkloadKey, Place]:
         """The source location of each workload and bare pod."""
-        pairs = zip(self.objects, self.source_locations, strict=True)
+        located_objects = zip(self.objects, self.source_locations, strict=True)
         return {
-            user_facing_key(obj): place for obj, place in pairs if isinstance(obj, (Pod, *WORKLOAD_TYPES))
+            user_facing_key(manifest_object): source_location
+            for manifest_object, source_location in located_objects
+            if isinstance(manifest_object, (Pod, *WORKLOAD_TYPES))
         }
 
     @property
     def embedded_templates(self) -> list[TopLevel]:
         """The stand-in objects for the pod templates of custom resources."""
-        return [obj for obj in self.objects if embedded_template_path(obj) is not None]
+        return [
+            manifest_object
+            for manifest_object in self.objects
+            if embedded_template_path(manifest_object) is not None
+        ]
 
     def embedded_template_for(self, pod: Pod) -> TopLevel | None:
         """Return the stand-in for a pod's template, if the pod comes from a custom resource."""
         if (owner := pod.metadata.controller) is None:
             return None
         return next(
-            (t for t in self.embedded_templates if object_key(t) == (pod.namespace, owner.name)), None
+            (
+                embedded_template
+                for embedded_template in self.embedded_templates
+                if object_key(embedded_template) == (pod.namespace, owner.name)
+            ),
+            None,
         )
 
 
@@ -112,44 +127,65 @@ def load_manifests(
     """
     if not paths:
         return ManifestSet()
-    loaded = load(paths, check_fields=True, pod_templates=pod_templates, stdin=stdin, observer=observer)
-    raise_all([*namespace_conflicts(loaded, namespace), *_missing_name_errors(loaded)])
-    indexes = range(len(loaded.objects))
-    objects = tuple(with_generated_names([with_default_namespace(obj, namespace) for obj in loaded.objects]))
-    source_locations = tuple(map(loaded.place_of, indexes))
+    loaded_input = load(paths, check_fields=True, pod_templates=pod_templates, stdin=stdin, observer=observer)
+    raise_all([*namespace_conflicts(loaded_input, namespace), *_missing_name_errors(loaded_input)])
+    object_indexes = range(len(loaded_input.objects))
+    objects = tuple(
+        with_generated_names(
+            [with_default_namespace(manifest_object, namespace) for manifest_object in loaded_input.objects]
+        )
+    )
+    source_locations = tuple(map(loaded_input.place_of, object_indexes))
     return ManifestSet(
-        objects, source_locations, loaded.skipped, loaded.unknown, loaded.skipped_objects, loaded
+        objects,
+        source_locations,
+        loaded_input.skipped,
+        loaded_input.unknown,
+        loaded_input.skipped_objects,
+        loaded_input,
     )
 
 
-def with_referenced_templates(manifest_set: ManifestSet, existing: Sequence[TopLevel]) -> ManifestSet:
+def with_referenced_templates(manifest_set: ManifestSet, cluster_objects: Sequence[TopLevel]) -> ManifestSet:
     """Give each Rollout with a `workloadRef` the template that it names, from the manifests or the cluster.
 
     Raises:
         InputError: The workload was not found.
     """
     objects = list(manifest_set.objects)
-    for index, obj in enumerate(objects):
-        if not isinstance(obj, ReplicaSet) or not (target := obj.metadata.annotations.get(TEMPLATE_FROM)):
+    for object_index, manifest_object in enumerate(objects):
+        if not isinstance(manifest_object, ReplicaSet) or not (
+            template_reference := manifest_object.metadata.annotations.get(TEMPLATE_FROM)
+        ):
             continue
-        kind, _, name = target.partition("/")
-        source = Ownership(chain(existing, objects)).workload(WorkloadKey(kind, obj.namespace, name))
-        if not isinstance(source, Deployment | ReplicaSet):
+        kind, _, name = template_reference.partition("/")
+        template_workload = Ownership(chain(cluster_objects, objects)).workload(
+            WorkloadKey(kind, manifest_object.namespace, name)
+        )
+        if not isinstance(template_workload, Deployment | ReplicaSet):
             raise InputError(
-                f"{target} not found in the manifests or the cluster",
-                place=manifest_set.locate_field(workload_key(obj), embedded_template_path(obj) or ()),
+                f"{template_reference} not found in the manifests or the cluster",
+                place=manifest_set.locate_field(
+                    workload_key(manifest_object), embedded_template_path(manifest_object) or ()
+                ),
                 hint="Pass the Deployment or ReplicaSet that holds the pod template with -f.",
             )
-        spec = replace(obj.spec, template=source.spec.template, selector=source.spec.selector)
-        objects[index] = replace(obj, spec=spec)
+        spec = replace(
+            manifest_object.spec,
+            template=template_workload.spec.template,
+            selector=template_workload.spec.selector,
+        )
+        objects[object_index] = replace(manifest_object, spec=spec)
     return replace(manifest_set, objects=tuple(objects))
 
 
-def _missing_name_errors(loaded: LoadedObjects) -> Iterator[InputError]:
+def _missing_name_errors(loaded_input: LoadedObjects) -> Iterator[InputError]:
     """Yield an error for each unnamed object. An unnamed pod is reported as a result instead."""
-    for index, obj in enumerate(loaded.objects):
-        if not (obj.name or obj.metadata.generate_name or isinstance(obj, Pod)):
+    for object_index, manifest_object in enumerate(loaded_input.objects):
+        if not (
+            manifest_object.name or manifest_object.metadata.generate_name or isinstance(manifest_object, Pod)
+        ):
             yield InputError(
-                f"{obj.kind}: metadata.name: Required value: name or generateName is required",
-                place=loaded.place_of(index),
+                f"{manifest_object.kind}: metadata.name: Required value: name or generateName is required",
+                place=loaded_input.place_of(object_index),
             )

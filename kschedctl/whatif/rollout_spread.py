@@ -62,30 +62,36 @@ def spreads_after_rollout(
     session: Session, tracked_pods: Sequence[TrackedPod], rollouts: Sequence[RolloutResult]
 ) -> list[SpreadAfterRollout]:
     """Return the final state of the spread constraints of completed rollouts."""
-    completed_workloads = {update.workload for update in rollouts if not update.stuck}
+    completed_workloads = {rollout.workload for rollout in rollouts if not rollout.stuck}
     spreads: dict[tuple[WorkloadKey, str], SpreadAfterRollout] = {}
     for tracked_pod in tracked_pods:
-        record = tracked_pod.record
-        if tracked_pod.workload not in completed_workloads or record is None or not tracked_pod.placed:
+        pod_record = tracked_pod.record
+        if tracked_pod.workload not in completed_workloads or pod_record is None or not tracked_pod.placed:
             continue
         completed_workloads.discard(tracked_pod.workload)
-        framework = session.scheduler.framework(record.pod.spec.scheduler_name)
+        framework = session.scheduler.framework(pod_record.pod.spec.scheduler_name)
         if framework is None or not framework.has_plugin(_PLUGIN):
             continue
-        state: tuple[HardConstraintCounts, ...] = (
-            framework.plugin(_PLUGIN).pre_filter(record, session.cluster).state or ()
+        constraint_counts: tuple[HardConstraintCounts, ...] = (
+            framework.plugin(_PLUGIN).pre_filter(pod_record, session.cluster).state or ()
         )
-        for hard_counts in state:
-            counts = tuple(sorted(hard_counts.counts[hard_counts.eligible_domains].tolist(), reverse=True))
+        for hard_counts in constraint_counts:
+            pods_per_domain = tuple(
+                sorted(hard_counts.counts[hard_counts.eligible_domains].tolist(), reverse=True)
+            )
             constraint = hard_counts.constraint
             is_per_revision = any(
                 requirement.key == HASH_LABEL for requirement in constraint.selector.requirements
             )
             spread = SpreadAfterRollout(
-                tracked_pod.workload, constraint.topology_key, constraint.max_skew, counts, is_per_revision
+                tracked_pod.workload,
+                constraint.topology_key,
+                constraint.max_skew,
+                pods_per_domain,
+                is_per_revision,
             )
             if (
-                len(counts) > 1
+                len(pods_per_domain) > 1
                 and hard_counts.self_match
                 and (spread.is_violated or (tracked_pod.workload, constraint.topology_key) not in spreads)
             ):
@@ -96,10 +102,10 @@ def spreads_after_rollout(
 def with_spread_per_revision(objects: Sequence[TopLevel], workloads: Sequence[WorkloadKey]) -> list[TopLevel]:
     """Add `pod-template-hash` to `matchLabelKeys` in the spread constraints of some Deployments."""
     return [
-        _with_hash_match_label_key(obj)
-        if isinstance(obj, Deployment) and workload_key(obj) in workloads
-        else obj
-        for obj in objects
+        _with_hash_match_label_key(api_object)
+        if isinstance(api_object, Deployment) and workload_key(api_object) in workloads
+        else api_object
+        for api_object in objects
     ]
 
 

@@ -76,27 +76,35 @@ class SimulationResult:
     """
 
     def __init__(self, simulator: Simulator, spec: SimulationSpec, base_session: Session) -> None:
-        api_state, loop = simulator.api_state, simulator.loop
+        api_state, scheduling_loop = simulator.api_state, simulator.loop
         self.simulator, self.spec, self._base_session = simulator, spec, base_session
         self.session, self.api_state, self.effects = simulator.session, api_state, spec.model
         self.tasks, self.evictions, self.lost_pods = simulator.tasks, api_state.evictions, api_state.lost_pods
-        self.passes, self.seconds, self.event_log = loop.passes, loop.seconds, loop.events
-        self.group_messages = loop.group_messages
-        workload_controllers = [c for c in simulator.controllers if isinstance(c, WorkloadController)]
+        self.passes, self.seconds, self.event_log = (
+            scheduling_loop.passes,
+            scheduling_loop.seconds,
+            scheduling_loop.events,
+        )
+        self.group_messages = scheduling_loop.group_messages
+        workload_controllers = [
+            simulation_controller
+            for simulation_controller in simulator.controllers
+            if isinstance(simulation_controller, WorkloadController)
+        ]
         self.rollouts = [
             rollout.result() for controller in workload_controllers for rollout in controller.rollouts
         ]
         self.notes = [
             *api_state.notes,
             *simulator.informer.pod_creation.notes,
-            *_batching_notes(loop.hints_taken),
+            *_batching_notes(scheduling_loop.hints_taken),
         ]
-        self.queue_result = loop.queue_result if isinstance(loop, ReplayLoop) else None
+        self.queue_result = scheduling_loop.queue_result if isinstance(scheduling_loop, ReplayLoop) else None
         # A workload's last unscheduled pod stands for those that were only counted.
-        for key, tracked_pod in {
+        for workload_key, tracked_pod in {
             tracked_pod.workload: tracked_pod for tracked_pod in self.tasks if not tracked_pod.placed
         }.items():
-            tracked_pod.extra_copies = api_state.extra_copies.get(key, 0)
+            tracked_pod.extra_copies = api_state.extra_copies.get(workload_key, 0)
 
     @cached_property
     def utilization_before(self) -> Utilization:
@@ -112,7 +120,7 @@ class SimulationResult:
     def pods_in_verdict(self) -> list[TrackedPod]:
         """The tasks that count for the verdict."""
         return (
-            [t for t in self.tasks if t.placed or not t.was_pending]
+            [tracked_pod for tracked_pod in self.tasks if tracked_pod.placed or not tracked_pod.was_pending]
             if self.spec.ignore_pending
             else self.tasks
         )
@@ -172,8 +180,8 @@ def simulate(
         InputError: An object is invalid.
     """
     simulator = start_simulator(base_session, options, spec)
-    inspect = inspector(simulator.session) if inspector else None
-    simulator.reporting = ReportingOptions(inspect, inspect_all, spec.record_events, observer)
+    decision_inspector = inspector(simulator.session) if inspector else None
+    simulator.reporting = ReportingOptions(decision_inspector, inspect_all, spec.record_events, observer)
     simulator.settle()
     simulator.explain()
     return SimulationResult(simulator, spec, base_session)
@@ -213,7 +221,7 @@ def build_api_state(
     """
     api_state = ApiState(objects)
     # A replay is not idle until its end, so it cannot wait for hooks.
-    install_release(api_state, spec.manifests, spec.rollout, phased=spec.replay is None)
+    install_release(api_state, spec.manifests, spec.rollout, runs_in_phases=spec.replay is None)
     for change in spec.changes:
         change.apply(api_state)
     if (
@@ -222,14 +230,20 @@ def build_api_state(
         and spec.replay is None
         and (api_state.deployed or api_state.scaled_workloads)
     ):
-        limit = None if has_hooked_workload(api_state) else max_pods_to_create(api_state.nodes, configuration)
-        api_state.max_equivalent_pods = None if limit is None else max(limit, spec.min_pods_per_workload)
+        pod_creation_limit = (
+            None if has_hooked_workload(api_state) else max_pods_to_create(api_state.nodes, configuration)
+        )
+        api_state.max_equivalent_pods = (
+            None if pod_creation_limit is None else max(pod_creation_limit, spec.min_pods_per_workload)
+        )
     return api_state
 
 
-def settled_session(result: SimulationResult) -> Session:
+def settled_session(simulation_result: SimulationResult) -> Session:
     """Return the cluster at the end of a simulation, as if it were loaded from a snapshot."""
-    return result.session.with_objects(result.simulator.objects(), result.session.scheduler.options)
+    return simulation_result.session.with_objects(
+        simulation_result.simulator.objects(), simulation_result.session.scheduler.options
+    )
 
 
 def _batching_notes(batched_pod_count: int) -> list[str]:

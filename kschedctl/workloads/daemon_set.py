@@ -34,20 +34,20 @@ _HOST_NETWORK_TOLERATIONS = (("network-unavailable", "NoSchedule"),)
 
 
 def expand_daemon_set(
-    owner: DaemonSet, nodes: Iterable[Node], used_names: Container[str] = frozenset()
+    daemon_set: DaemonSet, nodes: Iterable[Node], used_names: Container[str] = frozenset()
 ) -> Expansion:
     """Create a pod for every eligible node, in node order."""
-    template = owner.spec.template
-    spec = daemon_pod_spec(owner)
+    template = daemon_set.spec.template
+    spec = daemon_pod_spec(daemon_set)
     labels = {REVISION_LABEL: template_hash(template)}
-    generation = owner.metadata.annotations.get(GENERATION_ANNOTATION, "")
+    generation = daemon_set.metadata.annotations.get(GENERATION_ANNOTATION, "")
     if generation.isdecimal():
         labels[GENERATION_LABEL] = generation
-    eligible = [node for node in nodes if should_run_on(spec, node)]
-    names = generated_names(f"{owner.name}-", used_names)
+    eligible_nodes = [node for node in nodes if should_run_on(spec, node)]
+    pod_names = generated_names(f"{daemon_set.name}-", used_names)
     pods = (
-        pod_from_template(template, owner, name, labels=labels, spec=pin_to_node(spec, node.name))
-        for node, name in zip(eligible, names, strict=False)
+        pod_from_template(template, daemon_set, name, labels=labels, spec=pin_to_node(spec, node.name))
+        for node, name in zip(eligible_nodes, pod_names, strict=False)
     )
     return Expansion(tuple(pods))
 
@@ -68,26 +68,30 @@ def _matches_node(spec: PodSpec, node: Node) -> bool:
     labels = node.metadata.labels
     if any(labels.get(key) != value for key, value in (spec.node_selector or {}).items()):
         return False
-    required = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
-    return required is None or any(t.matches(labels, node.name) for t in lenient_node_terms(required))
+    required_affinity = (
+        spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
+    )
+    return required_affinity is None or any(
+        t.matches(labels, node.name) for t in lenient_node_terms(required_affinity)
+    )
 
 
-def _tolerates(spec: PodSpec, node: Node, *effects: str) -> bool:
-    taints = (taint for taint in node.spec.taints if taint.effect in effects)
+def _tolerates(spec: PodSpec, node: Node, *taint_effects: str) -> bool:
+    taints = (taint for taint in node.spec.taints if taint.effect in taint_effects)
     return all(is_tolerated(spec.tolerations, taint) for taint in taints)
 
 
-def daemon_pod_spec(owner: DaemonSet) -> PodSpec:
+def daemon_pod_spec(daemon_set: DaemonSet) -> PodSpec:
     """Return a DaemonSet's pod spec with the automatic tolerations, before it is pinned to a node."""
-    spec = owner.spec.template.spec
+    spec = daemon_set.spec.template.spec
     return replace(spec, tolerations=with_daemon_tolerations(spec))
 
 
 def with_daemon_tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
     """Return the spec's tolerations plus those that the DaemonSet controller adds."""
     tolerations = list(spec.tolerations)
-    automatic = _AUTOMATIC_TOLERATIONS + (_HOST_NETWORK_TOLERATIONS if spec.host_network else ())
-    for condition, effect in automatic:
+    automatic_tolerations = _AUTOMATIC_TOLERATIONS + (_HOST_NETWORK_TOLERATIONS if spec.host_network else ())
+    for condition, effect in automatic_tolerations:
         toleration = Toleration(key=f"node.kubernetes.io/{condition}", operator="Exists", effect=effect)
         matching_indexes = [
             i for i, t in enumerate(tolerations) if replace(t, toleration_seconds=None) == toleration
@@ -101,8 +105,8 @@ def with_daemon_tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
 
 def pin_to_node(spec: PodSpec, node: str) -> PodSpec:
     """Pin a spec to a node by replacing its required node affinity with a match on the node name."""
-    field = NodeSelectorRequirement(key=_NODE_NAME, operator="In", values=(node,))
-    selector = NodeSelector(node_selector_terms=(NodeSelectorTerm(match_fields=(field,)),))
+    name_requirement = NodeSelectorRequirement(key=_NODE_NAME, operator="In", values=(node,))
+    selector = NodeSelector(node_selector_terms=(NodeSelectorTerm(match_fields=(name_requirement,)),))
     affinity = spec.affinity or Affinity()
     node_affinity = replace(
         affinity.node_affinity or NodeAffinity(), required_during_scheduling_ignored_during_execution=selector
@@ -113,7 +117,16 @@ def pin_to_node(spec: PodSpec, node: str) -> PodSpec:
 def pinned_node(pod: Pod | AdmittedPod) -> str:
     """Return the node that a DaemonSet pod is pinned to, or an empty string."""
     affinity = pod.spec.affinity
-    required = affinity.node_affinity.required if affinity and affinity.node_affinity else None
-    terms = required.node_selector_terms if required else ()
-    fields = [f for t in terms for f in t.match_fields if f.key == _NODE_NAME and f.operator == "In"]
-    return fields[0].values[0] if len(fields) == 1 and fields[0].values else pod.spec.node_name
+    required_affinity = affinity.node_affinity.required if affinity and affinity.node_affinity else None
+    terms = required_affinity.node_selector_terms if required_affinity else ()
+    name_requirements = [
+        match_field
+        for t in terms
+        for match_field in t.match_fields
+        if match_field.key == _NODE_NAME and match_field.operator == "In"
+    ]
+    return (
+        name_requirements[0].values[0]
+        if len(name_requirements) == 1 and name_requirements[0].values
+        else pod.spec.node_name
+    )

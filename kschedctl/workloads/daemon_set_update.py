@@ -21,22 +21,27 @@ class DaemonUpdateLimits(NamedTuple):
     surge: int
 
 
-def uses_on_delete_strategy(owner: DaemonSet) -> bool:
+def uses_on_delete_strategy(daemon_set: DaemonSet) -> bool:
     """Return whether the update strategy is OnDelete."""
-    strategy = owner.spec.update_strategy
+    strategy = daemon_set.spec.update_strategy
     return strategy is not None and strategy.type == "OnDelete"
 
 
-def update_limits(owner: DaemonSet, desired: int) -> DaemonUpdateLimits:
+def update_limits(daemon_set: DaemonSet, desired_pod_count: int) -> DaemonUpdateLimits:
     """Resolve maxUnavailable (default 1) and maxSurge (default 0). They are never both 0.
 
-    Percentages are relative to `desired`, the number of nodes that should run the pod, and are rounded up.
+    Percentages are relative to `desired_pod_count`, the number of nodes that should run the pod, and are rounded up.
     """
-    strategy = owner.spec.update_strategy
-    rolling = strategy.rolling_update if strategy else None
-    unavailable = 1 if rolling is None or rolling.max_unavailable is None else rolling.max_unavailable
-    surge = 0 if rolling is None or rolling.max_surge is None else rolling.max_surge
+    strategy = daemon_set.spec.update_strategy
+    rolling_update = strategy.rolling_update if strategy else None
+    max_unavailable = (
+        1
+        if rolling_update is None or rolling_update.max_unavailable is None
+        else rolling_update.max_unavailable
+    )
+    max_surge = 0 if rolling_update is None or rolling_update.max_surge is None else rolling_update.max_surge
     limits = DaemonUpdateLimits(
-        scaled_value(unavailable, desired, round_up=True), scaled_value(surge, desired, round_up=True)
+        scaled_value(max_unavailable, desired_pod_count, round_up=True),
+        scaled_value(max_surge, desired_pod_count, round_up=True),
     )
     return limits if any(limits) else DaemonUpdateLimits(1, 0)

@@ -23,9 +23,9 @@ def replica_deletion_order(pods: Iterable[Pod]) -> list[Pod]:
     The criteria, in order: unassigned, earlier phase, not ready, lower deletion cost, more replicas on the
     same node, newer. Time since becoming ready and restart counts are ignored.
     """
-    candidates = list(pods)
-    pods_per_node = Counter(pod.spec.node_name for pod in candidates)
-    newest_first = _newest_first(candidates)
+    candidate_pods = list(pods)
+    pods_per_node = Counter(pod.spec.node_name for pod in candidate_pods)
+    newest_first = _newest_first(candidate_pods)
     return sorted(
         newest_first,
         key=lambda pod: (*_health_rank(pod), _deletion_cost(pod), -pods_per_node[pod.spec.node_name]),
@@ -38,8 +38,8 @@ def job_deletion_order(pods: Iterable[Pod]) -> list[Pod]:
 
 
 def _newest_first(pods: Iterable[Pod]) -> list[Pod]:
-    by_name = sorted(pods, key=lambda pod: pod.name)
-    return sorted(by_name, key=lambda pod: pod.metadata.creation_timestamp or "", reverse=True)
+    name_sorted_pods = sorted(pods, key=lambda pod: pod.name)
+    return sorted(name_sorted_pods, key=lambda pod: pod.metadata.creation_timestamp or "", reverse=True)
 
 
 def _health_rank(pod: Pod) -> tuple[bool, int, bool]:
@@ -47,5 +47,5 @@ def _health_rank(pod: Pod) -> tuple[bool, int, bool]:
 
 
 def _deletion_cost(pod: Pod) -> int:
-    cost = pod.metadata.annotations.get(DELETION_COST, "0")
-    return parse_int(cost, 32) or 0 if _VALID_COST.match(cost) else 0
+    cost_text = pod.metadata.annotations.get(DELETION_COST, "0")
+    return parse_int(cost_text, 32) or 0 if _VALID_COST.match(cost_text) else 0

@@ -18,11 +18,11 @@ def with_generated_names(objects: Sequence[TopLevel]) -> Iterator[TopLevel]:
     for obj in objects:
         used_names[type(obj), obj.namespace].add(obj.name)
     for obj in objects:
-        prefix = obj.metadata.generate_name
-        if obj.name or not prefix or isinstance(obj, Pod):
+        name_prefix = obj.metadata.generate_name
+        if obj.name or not name_prefix or isinstance(obj, Pod):
             yield obj
             continue
-        names = used_names[type(obj), obj.namespace]
-        name = next(generated_names(prefix, names))
-        names.add(name)
-        yield replace(obj, metadata=replace(obj.metadata, name=name))
+        names_in_scope = used_names[type(obj), obj.namespace]
+        generated_name = next(generated_names(name_prefix, names_in_scope))
+        names_in_scope.add(generated_name)
+        yield replace(obj, metadata=replace(obj.metadata, name=generated_name))

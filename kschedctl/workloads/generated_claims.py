@@ -33,17 +33,17 @@ def with_generated_claims(pod: Pod, find: ObjectLookup) -> tuple[Pod, tuple[TopL
         for volume in pod.spec.volumes
         if volume.ephemeral is not None
     ]
-    statuses = list(pod.status.resource_claim_statuses)
-    resolved_names = {status.name for status in statuses}
-    for entry in pod.spec.resource_claims:
-        if entry.resource_claim_template_name is None or entry.name in resolved_names:
+    claim_statuses = list(pod.status.resource_claim_statuses)
+    resolved_names = {status.name for status in claim_statuses}
+    for pod_claim in pod.spec.resource_claims:
+        if pod_claim.resource_claim_template_name is None or pod_claim.name in resolved_names:
             continue
-        template = find(ResourceClaimTemplate, entry.resource_claim_template_name, pod.namespace)
+        template = find(ResourceClaimTemplate, pod_claim.resource_claim_template_name, pod.namespace)
         if template is not None:
-            claim = _resource_claim(pod, entry.name, template)
+            claim = _resource_claim(pod, pod_claim.name, template)
             claims.append(claim)
-            statuses.append(PodResourceClaimStatus(name=entry.name, resource_claim_name=claim.name))
-    status = replace(pod.status, resource_claim_statuses=tuple(statuses))
+            claim_statuses.append(PodResourceClaimStatus(name=pod_claim.name, resource_claim_name=claim.name))
+    status = replace(pod.status, resource_claim_statuses=tuple(claim_statuses))
     return replace(pod, status=status), tuple(claims)
 
 
@@ -51,7 +51,7 @@ def _owner_references(pod: Pod) -> tuple[OwnerReference, ...]:
     return (OwnerReference(api_version="v1", kind="Pod", name=pod.name, uid=pod.uid, controller=True),)
 
 
-def ephemeral_claim(pod: Pod, volume: str, template: dict[str, Any]) -> PersistentVolumeClaim:
+def ephemeral_claim(pod: Pod, volume_name: str, template: dict[str, Any]) -> PersistentVolumeClaim:
     """Create the PVC for a generic ephemeral volume, as the controller does.
 
     Raises:
@@ -61,14 +61,14 @@ def ephemeral_claim(pod: Pod, volume: str, template: dict[str, Any]) -> Persiste
         metadata = msgspec.convert(template.get("metadata") or {}, ObjectMeta)
         spec = msgspec.convert(template.get("spec") or {}, PersistentVolumeClaimSpec)
     except msgspec.ValidationError as error:
-        source = f"the volumeClaimTemplate of volume {volume} in pod {pod.full_name}"
-        raise InputError(f"{source} is invalid: {error}") from error
+        template_description = f"the volumeClaimTemplate of volume {volume_name} in pod {pod.full_name}"
+        raise InputError(f"{template_description} is invalid: {error}") from error
     return PersistentVolumeClaim(
         api_version="v1",
         kind="PersistentVolumeClaim",
         metadata=replace(
             metadata,
-            name=f"{pod.name}-{volume}",
+            name=f"{pod.name}-{volume_name}",
             namespace=pod.namespace,
             owner_references=_owner_references(pod),
         ),
@@ -76,16 +76,16 @@ def ephemeral_claim(pod: Pod, volume: str, template: dict[str, Any]) -> Persiste
     )
 
 
-def _resource_claim(pod: Pod, entry: str, template: ResourceClaimTemplate) -> ResourceClaim:
+def _resource_claim(pod: Pod, pod_claim_name: str, template: ResourceClaimTemplate) -> ResourceClaim:
     template_metadata = template.spec.metadata
     return ResourceClaim(
         api_version="resource.k8s.io/v1",
         kind="ResourceClaim",
         metadata=replace(
             template_metadata,
-            name=next(generated_names(f"{pod.name}-{entry}-")),
+            name=next(generated_names(f"{pod.name}-{pod_claim_name}-")),
             namespace=pod.namespace,
-            annotations={**template_metadata.annotations, POD_CLAIM_ANNOTATION: entry},
+            annotations={**template_metadata.annotations, POD_CLAIM_ANNOTATION: pod_claim_name},
             owner_references=_owner_references(pod),
         ),
         spec=template.spec.spec,

@@ -40,16 +40,21 @@ def replaces_only_failed_pods(job: Job) -> bool:
     return job.spec.pod_replacement_policy == "Failed"
 
 
-def fails_after_evictions(job: Job, count: int) -> bool:
+def fails_after_evictions(job: Job, eviction_count: int) -> bool:
     """Return whether evicting some pods fails a Job. An unset limit is ignored, as older snapshots lack it."""
     spec = job.spec
     for rule in spec.pod_failure_policy.rules if spec.pod_failure_policy else ():
-        if any(c.type == "DisruptionTarget" and c.status in ("", "True") for c in rule.on_pod_conditions):
+        if any(
+            condition_pattern.type == "DisruptionTarget" and condition_pattern.status in ("", "True")
+            for condition_pattern in rule.on_pod_conditions
+        ):
             if rule.action != "Count":
                 return rule.action != "Ignore"
             break
-    exceeded = spec.backoff_limit is not None and job.status.failed + count > spec.backoff_limit
-    return exceeded or spec.backoff_limit_per_index == 0
+    exceeds_backoff = (
+        spec.backoff_limit is not None and job.status.failed + eviction_count > spec.backoff_limit
+    )
+    return exceeds_backoff or spec.backoff_limit_per_index == 0
 
 
 def expand_job(job: Job, used_names: Container[str] = frozenset(), max_pods: int | None = None) -> Expansion:
@@ -62,24 +67,27 @@ def expand_job(job: Job, used_names: Container[str] = frozenset(), max_pods: int
     labels = dict.fromkeys(_NAME_LABELS, job.name)
     if not job.spec.manual_selector:
         labels |= dict.fromkeys(_UID_LABELS, object_uid(job))
-    count, omitted_count = split_pod_count(concurrent_pods(job), max_pods, job)
+    pod_count, omitted_count = split_pod_count(concurrent_pods(job), max_pods, job)
     if job.spec.completion_mode == "Indexed":
-        pods = tuple(_indexed_pod(job, index, labels) for index in _first_pending_indexes(job, count))
+        pods = tuple(
+            _indexed_pod(job, completion_index, labels)
+            for completion_index in _first_pending_indexes(job, pod_count)
+        )
         return Expansion(pods, counted=omitted_count)
-    names = islice(generated_names(f"{job.name}-", used_names), count)
-    pods = tuple(pod_from_template(job.spec.template, job, name, labels=labels) for name in names)
+    pod_names = islice(generated_names(f"{job.name}-", used_names), pod_count)
+    pods = tuple(pod_from_template(job.spec.template, job, name, labels=labels) for name in pod_names)
     return Expansion(pods, counted=omitted_count)
 
 
 def concurrent_pods(job: Job) -> int:
     """Return the Job's parallelism, capped by its remaining completions."""
     parallelism = 1 if job.spec.parallelism is None else job.spec.parallelism
-    completions, succeeded = job.spec.completions, job.status.succeeded
+    completions, succeeded_count = job.spec.completions, job.status.succeeded
     if completions is None:
         if job.spec.parallelism is None:
-            return min(1, max(1 - succeeded, 0))
-        return 0 if succeeded else parallelism
-    return max(min(parallelism, completions - succeeded), 0)
+            return min(1, max(1 - succeeded_count, 0))
+        return 0 if succeeded_count else parallelism
+    return max(min(parallelism, completions - succeeded_count), 0)
 
 
 def expand_cron_job(cron_job: CronJob, max_pods: int | None = None) -> Expansion:
@@ -104,38 +112,43 @@ def expand_cron_job(cron_job: CronJob, max_pods: int | None = None) -> Expansion
     return Expansion(expansion.pods, (job,), expansion.counted)
 
 
-def _indexed_pod(job: Job, index: int, labels: dict[str, str]) -> Pod:
-    index_label = {INDEX_KEY: str(index)}
-    prefix = f"{job.name}-{index}-"
-    if len(prefix) > _PREFIX_LIMIT:
-        tail = f"-{index}-"
-        prefix = job.name[: _PREFIX_LIMIT - len(tail)] + tail
-    name = next(generated_names(prefix))
+def _indexed_pod(job: Job, completion_index: int, labels: dict[str, str]) -> Pod:
+    index_label = {INDEX_KEY: str(completion_index)}
+    name_prefix = f"{job.name}-{completion_index}-"
+    if len(name_prefix) > _PREFIX_LIMIT:
+        index_suffix = f"-{completion_index}-"
+        name_prefix = job.name[: _PREFIX_LIMIT - len(index_suffix)] + index_suffix
+    name = next(generated_names(name_prefix))
     spec = job.spec.template.spec
-    spec = replace(spec, hostname=f"{job.name}-{index}")
+    spec = replace(spec, hostname=f"{job.name}-{completion_index}")
     return pod_from_template(
         job.spec.template, job, name, labels={**labels, **index_label}, annotations=index_label, spec=spec
     )
 
 
-def _first_pending_indexes(job: Job, count: int) -> list[int]:
+def _first_pending_indexes(job: Job, pod_count: int) -> list[int]:
     """Return the lowest indexes that have neither succeeded nor permanently failed."""
-    done = [*_parse_intervals(job.status.completed_indexes), *_parse_intervals(job.status.failed_indexes)]
-    return list(islice(_gaps(sorted(done), job.spec.completions or 0), count))
+    finished_intervals = [
+        *_parse_intervals(job.status.completed_indexes),
+        *_parse_intervals(job.status.failed_indexes),
+    ]
+    return list(islice(_gaps(sorted(finished_intervals), job.spec.completions or 0), pod_count))
 
 
-def _gaps(intervals: Iterable[tuple[int, int]], end: int) -> Iterator[int]:
-    """Yield the integers below `end` that are in none of the sorted intervals."""
-    position = 0
-    for first, last in intervals:
-        yield from range(position, min(first, end))
-        position = max(position, last + 1)
-    yield from range(position, end)
+def _gaps(intervals: Iterable[tuple[int, int]], index_limit: int) -> Iterator[int]:
+    """Yield the integers below `index_limit` that are in none of the sorted intervals."""
+    next_index = 0
+    for first_index, last_index in intervals:
+        yield from range(next_index, min(first_index, index_limit))
+        next_index = max(next_index, last_index + 1)
+    yield from range(next_index, index_limit)
 
 
-def _parse_intervals(text: str) -> Iterator[tuple[int, int]]:
+def _parse_intervals(intervals_text: str) -> Iterator[tuple[int, int]]:
     """Parse `0,3-5` into (0, 0), (3, 5). Like the Job controller, skip malformed parts."""
-    for part in text.split(","):
-        match = _INTERVAL.fullmatch(part)
-        if match is not None and (first := int(match[1])) <= (last := int(match[2] or first)):
-            yield first, last
+    for interval_text in intervals_text.split(","):
+        match = _INTERVAL.fullmatch(interval_text)
+        if match is not None and (first_index := int(match[1])) <= (
+            last_index := int(match[2] or first_index)
+        ):
+            yield first_index, last_index

@@ -27,27 +27,31 @@ MAX_ADDED_NODES: Final = 50_000
 """The maximum number of added nodes."""
 
 
-def split_pod_count(desired: int, max_pods: int | None, owner: TopLevel) -> tuple[int, int]:
+def split_pod_count(desired_count: int, max_pods: int | None, owner: TopLevel) -> tuple[int, int]:
     """Split a replica count into pods to generate and pods that are only counted.
 
     Args:
-        desired: The desired number of pods.
+        desired_count: The desired number of pods.
         max_pods: Generate at most `max(most, ONE_BY_ONE)` pods. None generates all.
         owner: The workload, for the error message.
 
     Raises:
         UsageError: More than `MAX_GENERATED_PODS` pods would be generated.
     """
-    generated = desired if max_pods is None else min(desired, max(max_pods, MIN_GENERATED_PODS))
-    if generated > MAX_GENERATED_PODS:
+    generated_count = (
+        desired_count if max_pods is None else min(desired_count, max(max_pods, MIN_GENERATED_PODS))
+    )
+    if generated_count > MAX_GENERATED_PODS:
         kind = KIND_BY_TYPE[type(owner)].kind
-        raise UsageError(f"{kind} {owner.full_name} requests {desired:,} pods; {_LIMIT_MESSAGE}", hint=_HINT)
-    return max(generated, 0), max(desired - generated, 0)
+        raise UsageError(
+            f"{kind} {owner.full_name} requests {desired_count:,} pods; {_LIMIT_MESSAGE}", hint=_HINT
+        )
+    return max(generated_count, 0), max(desired_count - generated_count, 0)
 
 
-def check_generated_pod_count(count: int) -> None:
+def check_generated_pod_count(pod_count: int) -> None:
     """Raise UsageError if all workloads together generate more than `MAX_GENERATED_PODS` pods."""
-    if count > MAX_GENERATED_PODS:
+    if pod_count > MAX_GENERATED_PODS:
         raise UsageError(
             f"the workloads request more than {MAX_GENERATED_PODS:,} pods in total; {_LIMIT_MESSAGE}",
             hint=_HINT,

@@ -28,10 +28,10 @@ def generated_names(prefix: str, taken: Container[str] = frozenset()) -> Iterato
 
     Real suffixes are random. These depend only on the prefix and their position in the sequence.
     """
-    start = zlib.crc32(prefix.encode())
-    base = prefix[:_PREFIX_LIMIT]
+    start_offset = zlib.crc32(prefix.encode())
+    truncated_prefix = prefix[:_PREFIX_LIMIT]
     for attempt in range(_SUFFIX_COUNT):
-        name = base + _suffix((start + attempt * _STRIDE) % _SUFFIX_COUNT)
+        name = truncated_prefix + _suffix((start_offset + attempt * _STRIDE) % _SUFFIX_COUNT)
         if name not in taken:
             yield name
 
@@ -41,13 +41,13 @@ def template_hash(template: PodTemplateSpec) -> str:
     spec = without_manifest(template.spec)
     # Leave out local storage, so that generated names stay the same across releases.
     spec = replace(spec, volumes=tuple(replace(v, empty_dir=None, host_path=None) for v in spec.volumes))
-    digits = str(zlib.crc32(_encode(replace(template, spec=spec))))
-    return "".join(ALPHABET[ord(digit) % len(ALPHABET)] for digit in digits)
+    checksum_digits = str(zlib.crc32(_encode(replace(template, spec=spec))))
+    return "".join(ALPHABET[ord(digit) % len(ALPHABET)] for digit in checksum_digits)
 
 
-def _suffix(number: int) -> str:
-    letters = []
+def _suffix(suffix_number: int) -> str:
+    suffix_letters = []
     for _ in range(_SUFFIX_LENGTH):
-        number, letter = divmod(number, len(ALPHABET))
-        letters.append(ALPHABET[letter])
-    return "".join(letters)
+        suffix_number, alphabet_index = divmod(suffix_number, len(ALPHABET))
+        suffix_letters.append(ALPHABET[alphabet_index])
+    return "".join(suffix_letters)

@@ -28,13 +28,13 @@ class Ownership:
         self._workloads: dict[WorkloadKey, Workload] = {
             workload_key(obj): obj for obj in objects if isinstance(obj, WORKLOAD_TYPES)
         }
-        self._chains: dict[object, tuple[WorkloadKey, ...]] = {}
+        self._owner_chain_cache: dict[object, tuple[WorkloadKey, ...]] = {}
         self.revision = 0
         """Increases whenever a workload changes."""
 
-    def workload(self, key: WorkloadKey) -> Workload | None:
+    def workload(self, owner_key: WorkloadKey) -> Workload | None:
         """Look up a workload by key."""
-        return self._workloads.get(key)
+        return self._workloads.get(owner_key)
 
     def root_owner(self, pod: Pod) -> WorkloadKey:
         """Return the pod's top-level owner, or the pod's own key if it has no controller."""
@@ -43,28 +43,28 @@ class Ownership:
     def owner_chain(self, pod: Pod) -> tuple[WorkloadKey, ...]:
         """Return the pod's controllers, nearest first, or only the pod's own key if it has none."""
         metadata = pod.metadata
-        key = metadata.namespace, metadata.owner_references, metadata.labels.get(HASH_LABEL)
-        if (chain := self._chains.get(key)) is not None:
-            return chain
+        cache_key = metadata.namespace, metadata.owner_references, metadata.labels.get(HASH_LABEL)
+        if (cached_chain := self._owner_chain_cache.get(cache_key)) is not None:
+            return cached_chain
         owner = metadata.controller
         if owner is None:
             return (WorkloadKey("Pod", pod.namespace, pod.name),)
-        links = [WorkloadKey(owner.kind, pod.namespace, owner.name)]
+        owner_keys = [WorkloadKey(owner.kind, pod.namespace, owner.name)]
         for _ in range(8):  # real chains have two or three links, but hand-written input may have a cycle
-            parent = self._parent_owner(links[-1], pod)
-            if parent is None:
+            parent_key = self._parent_owner(owner_keys[-1], pod)
+            if parent_key is None:
                 break
-            links.append(parent)
-        return self._chains.setdefault(key, tuple(links))
+            owner_keys.append(parent_key)
+        return self._owner_chain_cache.setdefault(cache_key, tuple(owner_keys))
 
-    def _parent_owner(self, key: WorkloadKey, pod: Pod) -> WorkloadKey | None:
-        workload = self._workloads.get(key)
+    def _parent_owner(self, owner_key: WorkloadKey, pod: Pod) -> WorkloadKey | None:
+        workload = self._workloads.get(owner_key)
         if workload is not None:
             owner = workload.metadata.controller
-            return None if owner is None else WorkloadKey(owner.kind, key.namespace, owner.name)
+            return None if owner is None else WorkloadKey(owner.kind, owner_key.namespace, owner.name)
         pod_hash = pod.metadata.labels.get(HASH_LABEL)
-        if key.kind == "ReplicaSet" and pod_hash and key.name.endswith(f"-{pod_hash}"):
-            return WorkloadKey("Deployment", key.namespace, key.name.removesuffix(f"-{pod_hash}"))
+        if owner_key.kind == "ReplicaSet" and pod_hash and owner_key.name.endswith(f"-{pod_hash}"):
+            return WorkloadKey("Deployment", owner_key.namespace, owner_key.name.removesuffix(f"-{pod_hash}"))
         return None
 
     def scale_owner(self, pod: Pod) -> WorkloadKey:
@@ -73,7 +73,7 @@ class Ownership:
         This is the nearest known owner, skipping a Deployment's ReplicaSet. If none is known, it is the root.
         """
         chain = self.owner_chain(pod)
-        loaded_owners = [key for key in chain if key in self._workloads]
+        loaded_owners = [owner_key for owner_key in chain if owner_key in self._workloads]
         if len(loaded_owners) > 1 and (loaded_owners[0].kind, loaded_owners[1].kind) == (
             "ReplicaSet",
             "Deployment",
@@ -84,13 +84,13 @@ class Ownership:
     def put(self, workload: Workload) -> None:
         """Add or update a workload."""
         self._workloads[workload_key(workload)] = workload
-        self._chains.clear()
+        self._owner_chain_cache.clear()
         self.revision += 1
 
     def remove(self, workload: Workload) -> None:
         """Remove a workload."""
         self._workloads.pop(workload_key(workload), None)
-        self._chains.clear()
+        self._owner_chain_cache.clear()
         self.revision += 1
 
 
@@ -102,40 +102,40 @@ class PodsByWorkload:
 
     def __init__(self, ownership: Ownership, pods: Iterable[Pod]) -> None:
         self._ownership = ownership
-        self._owned: dict[WorkloadKey, dict[str, Pod]] = defaultdict(dict)
-        self._orphans: dict[str, dict[str, Pod]] = defaultdict(dict)
+        self._pods_by_owner: dict[WorkloadKey, dict[str, Pod]] = defaultdict(dict)
+        self._orphans_by_namespace: dict[str, dict[str, Pod]] = defaultdict(dict)
         for _, replicas in groupby(pods, _OWNERS_AND_LABELS):
-            by_name = {pod.metadata.name: pod for pod in replicas}
-            for bucket in self._buckets(next(iter(by_name.values()))):
-                bucket.update(by_name)
+            pod_by_name = {pod.metadata.name: pod for pod in replicas}
+            for pod_bucket in self._pod_buckets(next(iter(pod_by_name.values()))):
+                pod_bucket.update(pod_by_name)
 
     def put(self, pod: Pod) -> None:
         """Add or update a pod."""
-        for bucket in self._buckets(pod):
-            bucket[pod.metadata.name] = pod
+        for pod_bucket in self._pod_buckets(pod):
+            pod_bucket[pod.metadata.name] = pod
 
     def remove(self, pod: Pod) -> None:
         """Remove a pod."""
-        for bucket in self._buckets(pod):
-            bucket.pop(pod.metadata.name, None)
+        for pod_bucket in self._pod_buckets(pod):
+            pod_bucket.pop(pod.metadata.name, None)
 
     def pods_for(self, workload: Workload) -> list[Pod]:
         """Return the pods that a workload owns and the orphans that it selects, sorted by name."""
-        pods = list(self._owned[workload_key(workload)].values())
+        pods = list(self._pods_by_owner[workload_key(workload)].values())
         selector = workload_selector(workload)
         if selector is not None:
-            orphans = self._orphans[workload.namespace].values()
-            pods += [pod for pod in orphans if selector.matches(pod.metadata.labels)]
+            orphan_pods = self._orphans_by_namespace[workload.namespace].values()
+            pods += [pod for pod in orphan_pods if selector.matches(pod.metadata.labels)]
         return sorted(pods, key=lambda pod: pod.name)
 
-    def pods_owned_by(self, key: WorkloadKey) -> list[Pod]:
-        """Return the pods that have `key` in their owner chain, sorted by name."""
-        return sorted(self._owned.get(key, {}).values(), key=lambda pod: pod.name)
+    def pods_owned_by(self, owner_key: WorkloadKey) -> list[Pod]:
+        """Return the pods that have `owner_key` in their owner chain, sorted by name."""
+        return sorted(self._pods_by_owner.get(owner_key, {}).values(), key=lambda pod: pod.name)
 
-    def _buckets(self, pod: Pod) -> list[dict[str, Pod]]:
+    def _pod_buckets(self, pod: Pod) -> list[dict[str, Pod]]:
         if pod.metadata.controller is None:
-            return [self._orphans[pod.namespace]]
-        return [self._owned[key] for key in self._ownership.owner_chain(pod)]
+            return [self._orphans_by_namespace[pod.namespace]]
+        return [self._pods_by_owner[owner_key] for owner_key in self._ownership.owner_chain(pod)]
 
 
 def would_adopt(workload: Workload, pod: Pod) -> bool:
@@ -153,11 +153,11 @@ def workload_selector(workload: Workload) -> Selector | None:
             return None
         case ReplicationController():
             labels = workload.spec.selector or workload.spec.template.metadata.labels
-            raw: LabelSelector | None = LabelSelector(match_labels=labels)
+            raw_selector: LabelSelector | None = LabelSelector(match_labels=labels)
         case _:
-            raw = workload.spec.selector
+            raw_selector = workload.spec.selector
     try:
-        selector = parse_label_selector(raw)
+        selector = parse_label_selector(raw_selector)
     except SelectorError:
         return None
     return None if selector.matches_nothing or selector.matches_everything else selector

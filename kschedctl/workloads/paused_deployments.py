@@ -18,8 +18,10 @@ def is_paused(workload: Workload) -> bool:
 
 def with_effective_template(deployment: Deployment, replica_sets: Iterable[ReplicaSet]) -> Deployment:
     """Return the Deployment with its effective template: if paused, that of its largest ReplicaSet."""
-    owned = [replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)]
-    if not is_paused(deployment) or not owned:
+    owned_replica_sets = [
+        replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)
+    ]
+    if not is_paused(deployment) or not owned_replica_sets:
         return deployment
-    biggest = max(owned, key=lambda replica_set: replica_count(replica_set) or 0)
-    return replace(deployment, spec=replace(deployment.spec, template=biggest.spec.template))
+    largest_replica_set = max(owned_replica_sets, key=lambda replica_set: replica_count(replica_set) or 0)
+    return replace(deployment, spec=replace(deployment.spec, template=largest_replica_set.spec.template))

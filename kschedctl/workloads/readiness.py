@@ -12,4 +12,4 @@ def is_ready(pod: Pod) -> bool:
     """
     if pod.is_terminating or pod.status.phase not in ("", "Running"):
         return False
-    return all(c.status == "True" for c in pod.status.conditions if c.type == "Ready")
+    return all(condition.status == "True" for condition in pod.status.conditions if condition.type == "Ready")

@@ -30,35 +30,35 @@ class ObjectLookup(Protocol):
         """Return one object, or None."""
 
 
-def is_replaced_after_termination(pod: Pod, find: ObjectLookup) -> bool:
+def is_replaced_after_termination(pod: Pod, find_object: ObjectLookup) -> bool:
     """Return whether the replacement is created only after the pod has terminated.
 
     A StatefulSet waits because it reuses the name. A Job waits if its podReplacementPolicy is Failed.
     """
     owner = pod.metadata.controller
     if owner is not None and owner.kind == "Job":
-        job = find(Job, owner.name, pod.namespace)
+        job = find_object(Job, owner.name, pod.namespace)
         return job is not None and replaces_only_failed_pods(job)
     if owner is None or owner.kind != "StatefulSet":
         return False
-    stateful_set = find(StatefulSet, owner.name, pod.namespace)
+    stateful_set = find_object(StatefulSet, owner.name, pod.namespace)
     return stateful_set is None or pod_ordinal(pod.name) in desired_ordinals(stateful_set)
 
 
-def template_node_name(pod: Pod, find: ObjectLookup) -> str:
+def template_node_name(pod: Pod, find_object: ObjectLookup) -> str:
     """Return the `nodeName` in the controller's template, which pins the replacement, or an empty string."""
-    template = controller_template_spec(pod, find)
+    template = controller_template_spec(pod, find_object)
     return "" if template is None else template.node_name
 
 
-def controller_template_spec(pod: Pod, find: ObjectLookup) -> PodSpec | None:
+def controller_template_spec(pod: Pod, find_object: ObjectLookup) -> PodSpec | None:
     """Return the spec in the template of a pod's controller. Return None for a DaemonSet or an unknown owner."""
     owner = pod.metadata.controller
     kind = None if owner is None else _CONTROLLERS.get(owner.kind)
     if owner is None or kind is None:
         return None
-    controller: _Controller | None = find(kind, owner.name, pod.namespace)
+    controller: _Controller | None = find_object(kind, owner.name, pod.namespace)
     if controller is None and kind is ReplicaSet:
         pod_hash = pod.metadata.labels.get(HASH_LABEL, "")
-        controller = find(Deployment, owner.name.removesuffix(f"-{pod_hash}"), pod.namespace)
+        controller = find_object(Deployment, owner.name.removesuffix(f"-{pod_hash}"), pod.namespace)
     return None if controller is None else controller.spec.template.spec

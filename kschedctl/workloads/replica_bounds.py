@@ -49,37 +49,41 @@ class ReplicaBounds(Struct, frozen=True):
         return not self.paused and (replicas > 0 or self.scales_from_zero)
 
     def __str__(self) -> str:
-        default = ", KEDA's default maximum" if self.has_default_maximum else ""
-        return f"{workload_key(self.source)} ({self.minimum} to {self.maximum}{default})"
+        default_note = ", KEDA's default maximum" if self.has_default_maximum else ""
+        return f"{workload_key(self.source)} ({self.minimum} to {self.maximum}{default_note})"
 
 
 def scale_target_key(autoscaler: Autoscaler) -> WorkloadKey:
     """Return the workload that an autoscaler scales."""
-    reference = autoscaler.spec.scale_target_ref
-    return WorkloadKey(reference.kind or "Deployment", autoscaler.namespace, reference.name)
+    scale_target_ref = autoscaler.spec.scale_target_ref
+    return WorkloadKey(scale_target_ref.kind or "Deployment", autoscaler.namespace, scale_target_ref.name)
 
 
 def bounds_by_target(autoscalers: Iterable[Autoscaler]) -> dict[WorkloadKey, ReplicaBounds]:
     """Return one range per workload. A ScaledObject overrides its generated HPA; otherwise the highest wins."""
-    ranked = sorted(
+    ranked_bounds = sorted(
         map(_replica_bounds, autoscalers),
         key=lambda b: (isinstance(b.source, ScaledObject), b.minimum, b.maximum),
     )
-    return dict(sorted({scale_target_key(bounds.source): bounds for bounds in ranked}.items()))
+    return dict(sorted({scale_target_key(bounds.source): bounds for bounds in ranked_bounds}.items()))
 
 
-def _replica_bounds(source: Autoscaler) -> ReplicaBounds:
-    if isinstance(source, HorizontalPodAutoscaler):
-        owner, minimum = source.metadata.controller, source.spec.min_replicas
-        from_zero = minimum == 0 or (owner is not None and owner.kind == "ScaledObject")
+def _replica_bounds(autoscaler: Autoscaler) -> ReplicaBounds:
+    if isinstance(autoscaler, HorizontalPodAutoscaler):
+        owner, min_replicas = autoscaler.metadata.controller, autoscaler.spec.min_replicas
+        scales_from_zero = min_replicas == 0 or (owner is not None and owner.kind == "ScaledObject")
         return ReplicaBounds(
-            source, minimum, source.spec.max_replicas, stays_at_zero=True, scales_from_zero=from_zero
+            autoscaler,
+            min_replicas,
+            autoscaler.spec.max_replicas,
+            stays_at_zero=True,
+            scales_from_zero=scales_from_zero,
         )
-    spec, annotations = source.spec, source.metadata.annotations
-    if (fixed := annotations.get(KEDA_PAUSED_REPLICAS, "")).isdecimal():
-        return ReplicaBounds(source, int(fixed), int(fixed))
+    spec, annotations = autoscaler.spec, autoscaler.metadata.annotations
+    if (paused_replicas := annotations.get(KEDA_PAUSED_REPLICAS, "")).isdecimal():
+        return ReplicaBounds(autoscaler, int(paused_replicas), int(paused_replicas))
     return ReplicaBounds(
-        source,
+        autoscaler,
         spec.min_replica_count,
         spec.maximum,
         stays_at_zero=spec.idle_replica_count == 0,

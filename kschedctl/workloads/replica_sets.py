@@ -33,7 +33,7 @@ _GRACE_SECONDS = 30
 
 def expand_replicas(
     owner: ReplicaSet | ReplicationController,
-    count: int | None = None,
+    desired_count: int | None = None,
     used_names: Container[str] = frozenset(),
     max_pods: int | None = None,
 ) -> Expansion:
@@ -41,23 +41,24 @@ def expand_replicas(
 
     Args:
         owner: The workload.
-        count: The number of pods, or None for `spec.replicas`.
+        desired_count: The number of pods, or None for `spec.replicas`.
         used_names: Pod names already used in the namespace.
         max_pods: See `split_pod_count`.
     """
     generated_count, omitted_count = split_pod_count(
-        (replica_count(owner) or 0) if count is None else count, max_pods, owner
+        (replica_count(owner) or 0) if desired_count is None else desired_count, max_pods, owner
     )
-    names = islice(generated_names(f"{owner.name}-", used_names), generated_count)
+    pod_names = islice(generated_names(f"{owner.name}-", used_names), generated_count)
     return Expansion(
-        tuple(pod_from_template(owner.spec.template, owner, name) for name in names), counted=omitted_count
+        tuple(pod_from_template(owner.spec.template, owner, name) for name in pod_names),
+        counted=omitted_count,
     )
 
 
 def expand_deployment(
     deployment: Deployment,
     replica_sets: Iterable[ReplicaSet] = (),
-    count: int | None = None,
+    desired_count: int | None = None,
     used_names: Container[str] = frozenset(),
     max_pods: int | None = None,
 ) -> Expansion:
@@ -66,12 +67,12 @@ def expand_deployment(
     Args:
         deployment: The workload.
         replica_sets: The cluster's ReplicaSets. One with the same owner and template is reused.
-        count: The number of pods, or None for `spec.replicas`.
+        desired_count: The number of pods, or None for `spec.replicas`.
         used_names: Pod names already used in the namespace.
         max_pods: See `split_pod_count`.
     """
     generated_count, omitted_count = split_pod_count(
-        (replica_count(deployment) or 0) if count is None else count, max_pods, deployment
+        (replica_count(deployment) or 0) if desired_count is None else desired_count, max_pods, deployment
     )
     replica_set = current_replica_set(deployment, replica_sets)
     pods = expand_replicas(replica_set, generated_count, used_names).pods
@@ -80,9 +81,11 @@ def expand_deployment(
 
 def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSet] = ()) -> ReplicaSet:
     """Find or create the ReplicaSet for a Deployment's current template."""
-    owned = [replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)]
+    owned_replica_sets = [
+        replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)
+    ]
     # Revisions that differ only in ignored fields look identical. The current one has the replicas.
-    for replica_set in sorted(owned, key=lambda replica_set: replica_set.spec.replicas == 0):
+    for replica_set in sorted(owned_replica_sets, key=lambda replica_set: replica_set.spec.replicas == 0):
         if is_same_template(deployment.spec.template, replica_set.spec.template):
             # Annotations may differ even so, and they control sidecar injection.
             metadata = replace(
@@ -116,42 +119,47 @@ def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSe
 
 
 def with_rollback_template(
-    live: Deployment, template: PodTemplateSpec, replica_sets: Iterable[ReplicaSet]
+    live_deployment: Deployment, template: PodTemplateSpec, replica_sets: Iterable[ReplicaSet]
 ) -> Deployment:
     """Give a Deployment the template of the earlier, still scaled-up ReplicaSet that `template` returns to, if any."""
-    active = [
+    active_replica_sets = [
         replica_set
         for replica_set in replica_sets
-        if replica_set.spec.replicas != 0 and is_owned_by_deployment(replica_set, live)
+        if replica_set.spec.replicas != 0 and is_owned_by_deployment(replica_set, live_deployment)
     ]
-    for replica_set in active if len(active) > 1 else ():
+    for replica_set in active_replica_sets if len(active_replica_sets) > 1 else ():
         earlier_template = replica_set.spec.template
         # ReplicaSets have no digest, so one that looks like the live template is no evidence of a rollback.
         if is_same_template(template, earlier_template) and _comparable_template(
             earlier_template
-        ) != _comparable_template(live.spec.template):
-            return replace(live, spec=replace(live.spec, template=earlier_template))
-    return live
+        ) != _comparable_template(live_deployment.spec.template):
+            return replace(live_deployment, spec=replace(live_deployment.spec, template=earlier_template))
+    return live_deployment
 
 
-def is_same_template(template: PodTemplateSpec, other: PodTemplateSpec) -> bool:
+def is_same_template(template: PodTemplateSpec, other_template: PodTemplateSpec) -> bool:
     """Return whether two pod templates are equal, as far as the input shows."""
-    return not template_changed(other, template)
+    return not template_changed(other_template, template)
 
 
-def template_changed(old: PodTemplateSpec, new: PodTemplateSpec) -> bool | None:
+def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpec) -> bool | None:
     """Return whether a template changed, or None if only fields that the input lacks can differ."""
-    if [c.image for c in old.spec.containers] != [c.image for c in new.spec.containers]:
+    if [container.image for container in old_template.spec.containers] != [
+        container.image for container in new_template.spec.containers
+    ]:
         return True  # the usual change, and cheap to see
-    if new.kschedctl_digest == CHANGED_DIGEST or _comparable_template(old) != _comparable_template(new):
+    if new_template.kschedctl_digest == CHANGED_DIGEST or _comparable_template(
+        old_template
+    ) != _comparable_template(new_template):
         return True
-    before, after = _digest(old), _digest(new)
-    if before and after and UNKNOWN_DIGEST not in (before, after):
-        return before != after
+    old_digest, new_digest = _template_digest(old_template), _template_digest(new_template)
+    if old_digest and new_digest and UNKNOWN_DIGEST not in (old_digest, new_digest):
+        return old_digest != new_digest
     # A snapshot drops most annotations, so only those on both sides can be compared.
-    annotations = new.metadata.annotations
+    annotations = new_template.metadata.annotations
     return (
-        any(annotations.get(key, value) != value for key, value in old.metadata.annotations.items()) or None
+        any(annotations.get(key, value) != value for key, value in old_template.metadata.annotations.items())
+        or None
     )
 
 
@@ -163,7 +171,7 @@ def with_changed_template(
     return replace(workload, spec=replace(workload.spec, template=template))
 
 
-def _digest(template: PodTemplateSpec) -> str:
+def _template_digest(template: PodTemplateSpec) -> str:
     spec = template.spec
     return template.kschedctl_digest or (
         compute_digest(spec.written) if isinstance(spec, ManifestPodSpec) else ""
@@ -188,6 +196,8 @@ def _comparable_template(template: PodTemplateSpec) -> tuple[dict[str, str], obj
     spec = default_pod_spec(reduce_object(Pod(spec=without_manifest(template.spec))).spec)
     # The digest covers local storage, which older snapshots lack.
     spec = replace(spec, volumes=tuple(volume for volume in spec.volumes if volume.has_source))
-    grace = spec.termination_grace_period_seconds
-    spec = replace(spec, termination_grace_period_seconds=_GRACE_SECONDS if grace is None else grace)
+    grace_seconds = spec.termination_grace_period_seconds
+    spec = replace(
+        spec, termination_grace_period_seconds=_GRACE_SECONDS if grace_seconds is None else grace_seconds
+    )
     return labels, canonical_spec(spec)

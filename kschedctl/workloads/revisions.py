@@ -27,60 +27,72 @@ def outdated_pods(
     pods: list[Pod] = []
     match workload:
         case Deployment() if not is_paused(workload) and (
-            old_names := _old_replica_sets(workload, replica_sets)
+            old_replica_set_names := _old_replica_sets(workload, replica_sets)
         ):
             pods = [
-                p for p in get_pods(workload) if (owner := p.metadata.controller) and owner.name in old_names
+                p
+                for p in get_pods(workload)
+                if (owner := p.metadata.controller) and owner.name in old_replica_set_names
             ]
-        case StatefulSet() if latest := workload.status.update_revision:
+        case StatefulSet() if latest_revision := workload.status.update_revision:
             pods = [
                 pod
-                for pod in _pods_not_at_revision(get_pods(workload), latest)
+                for pod in _pods_not_at_revision(get_pods(workload), latest_revision)
                 if (ordinal := pod_ordinal(pod.name)) in desired_ordinals(workload)
                 and is_deleted_by_update(workload, ordinal)
             ]
         case DaemonSet() if not uses_on_delete_strategy(workload):
-            newest = max(owned_pods := get_pods(workload), key=_generation, default=None)
-            if newest is not None and _generation(newest):
-                pods = _pods_not_at_revision(owned_pods, newest.metadata.labels.get(REVISION_LABEL, ""))
+            newest_pod = max(owned_pods := get_pods(workload), key=_generation, default=None)
+            if newest_pod is not None and _generation(newest_pod):
+                pods = _pods_not_at_revision(owned_pods, newest_pod.metadata.labels.get(REVISION_LABEL, ""))
     return [pod for pod in pods if not pod.is_terminating]
 
 
 def remaining_rollout(
-    workload: Workload, pods: Sequence[Pod], outdated: Sequence[Pod], desired: Sequence[Pod]
+    workload: Workload, pods: Sequence[Pod], old_revision_pods: Sequence[Pod], desired_pods: Sequence[Pod]
 ) -> tuple[Sequence[Pod], Sequence[Pod]]:
-    """Return the `desired` pods that have yet to be created, and the existing `pods` that cover the others."""
-    names = {pod.name for pod in outdated}
-    updated = [pod for pod in pods if pod.name not in names and not pod.is_terminating]
-    if not updated or isinstance(workload, Deployment):
-        return desired[len(updated) :], replica_deletion_order(updated)[::-1][: len(desired)]
+    """Return the `desired_pods` pods that have yet to be created, and the existing `pods` that cover the others."""
+    outdated_names = {pod.name for pod in old_revision_pods}
+    updated_pods = [pod for pod in pods if pod.name not in outdated_names and not pod.is_terminating]
+    if not updated_pods or isinstance(workload, Deployment):
+        return desired_pods[len(updated_pods) :], replica_deletion_order(updated_pods)[::-1][
+            : len(desired_pods)
+        ]
     slot_key: Callable[[Pod], str] = pinned_node if isinstance(workload, DaemonSet) else lambda pod: pod.name
-    filled_slots = set(map(slot_key, updated)) & set(map(slot_key, desired))
-    return [p for p in desired if slot_key(p) not in filled_slots], [
-        p for p in updated if slot_key(p) in filled_slots
+    filled_slots = set(map(slot_key, updated_pods)) & set(map(slot_key, desired_pods))
+    return [p for p in desired_pods if slot_key(p) not in filled_slots], [
+        p for p in updated_pods if slot_key(p) in filled_slots
     ]
 
 
 def _old_replica_sets(deployment: Deployment, replica_sets: Sequence[ReplicaSet]) -> set[str]:
     """Name the ReplicaSets that are being scaled down. Among equivalent templates, the newest is current."""
-    owned = [replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)]
-    active = {replica_set.name for replica_set in owned if replica_set.spec.replicas != 0}
-    owned.sort(
-        key=lambda replica_set: (replica_set.name in active, replica_set.metadata.creation_timestamp or ""),
+    owned_replica_sets = [
+        replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)
+    ]
+    active_set_names = {
+        replica_set.name for replica_set in owned_replica_sets if replica_set.spec.replicas != 0
+    }
+    owned_replica_sets.sort(
+        key=lambda replica_set: (
+            replica_set.name in active_set_names,
+            replica_set.metadata.creation_timestamp or "",
+        ),
         reverse=True,
     )
-    for replica_set in owned if len(owned) > 1 else ():
+    for replica_set in owned_replica_sets if len(owned_replica_sets) > 1 else ():
         if is_same_template(deployment.spec.template, replica_set.spec.template):
-            return active - {replica_set.name}
+            return active_set_names - {replica_set.name}
     return set()
 
 
-def _pods_not_at_revision(pods: Sequence[Pod], latest: str) -> list[Pod]:
+def _pods_not_at_revision(pods: Sequence[Pod], latest_revision: str) -> list[Pod]:
     """Skip simulated pods, which have no creation time. Their revision labels differ from the real ones."""
     return [
         pod
         for pod in pods
-        if pod.metadata.creation_timestamp and pod.metadata.labels.get(REVISION_LABEL, latest) != latest
+        if pod.metadata.creation_timestamp
+        and pod.metadata.labels.get(REVISION_LABEL, latest_revision) != latest_revision
     ]
 
 

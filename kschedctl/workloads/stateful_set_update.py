@@ -10,30 +10,32 @@ from kschedctl.workloads.stateful_set import desired_ordinals, expand_stateful_s
 from kschedctl.workloads.workload import Expansion
 
 
-def uses_on_delete_strategy(owner: StatefulSet) -> bool:
+def uses_on_delete_strategy(stateful_set: StatefulSet) -> bool:
     """Return whether the update strategy is OnDelete."""
-    strategy = owner.spec.update_strategy
+    strategy = stateful_set.spec.update_strategy
     return strategy is not None and strategy.type == "OnDelete"
 
 
-def update_partition(owner: StatefulSet) -> int:
+def update_partition(stateful_set: StatefulSet) -> int:
     """Return how many of the lowest replicas a rolling update leaves at the old revision (0 for OnDelete)."""
-    strategy = owner.spec.update_strategy
-    if strategy is None or strategy.rolling_update is None or uses_on_delete_strategy(owner):
+    strategy = stateful_set.spec.update_strategy
+    if strategy is None or strategy.rolling_update is None or uses_on_delete_strategy(stateful_set):
         return 0
     return strategy.rolling_update.partition or 0
 
 
-def is_deleted_by_update(owner: StatefulSet, ordinal: int) -> bool:
+def is_deleted_by_update(stateful_set: StatefulSet, ordinal: int) -> bool:
     """Return whether an update deletes this replica, either to replace it or to scale down."""
-    ordinals = desired_ordinals(owner)
+    ordinals = desired_ordinals(stateful_set)
     if ordinal not in ordinals:
         return True
-    return not uses_on_delete_strategy(owner) and ordinal >= ordinals.start + update_partition(owner)
+    return not uses_on_delete_strategy(stateful_set) and ordinal >= ordinals.start + update_partition(
+        stateful_set
+    )
 
 
 def replicas_created_by_update(
-    owner: StatefulSet, previous: StatefulSet, existing_ordinals: Collection[int]
+    stateful_set: StatefulSet, previous_stateful_set: StatefulSet, existing_ordinals: Collection[int]
 ) -> Expansion:
     """Return the replicas that an update creates, in ordinal order, and their PVCs.
 
@@ -41,21 +43,26 @@ def replicas_created_by_update(
     missing ones from the new template.
 
     Args:
-        owner: The updated StatefulSet.
-        previous: The StatefulSet before the update.
+        stateful_set: The updated StatefulSet.
+        previous_stateful_set: The StatefulSet before the update.
         existing_ordinals: The ordinals of the existing replicas.
 
     Raises:
         UsageError: Too many pods would be generated.
     """
-    ordinals = desired_ordinals(owner)
-    split_pod_count(ordinals.stop - ordinals.start, None, owner)
-    partition = ordinals.start + update_partition(owner)
+    ordinals = desired_ordinals(stateful_set)
+    split_pod_count(ordinals.stop - ordinals.start, None, stateful_set)
+    partition = ordinals.start + update_partition(stateful_set)
     old_ordinals = [i for i in ordinals if i < partition and i not in existing_ordinals]
     new_ordinals = [
         i
         for i in ordinals
-        if is_deleted_by_update(owner, i) or (i >= partition and i not in existing_ordinals)
+        if is_deleted_by_update(stateful_set, i) or (i >= partition and i not in existing_ordinals)
     ]
-    from_old, from_new = expand_stateful_set(previous, old_ordinals), expand_stateful_set(owner, new_ordinals)
-    return Expansion((*from_old.pods, *from_new.pods), (*from_old.others, *from_new.others))
+    old_expansion, new_expansion = (
+        expand_stateful_set(previous_stateful_set, old_ordinals),
+        expand_stateful_set(stateful_set, new_ordinals),
+    )
+    return Expansion(
+        (*old_expansion.pods, *new_expansion.pods), (*old_expansion.others, *new_expansion.others)
+    )

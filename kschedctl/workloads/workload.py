@@ -37,8 +37,8 @@ class WorkloadKey(NamedTuple):
 
     def __str__(self) -> str:
         """Format as `Kind/name`, prefixed with the namespace unless it is `default` or empty."""
-        plain = f"{self.kind}/{self.name}"
-        return plain if self.namespace in ("default", "") else f"{self.namespace}/{plain}"
+        kind_and_name = f"{self.kind}/{self.name}"
+        return kind_and_name if self.namespace in ("default", "") else f"{self.namespace}/{kind_and_name}"
 
 
 class Expansion(Struct, frozen=True):

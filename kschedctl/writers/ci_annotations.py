@@ -20,11 +20,11 @@ def finding_annotation(
 
     Annotations need a real file, so a finding in stdin or kustomize output is attached to its expectation or scenario.
     """
-    source = finding.source or owner.source
-    if source.file == _STDIN_NAME or (source.file or "").startswith(KUSTOMIZE_PREFIX):
-        return owner.source, f"{finding.message}, at {source_location_text(source)}"
-    template = f" ({source.template})" if source.template else ""
-    return source, finding.message + template
+    source_location = finding.source or owner.source
+    if source_location.file == _STDIN_NAME or (source_location.file or "").startswith(KUSTOMIZE_PREFIX):
+        return owner.source, f"{finding.message}, at {source_location_text(source_location)}"
+    template_suffix = f" ({source_location.template})" if source_location.template else ""
+    return source_location, finding.message + template_suffix
 
 
 def advice_text(scenario: ScenarioResult) -> str:

@@ -34,11 +34,11 @@ def configuration_yaml(configuration: SchedulerConfiguration) -> str:
 
 def translation_yaml(translation: Translation) -> str:
     """Render a translated configuration as YAML, with comments on omitted and changed settings."""
-    parts = [
-        *_comment("Omitted because kube-scheduler no longer has an equivalent:", translation.lost),
-        *_comment("Now expressed differently:", translation.notes),
+    comment_lines = [
+        *_comment_lines("Omitted because kube-scheduler no longer has an equivalent:", translation.lost),
+        *_comment_lines("Now expressed differently:", translation.notes),
     ]
-    return "\n".join([*map(safe_text, parts), yaml_text(translation.configuration).rstrip("\n")])
+    return "\n".join([*map(safe_text, comment_lines), yaml_text(translation.configuration).rstrip("\n")])
 
 
 def translation_json(translation: Translation) -> str:
@@ -46,7 +46,7 @@ def translation_json(translation: Translation) -> str:
     return safe_json(json.dumps(translation.configuration, indent=2, ensure_ascii=False))
 
 
-def _comment(heading: str, lines: Sequence[str]) -> Iterator[str]:
+def _comment_lines(heading: str, lines: Sequence[str]) -> Iterator[str]:
     if not lines:
         return
     yield f"# {heading}"
@@ -56,56 +56,63 @@ def _comment(heading: str, lines: Sequence[str]) -> Iterator[str]:
 
 def configuration_table(configuration: SchedulerConfiguration, display: DisplayOptions) -> str:
     """List each profile's plugins by extension point, with weights and arguments."""
-    source = configuration.origin or "defaults"
-    lines = [f"kube-scheduler {configuration.version}, configuration: {source}"]
+    config_origin = configuration.origin or "defaults"
+    lines = [f"kube-scheduler {configuration.version}, configuration: {config_origin}"]
     if configuration.gates.changed:
-        gates = (f"{name}={str(enabled).lower()}" for name, enabled in configuration.gates.changed.items())
-        lines.append(f"feature gates: {', '.join(gates)}")
-    arguments = {
+        gate_settings = (
+            f"{name}={str(enabled).lower()}" for name, enabled in configuration.gates.changed.items()
+        )
+        lines.append(f"feature gates: {', '.join(gate_settings)}")
+    plugin_config_by_profile = {
         profile_data["schedulerName"]: profile_data["pluginConfig"]
         for profile_data in effective_configuration(configuration)["profiles"]
     }
     for profile in configuration.profiles:
         lines += ["", f"profile {profile.scheduler_name}"]
         lines += _align_rows(list(_extension_point_rows(profile)), display.width)
-        lines += ["", *_align_rows(list(_argument_rows(arguments[profile.scheduler_name])), display.width)]
+        lines += [
+            "",
+            *_align_rows(
+                list(_argument_rows(plugin_config_by_profile[profile.scheduler_name])), display.width
+            ),
+        ]
     for extender in configuration.extenders:
         lines += ["", f"extender {extender.url_prefix}"]
     return escape_workflow_commands("\n".join(map(safe_text, lines)))
 
 
 def _extension_point_rows(profile: Profile) -> Iterator[tuple[str, str]]:
-    for point in ExtensionPoint:
-        names = profile.plugins(point)
-        if point is ExtensionPoint.SCORE:
-            names = tuple(f"{name} x{profile.weight(name)}" for name in names)
-        if names:
-            yield str(point), ", ".join(names)
+    for extension_point in ExtensionPoint:
+        plugin_names = profile.plugins(extension_point)
+        if extension_point is ExtensionPoint.SCORE:
+            plugin_names = tuple(f"{name} x{profile.weight(name)}" for name in plugin_names)
+        if plugin_names:
+            yield str(extension_point), ", ".join(plugin_names)
 
 
-def _argument_rows(entries: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
+def _argument_rows(plugin_configs: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
     """Format each plugin's nonempty arguments."""
-    for entry in entries:
-        args = entry["args"]
-        if isinstance(args, dict):
-            args = {
+    for plugin_config in plugin_configs:
+        plugin_args = plugin_config["args"]
+        if isinstance(plugin_args, dict):
+            plugin_args = {
                 key: value
-                for key, value in args.items()
+                for key, value in plugin_args.items()
                 if key not in _TYPE_META_KEYS and value not in ([], "")
             }
-        if args:
-            yield entry["name"], json.dumps(args, ensure_ascii=False)
+        if plugin_args:
+            yield plugin_config["name"], json.dumps(plugin_args, ensure_ascii=False)
 
 
 def _align_rows(rows: list[tuple[str, str]], width: int) -> Iterator[str]:
     name_width = max((len(name) for name, _ in rows), default=0)
-    margin = " " * (name_width + 4)
+    continuation_indent = " " * (name_width + 4)
     for name, text in rows:
         yield from textwrap.wrap(
             text,
             width,
             initial_indent=f"  {name:{name_width}}  ",
-            subsequent_indent=margin,
+            subsequent_indent=continuation_indent,
             break_long_words=False,
             break_on_hyphens=False,
         )

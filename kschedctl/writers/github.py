@@ -17,41 +17,53 @@ from kschedctl.writers.paths import relative_path
 
 def github_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[str]:
     """Yield one workflow command per line, and a notice if the gate passes."""
-    root = Path.cwd()
+    working_directory = Path.cwd()
     for report in map(with_safe_text, reports):
-        yield from (f"{line}\n" for line in _lines(report, root))
+        yield from (f"{line}\n" for line in _annotation_lines(report, working_directory))
 
 
-def _lines(report: Gate, root: Path) -> Iterator[str]:
+def _annotation_lines(report: Gate, working_directory: Path) -> Iterator[str]:
     for scenario in report.scenarios:
         if scenario.error is not None:
             yield _workflow_command(
-                "error", scenario.source, f"{scenario.name} could not be run", scenario.error, root
+                "error",
+                scenario.source,
+                f"{scenario.name} could not be run",
+                scenario.error,
+                working_directory,
             )
         for blocker in scenario.blockers:
-            source, message = finding_annotation(blocker, scenario)
-            yield _workflow_command("error", source, f"{scenario.name}: {blocker.summary}", message, root)
+            source_location, message = finding_annotation(blocker, scenario)
+            yield _workflow_command(
+                "error", source_location, f"{scenario.name}: {blocker.summary}", message, working_directory
+            )
         for expectation in scenario.expectations:
             title = f"{scenario.name}: not met: {expectation.title}"
             for finding in expectation.findings:
-                source, message = finding_annotation(finding, expectation)
-                yield _workflow_command("error", source, title, message, root)
+                source_location, message = finding_annotation(finding, expectation)
+                yield _workflow_command("error", source_location, title, message, working_directory)
         if advice := advice_text(scenario):
-            yield _workflow_command("notice", scenario.source, scenario.name, advice, root)
+            yield _workflow_command("notice", scenario.source, scenario.name, advice, working_directory)
         for caveat in (caveat for caveat in scenario.caveats if not caveat.blocks):
-            level = "warning" if caveat.may_change_answer else "notice"
+            annotation_level = "warning" if caveat.may_change_answer else "notice"
             yield _workflow_command(
-                level, scenario.source, f"{scenario.name}: {CAVEAT_LABEL}", caveat.message, root
+                annotation_level,
+                scenario.source,
+                f"{scenario.name}: {CAVEAT_LABEL}",
+                caveat.message,
+                working_directory,
             )
     if report.passed:
         yield f"::notice title=kschedctl gate::{_escape_data(headline(report).text)}"
 
 
-def _workflow_command(level: str, source: SourcePlace, title: str, message: str, root: Path) -> str:
-    path = source.file or ""
-    file = relative_path(path, root) or path
+def _workflow_command(
+    annotation_level: str, source_location: SourcePlace, title: str, message: str, working_directory: Path
+) -> str:
+    path = source_location.file or ""
+    file = relative_path(path, working_directory) or path
     return (
-        f"::{level} file={_escape_property(file)},line={source.line or 1}"
+        f"::{annotation_level} file={_escape_property(file)},line={source_location.line or 1}"
         f",title={_escape_property(title)}::{_escape_data(message)}"
     )
 

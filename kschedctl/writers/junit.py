@@ -24,71 +24,84 @@ def junit_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[s
     output of the suite. GitLab does not show that, so each unknown is also a skipped case, or an error if strict mode
     does not accept it.
     """
-    root = Xml.Element("testsuites", name="kschedctl gate")
+    testsuites_element = Xml.Element("testsuites", name="kschedctl gate")
     for report in map(with_safe_text, reports):
         for scenario in report.scenarios:
-            root.append(_suite(scenario, display.allowed_caveats))
-    for name in ("tests", "failures", "errors"):
-        root.set(name, str(sum(int(suite.get(name, "0")) for suite in root)))
-    Xml.indent(root)
-    yield '<?xml version="1.0" encoding="UTF-8"?>\n' + Xml.tostring(root, encoding="unicode") + "\n"
+            testsuites_element.append(_build_test_suite(scenario, display.allowed_caveats))
+    for counter_attribute in ("tests", "failures", "errors"):
+        testsuites_element.set(
+            counter_attribute,
+            str(sum(int(suite.get(counter_attribute, "0")) for suite in testsuites_element)),
+        )
+    Xml.indent(testsuites_element)
+    yield (
+        '<?xml version="1.0" encoding="UTF-8"?>\n'
+        + Xml.tostring(testsuites_element, encoding="unicode")
+        + "\n"
+    )
 
 
-def _suite(scenario: ScenarioResult, allowed: Collection[str] | None) -> Xml.Element:
+def _build_test_suite(scenario: ScenarioResult, allowed_caveats: Collection[str] | None) -> Xml.Element:
     suite = Xml.Element("testsuite", name=_xml_safe(scenario.name))
     if scenario.source.file:
         suite.set("file", scenario.source.file)
     for expectation in scenario.expectations:
-        suite.append(_case(scenario, expectation))
+        suite.append(_build_test_case(scenario, expectation))
     if scenario.error is not None:
-        case = Xml.SubElement(suite, "testcase", name="runs", classname=_xml_safe(scenario.name))
-        error = Xml.SubElement(case, "error", message=_xml_safe(scenario.error), type="error")
+        test_case = Xml.SubElement(suite, "testcase", name="runs", classname=_xml_safe(scenario.name))
+        error = Xml.SubElement(test_case, "error", message=_xml_safe(scenario.error), type="error")
         error.text = _xml_safe(scenario.error)
     for caveat in scenario.caveats:
         if caveat.blocks:
-            case = Xml.SubElement(
+            test_case = Xml.SubElement(
                 suite, "testcase", name=_xml_safe(caveat.summary), classname=_xml_safe(scenario.name)
             )
             text = _xml_safe(f"{source_location_text(caveat.source or scenario.source)}: {caveat.message}")
-            Xml.SubElement(case, "failure", message=_xml_safe(caveat.message), type=caveat.code).text = text
+            Xml.SubElement(
+                test_case, "failure", message=_xml_safe(caveat.message), type=caveat.code
+            ).text = text
         elif caveat.may_change_answer:
             text = _xml_safe(f"{CAVEAT_LABEL}: {caveat.message}")
-            case = Xml.SubElement(suite, "testcase", name=text, classname=_xml_safe(scenario.name))
-            accepted = (
-                caveat.accepted or allowed is None or caveat.code in (*allowed, *scenario.allowed_caveats)
+            test_case = Xml.SubElement(suite, "testcase", name=text, classname=_xml_safe(scenario.name))
+            is_accepted = (
+                caveat.accepted
+                or allowed_caveats is None
+                or caveat.code in (*allowed_caveats, *scenario.allowed_caveats)
             )
-            Xml.SubElement(case, "skipped" if accepted else "error", message=text).text = text
+            Xml.SubElement(test_case, "skipped" if is_accepted else "error", message=text).text = text
     suite.set("tests", str(len(suite)))
-    lines = [
+    system_out_lines = [
         advice_text(scenario),
         *(f"{CAVEAT_LABEL}: {text}" for _, text in caveat_facts(scenario.caveats)),
     ]
-    if any(lines):
-        Xml.SubElement(suite, "system-out").text = _xml_safe("\n".join(filter(None, lines)))
+    if any(system_out_lines):
+        Xml.SubElement(suite, "system-out").text = _xml_safe("\n".join(filter(None, system_out_lines)))
     suite.set("failures", str(len(suite.findall("testcase/failure"))))
     suite.set("errors", str(len(suite.findall("testcase/error"))))
     suite.set("skipped", str(len(suite.findall("testcase/skipped"))))
     return suite
 
 
-def _case(scenario: ScenarioResult, expectation: Expectation) -> Xml.Element:
-    case = Xml.Element("testcase", name=_xml_safe(expectation.title), classname=_xml_safe(scenario.name))
+def _build_test_case(scenario: ScenarioResult, expectation: Expectation) -> Xml.Element:
+    test_case = Xml.Element("testcase", name=_xml_safe(expectation.title), classname=_xml_safe(scenario.name))
     if expectation.source.file:
-        case.set("file", expectation.source.file)
+        test_case.set("file", expectation.source.file)
     if expectation.source.line:
-        case.set("line", str(expectation.source.line))
+        test_case.set("line", str(expectation.source.line))
     if not expectation.passed:
-        first = expectation.findings[0]
-        more = len(expectation.findings) - 1
-        message = first.message + (f" (and {more} more)" if more else "")
-        failure = Xml.SubElement(case, "failure", message=_xml_safe(message), type=expectation.rule)
+        first_finding = expectation.findings[0]
+        other_finding_count = len(expectation.findings) - 1
+        message = first_finding.message + (
+            f" (and {other_finding_count} more)" if other_finding_count else ""
+        )
+        failure = Xml.SubElement(test_case, "failure", message=_xml_safe(message), type=expectation.rule)
         failure.text = "\n".join(
             _xml_safe(f"{source_location_text(finding.source)}: {finding.message}")
             for finding in expectation.findings
         )
         if advice := advice_text(scenario):
             failure.text += _xml_safe(f"\n{advice}")
-    return case
+    return test_case
 
 
 def _xml_safe(text: str) -> str:

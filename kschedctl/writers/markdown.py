@@ -43,16 +43,18 @@ def markdown_pieces(documents: Iterable[ReportDocument], display: DisplayOptions
     for document in documents:
         if display.quiet and document.is_summary:
             continue
-        yield separator + "\n\n".join(_blocks(document, display)) + "\n"
+        yield separator + "\n\n".join(_render_blocks(document, display)) + "\n"
         separator = "\n"
 
 
 def _on_one_line(text: str) -> str:
-    first, *others = _NEWLINES.split(text)
-    if not others:
+    first_line, *later_lines = _NEWLINES.split(text)
+    if not later_lines:
         return text
-    *between, last = others
-    return " ".join([first.rstrip(), *(part.strip() for part in between), last.lstrip()])
+    *middle_lines, last_line = later_lines
+    return " ".join(
+        [first_line.rstrip(), *(middle_line.strip() for middle_line in middle_lines), last_line.lstrip()]
+    )
 
 
 def escape_markdown(text: str) -> str:
@@ -61,30 +63,30 @@ def escape_markdown(text: str) -> str:
     return _MENTION.sub(r"\1<!-- -->", escaped_text)
 
 
-def _blocks(document: ReportDocument, display: DisplayOptions) -> Iterator[str]:
+def _render_blocks(document: ReportDocument, display: DisplayOptions) -> Iterator[str]:
     if not display.quiet:
         document = with_short_node_names(document, OutputMedium.MARKDOWN)
     verdict = document.verdict
-    level = (
+    heading_prefix = (
         "" if document.is_summary and verdict.tone is Tone.PLAIN else "## " if document.is_summary else "### "
     )
     text = verdict.short_text if display.quiet and verdict.short_text else verdict.text
-    yield f"{level}{_MARKS[verdict.display_tone]}{escape_markdown(text)}"
+    yield f"{heading_prefix}{_MARKS[verdict.display_tone]}{escape_markdown(text)}"
     if display.quiet:
         return
     yield from map(escape_markdown, document.lead_lines)
     if document.changes:
         yield f"After {escape_markdown('; '.join(document.changes))}."
     for facts in document.subject_facts:
-        yield from _block(facts)
+        yield from _render_block(facts)
     for block in blocks_for_medium(document.blocks, OutputMedium.MARKDOWN):
-        yield from _block(block)
+        yield from _render_block(block)
     if document.header_line:
-        omitted = f"; node names omit {document.node_suffix}" if document.node_suffix else ""
-        yield f"_{escape_markdown(document.header_line + omitted)}_"
+        omitted_suffix_note = f"; node names omit {document.node_suffix}" if document.node_suffix else ""
+        yield f"_{escape_markdown(document.header_line + omitted_suffix_note)}_"
 
 
-def _block(block: RenderableBlock) -> Iterator[str]:
+def _render_block(block: RenderableBlock) -> Iterator[str]:
     match block:
         case Table():
             yield _table(block)
@@ -94,7 +96,7 @@ def _block(block: RenderableBlock) -> Iterator[str]:
         case FactList():
             if block.title:
                 yield f"{escape_markdown(block.title)}:"
-            yield "\n".join(map(_fact, block.facts))
+            yield "\n".join(map(_render_fact, block.facts))
         case TextLines():
             if block.heading:
                 yield escape_markdown(block.heading)
@@ -111,8 +113,8 @@ def _block(block: RenderableBlock) -> Iterator[str]:
             yield from _heat_map(block)
         case Section():
             yield f"{escape_markdown(block.title)}:"
-            for child in blocks_for_medium(block.blocks, OutputMedium.MARKDOWN):
-                yield from _block(child)
+            for child_block in blocks_for_medium(block.blocks, OutputMedium.MARKDOWN):
+                yield from _render_block(child_block)
 
 
 def _checklist(block: Checklist) -> Iterator[str]:
@@ -121,24 +123,31 @@ def _checklist(block: Checklist) -> Iterator[str]:
     for check in block.checks:
         if not check.passed:
             lines.append(f"- {escape_markdown(check.text)}")
-            lines += [f"  - {escape_markdown(text)} ({_code(place)})" for text, place in check.findings]
+            lines += [
+                f"  - {escape_markdown(text)} ({_inline_code(source_location)})"
+                for text, source_location in check.findings
+            ]
     if len(lines) > 2:
         yield "\n".join(lines)
 
 
-def _code(text: str) -> str:
+def _inline_code(text: str) -> str:
     return f"`{safe_text(text).replace('`', '')}`"
 
 
-def _fact(fact: Fact) -> str:
-    label, texts = (
+def _render_fact(fact: Fact) -> str:
+    label, escaped_texts = (
         f"- **{escape_markdown(sentence_case(fact.label))}**:",
         list(map(escape_markdown, fact.texts)),
     )
-    lines = [f"{label} {texts[0]}"] if len(texts) == 1 else [label, *(f"  - {text}" for text in texts)]
-    below = fact.nested_lines[: fact.limits.get(OutputMedium.MARKDOWN)]
-    lines += [f"{'  ' * (depth + 1)}- {escape_markdown(text)}" for depth, text in below]
-    if omitted_count := len(fact.nested_lines) - len(below):
+    lines = (
+        [f"{label} {escaped_texts[0]}"]
+        if len(escaped_texts) == 1
+        else [label, *(f"  - {text}" for text in escaped_texts)]
+    )
+    shown_nested_lines = fact.nested_lines[: fact.limits.get(OutputMedium.MARKDOWN)]
+    lines += [f"{'  ' * (depth + 1)}- {escape_markdown(text)}" for depth, text in shown_nested_lines]
+    if omitted_count := len(fact.nested_lines) - len(shown_nested_lines):
         lines.append(f"  - {plural(omitted_count, 'more line')}")
     return "\n".join(lines)
 
@@ -153,8 +162,8 @@ def _table(table: Table) -> str:
     columns = [table.columns[index] for index in column_indexes]
     cells = []
     for row in rows:
-        texts = [_cell(row.cells[index]) for index in column_indexes]
-        cells.append([f"**{texts[0]}**", *texts[1:]] if row.is_highlighted else texts)
+        escaped_texts = [_render_cell(row.cells[index]) for index in column_indexes]
+        cells.append([f"**{escaped_texts[0]}**", *escaped_texts[1:]] if row.is_highlighted else escaped_texts)
     if omitted_count := len(table.rows) - len(rows):
         cells.append([f"+{omitted_count}", *("" for _ in columns[1:])])
     return _render_table(
@@ -167,10 +176,10 @@ def _table(table: Table) -> str:
     )
 
 
-def _cell(cell: Cell) -> str:
+def _render_cell(cell: Cell) -> str:
     match cell:
         case NodeNames():
-            return _names(cell)
+            return _render_node_names(cell)
         case Tone():
             return _MARKS[cell].strip()
         case _:
@@ -199,10 +208,10 @@ def _heat_cell(cell: HeatCell | None) -> str:
     )
 
 
-def _names(names: NodeNames) -> str:
-    shown = [escape_markdown(name + suffix) for name, suffix in names.entries[:_MAX_NODES]]
-    omitted_count = len(names.entries) - len(shown)
-    return ", ".join(shown) + (f" +{omitted_count}" if omitted_count else "")
+def _render_node_names(node_names: NodeNames) -> str:
+    shown_names = [escape_markdown(name + suffix) for name, suffix in node_names.entries[:_MAX_NODES]]
+    omitted_count = len(node_names.entries) - len(shown_names)
+    return ", ".join(shown_names) + (f" +{omitted_count}" if omitted_count else "")
 
 
 def _reasons(reasons: ReasonsTable) -> str:
@@ -213,7 +222,11 @@ def _reasons(reasons: ReasonsTable) -> str:
         if not group.reasons:
             rows.append([escape_markdown(group.message), "", ""])
         rows += [
-            [escape_markdown(reason.text), str(len(reason.nodes)), _names(NodeNames.from_names(reason.nodes))]
+            [
+                escape_markdown(reason.text),
+                str(len(reason.nodes)),
+                _render_node_names(NodeNames.from_names(reason.nodes)),
+            ]
             for reason in group.reasons[:_MAX_REASONS]
         ]
         if (omitted_count := len(group.reasons) - _MAX_REASONS) > 0:
@@ -223,5 +236,7 @@ def _reasons(reasons: ReasonsTable) -> str:
 
 def _render_table(titles: Sequence[str], rows: Sequence[Sequence[str]], is_numeric: Sequence[bool]) -> str:
     """Render a table from cells that are already escaped."""
-    rules = ["---:" if number else "---" for number in is_numeric]
-    return "\n".join(f"| {' | '.join(line)} |" for line in (list(map(escape_markdown, titles)), rules, *rows))
+    alignment_markers = ["---:" if is_number_column else "---" for is_number_column in is_numeric]
+    return "\n".join(
+        f"| {' | '.join(line)} |" for line in (list(map(escape_markdown, titles)), alignment_markers, *rows)
+    )

@@ -24,8 +24,8 @@ class ReportKind(Struct, frozen=True):
 
     def type(self) -> type[ReportObject]:
         """The report type, imported on demand."""
-        module, _, name = self.type_path.partition(":")
-        return cast("type[ReportObject]", getattr(import_module(module), name))
+        module_path, _, class_name = self.type_path.partition(":")
+        return cast("type[ReportObject]", getattr(import_module(module_path), class_name))
 
 
 _GATE_WRITERS: Final = MappingProxyType(
@@ -38,10 +38,10 @@ _GATE_WRITERS: Final = MappingProxyType(
 _SNAPSHOT_MODULE: Final = "kschedctl.reports.snapshot.document"
 
 
-def _standard_kind(folder: str, name: str) -> ReportKind:
+def _standard_kind(folder: str, class_name: str) -> ReportKind:
     """Describe a kind that has its own package and supports the standard formats."""
-    module = f"kschedctl.reports.{folder}"
-    return ReportKind(f"{module}.model:{name}", writer_loaders(f"{module}.document"))
+    module_path = f"kschedctl.reports.{folder}"
+    return ReportKind(f"{module_path}.model:{class_name}", writer_loaders(f"{module_path}.document"))
 
 
 REPORT_KINDS: Final[Mapping[str, ReportKind]] = MappingProxyType(

@@ -32,41 +32,60 @@ RULES: Final[Mapping[str, str]] = MappingProxyType(
 
 def sarif_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[str]:
     """Render the reports as one log, with one run each."""
-    root = Path.cwd()
-    log = {"$schema": SCHEMA, "version": VERSION, "runs": [_run(report, root) for report in reports]}
-    yield safe_json(json.dumps(log, indent=2, ensure_ascii=False)) + "\n"
+    working_directory = Path.cwd()
+    sarif_log = {
+        "$schema": SCHEMA,
+        "version": VERSION,
+        "runs": [_sarif_run(report, working_directory) for report in reports],
+    }
+    yield safe_json(json.dumps(sarif_log, indent=2, ensure_ascii=False)) + "\n"
 
 
-def _run(report: Gate, root: Path) -> dict[str, Any]:
-    blockers = {c.code: c.summary for scenario in report.scenarios for c in scenario.blockers}
-    checks = {
+def _sarif_run(report: Gate, working_directory: Path) -> dict[str, Any]:
+    blocker_summaries = {
+        blocker.code: blocker.summary for scenario in report.scenarios for blocker in scenario.blockers
+    }
+    check_descriptions = {
         code: all_checks()[code].description if code in all_checks() else text
-        for code, text in blockers.items()
+        for code, text in blocker_summaries.items()
     }
     rules = [
         {
             "id": rule,
             "shortDescription": {"text": text},
             "fullDescription": {"text": text},
-            "help": {"text": text if rule in checks else f"An expectation of a kschedctl scenario: {text}"},
+            "help": {
+                "text": text
+                if rule in check_descriptions
+                else f"An expectation of a kschedctl scenario: {text}"
+            },
             "defaultConfiguration": {"level": "error"},
         }
-        for rule, text in {**RULES, **checks}.items()
+        for rule, text in {**RULES, **check_descriptions}.items()
     ]
-    indexes = {rule: index for index, rule in enumerate({**RULES, **checks})}
+    index_by_rule = {rule: index for index, rule in enumerate({**RULES, **check_descriptions})}
     driver = {"name": "kschedctl", "semanticVersion": report.version, "rules": rules}
     return {
         "tool": {"driver": driver},
-        "invocations": [_invocation(report, root)],
+        "invocations": [_invocation(report, working_directory)],
         "columnKind": "unicodeCodePoints",
-        "results": [result for scenario in report.scenarios for result in _results(scenario, indexes, root)],
+        "results": [
+            sarif_result
+            for scenario in report.scenarios
+            for sarif_result in _sarif_results(scenario, index_by_rule, working_directory)
+        ],
     }
 
 
-def _invocation(report: Gate, root: Path) -> dict[str, Any]:
+def _invocation(report: Gate, working_directory: Path) -> dict[str, Any]:
     """Report errors, caveats and fixes as tool notifications, since they are not findings."""
     notifications = [
-        _notification("error", scenario, f"scenario {scenario.name} could not be run: {scenario.error}", root)
+        _notification(
+            "error",
+            scenario,
+            f"scenario {scenario.name} could not be run: {scenario.error}",
+            working_directory,
+        )
         for scenario in report.errors
     ]
     notifications += [
@@ -74,14 +93,14 @@ def _invocation(report: Gate, root: Path) -> dict[str, Any]:
             "warning" if caveat.may_change_answer else "note",
             scenario,
             f"{scenario.name}: {CAVEAT_LABEL}: {caveat.message}",
-            root,
+            working_directory,
         )
         for scenario in report.scenarios
         for caveat in scenario.caveats
         if not caveat.blocks
     ]
     notifications += [
-        _notification("note", scenario, f"{scenario.name}: {advice}", root)
+        _notification("note", scenario, f"{scenario.name}: {advice}", working_directory)
         for scenario in report.scenarios
         if (advice := advice_text(scenario))
     ]
@@ -89,42 +108,60 @@ def _invocation(report: Gate, root: Path) -> dict[str, Any]:
     return invocation | ({"toolExecutionNotifications": notifications} if notifications else {})
 
 
-def _notification(level: str, scenario: ScenarioResult, text: str, root: Path) -> dict[str, Any]:
-    return {"level": level, "message": {"text": text}, "locations": [_location(scenario.source, root)]}
+def _notification(level: str, scenario: ScenarioResult, text: str, working_directory: Path) -> dict[str, Any]:
+    return {
+        "level": level,
+        "message": {"text": text},
+        "locations": [_location(scenario.source, working_directory)],
+    }
 
 
-def _results(scenario: ScenarioResult, indexes: Mapping[str, int], root: Path) -> Iterator[dict[str, Any]]:
-    located: list[tuple[str, str, tuple[SourcePlace, str]]] = [
-        *((c.code, c.summary, finding_annotation(c, scenario)) for c in scenario.blockers),
+def _sarif_results(
+    scenario: ScenarioResult, index_by_rule: Mapping[str, int], working_directory: Path
+) -> Iterator[dict[str, Any]]:
+    located_findings: list[tuple[str, str, tuple[SourcePlace, str]]] = [
         *(
-            (e.rule, _subject(e.rule, f), finding_annotation(f, e))
-            for e in scenario.expectations
-            for f in e.findings
+            (blocker.code, blocker.summary, finding_annotation(blocker, scenario))
+            for blocker in scenario.blockers
+        ),
+        *(
+            (
+                expectation.rule,
+                _fingerprint_subject(expectation.rule, gate_finding),
+                finding_annotation(gate_finding, expectation),
+            )
+            for expectation in scenario.expectations
+            for gate_finding in expectation.findings
         ),
     ]
-    for rule, subject, (source, message) in located:
+    for rule, subject, (source_location, message) in located_findings:
         fingerprint = hashlib.sha256(f"{scenario.name}\n{rule}\n{subject}".encode()).hexdigest()[:32]
         yield {
             "ruleId": rule,
-            "ruleIndex": indexes[rule],
+            "ruleIndex": index_by_rule[rule],
             "level": "error",
             "message": {"text": f"{scenario.name}: {message}"},
-            "locations": [_location(source, root)],
+            "locations": [_location(source_location, working_directory)],
             "partialFingerprints": {"kschedctl/v1": fingerprint},
         }
 
 
-def _location(source: SourcePlace, root: Path) -> dict[str, Any]:
-    path = source.file or ""
-    relative = relative_path(path, root)
-    if relative is None:
-        artifact = {"uri": Path(path).resolve().as_uri()}
+def _location(source_location: SourcePlace, working_directory: Path) -> dict[str, Any]:
+    path = source_location.file or ""
+    path_below_root = relative_path(path, working_directory)
+    if path_below_root is None:
+        artifact_location = {"uri": Path(path).resolve().as_uri()}
     else:
-        artifact = {"uri": quote(relative), "uriBaseId": _ROOT}
-    return {"physicalLocation": {"artifactLocation": artifact, "region": {"startLine": source.line or 1}}}
+        artifact_location = {"uri": quote(path_below_root), "uriBaseId": _ROOT}
+    return {
+        "physicalLocation": {
+            "artifactLocation": artifact_location,
+            "region": {"startLine": source_location.line or 1},
+        }
+    }
 
 
-def _subject(rule: str, finding: GateFinding) -> str:
+def _fingerprint_subject(rule: str, finding: GateFinding) -> str:
     """Identify a finding across runs, even if its line moves."""
-    stable = expectation_types()[rule].stable_messages
-    return finding.message if stable else finding.workload or finding.message
+    has_stable_messages = expectation_types()[rule].stable_messages
+    return finding.message if has_stable_messages else finding.workload or finding.message

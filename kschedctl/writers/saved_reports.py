@@ -47,34 +47,39 @@ def read_saved_reports(path: str, stdin: BinaryIO | None = None) -> SavedReports
         InputError: The file is not a report that this version supports.
     """
     source = Input.from_path(path, stdin)
-    place = Place(file=source.name)
-    items = extract_reports(source.read())
-    if items is None:
-        items = _items(source, place)
-    elif not all(isinstance(item, Mapping) and item.get("apiVersion") == API_VERSION for item in items):
-        raise InputError(f"the page contains no {API_VERSION} report", place=place, hint=_HINT)
-    names = (
-        {str(item.get("kind")) for item in items if isinstance(item, Mapping)}
-        if isinstance(items, list)
+    source_location = Place(file=source.name)
+    raw_reports = extract_reports(source.read())
+    if raw_reports is None:
+        raw_reports = _read_raw_reports(source, source_location)
+    elif not all(
+        isinstance(raw_report, Mapping) and raw_report.get("apiVersion") == API_VERSION
+        for raw_report in raw_reports
+    ):
+        raise InputError(f"the page contains no {API_VERSION} report", place=source_location, hint=_HINT)
+    report_kind_names = (
+        {str(raw_report.get("kind")) for raw_report in raw_reports if isinstance(raw_report, Mapping)}
+        if isinstance(raw_reports, list)
         else set()
     )
-    kind = REPORT_KINDS.get(names.pop()) if len(names) == 1 else None
+    kind = REPORT_KINDS.get(report_kind_names.pop()) if len(report_kind_names) == 1 else None
     if kind is None:
-        raise InputError(f"unknown report kind; expected one of {', '.join(REPORT_KINDS)}", place=place)
-    return SavedReports(kind, _reports(items, kind, place), place)
+        raise InputError(
+            f"unknown report kind; expected one of {', '.join(REPORT_KINDS)}", place=source_location
+        )
+    return SavedReports(kind, _decode_reports(raw_reports, kind, source_location), source_location)
 
 
-def _items(source: Input, place: Place) -> Any:
+def _read_raw_reports(source: Input, source_location: Place) -> Any:
     """Return the unvalidated reports in a JSON or YAML file."""
     documents = read_documents(source)
-    data = documents[0].data if len(documents) == 1 else None
-    if not isinstance(data, Mapping) or data.get("apiVersion") != API_VERSION:
-        raise InputError(f"not a {API_VERSION} report", place=place, hint=_HINT)
-    return data.get("items") if data.get("kind") == "List" else [data]
+    raw_document = documents[0].data if len(documents) == 1 else None
+    if not isinstance(raw_document, Mapping) or raw_document.get("apiVersion") != API_VERSION:
+        raise InputError(f"not a {API_VERSION} report", place=source_location, hint=_HINT)
+    return raw_document.get("items") if raw_document.get("kind") == "List" else [raw_document]
 
 
-def _reports(items: Any, kind: ReportKind, place: Place) -> list[ReportObject]:
+def _decode_reports(raw_reports: Any, kind: ReportKind, source_location: Place) -> list[ReportObject]:
     try:
-        return [msgspec.convert(item, kind.type()) for item in items]
+        return [msgspec.convert(raw_report, kind.type()) for raw_report in raw_reports]
     except msgspec.ValidationError as error:
-        raise InputError(f"invalid report: {error}", place=place, hint=_RERUN_HINT) from error
+        raise InputError(f"invalid report: {error}", place=source_location, hint=_RERUN_HINT) from error

@@ -48,44 +48,51 @@ class _Shortener:
     def __init__(self, nodes: Sequence[LocatedNode], medium: OutputMedium) -> None:
         self.suffix = shared_suffix([node.name for node in nodes])
         self._medium = medium
-        self._short = {node.name: node.name.removesuffix(self.suffix) for node in nodes}
+        self._short_name_by_node = {node.name: node.name.removesuffix(self.suffix) for node in nodes}
         self._nodes = [NamedNode(self.apply(node.name), node.pool, node.zone) for node in nodes]
 
-    def apply(self, part: Any) -> Any:
+    def apply(self, document_part: Any) -> Any:
         """Return a copy of any part of a document with short node names."""
-        match part:
-            case str() if self.suffix and self.suffix in part:
-                return self._short.get(part) or _TOKEN.sub(self._shorten, part)
+        match document_part:
+            case str() if self.suffix and self.suffix in document_part:
+                return self._short_name_by_node.get(document_part) or _TOKEN.sub(self._shorten, document_part)
             case list() | tuple():
-                return type(part)(map(self.apply, part))
+                return type(document_part)(map(self.apply, document_part))
             case Table():
-                return replace(self._fields(part, "columns", "notes"), rows=LazyRows(part.rows, self.apply))
+                return replace(
+                    self._shorten_fields(document_part, "columns", "notes"),
+                    rows=LazyRows(document_part.rows, self.apply),
+                )
             case Section():
                 return Section(
-                    self.apply(part.title), self.apply(list(blocks_for_medium(part.blocks, self._medium)))
+                    self.apply(document_part.title),
+                    self.apply(list(blocks_for_medium(document_part.blocks, self._medium))),
                 )
             case ReasonsTable():
-                return replace(self._fields(part, "title", "groups"), nodes=self._nodes)
+                return replace(self._shorten_fields(document_part, "title", "groups"), nodes=self._nodes)
             case NodeGrid():
-                return part  # Links and tooltips use full names.
-            case Struct() if self.suffix and not _is_verbatim(part):
-                return self._fields(part, *part.__struct_fields__)
-        return part
+                return document_part  # Links and tooltips use full names.
+            case Struct() if self.suffix and not _is_verbatim(document_part):
+                return self._shorten_fields(document_part, *document_part.__struct_fields__)
+        return document_part
 
     def _shorten(self, token: re.Match[str]) -> str:
         """Shorten a node name, or the name of a simulated copy such as `NODE-new-1`."""
-        original, marker, number = token[0].rpartition("-new-")
-        if original in self._short and number.isdigit():
-            return self._short[original] + marker + number
-        return self._short.get(token[0], token[0])
+        original_node_name, new_node_marker, new_node_number = token[0].rpartition("-new-")
+        if original_node_name in self._short_name_by_node and new_node_number.isdigit():
+            return self._short_name_by_node[original_node_name] + new_node_marker + new_node_number
+        return self._short_name_by_node.get(token[0], token[0])
 
-    def _fields(self, part: Struct, *names: str) -> Any:
-        return replace(part, **{name: self.apply(getattr(part, name)) for name in names})
+    def _shorten_fields(self, document_part: Struct, *field_names: str) -> Any:
+        return replace(
+            document_part,
+            **{field_name: self.apply(getattr(document_part, field_name)) for field_name in field_names},
+        )
 
 
-def _is_verbatim(part: Struct) -> bool:
+def _is_verbatim(document_part: Struct) -> bool:
     return (
-        part.no_wrap
-        if isinstance(part, TextLines)
-        else isinstance(part, Fact) and part.label in (EVENT_LABEL, RECORDED_LABEL)
+        document_part.no_wrap
+        if isinstance(document_part, TextLines)
+        else isinstance(document_part, Fact) and document_part.label in (EVENT_LABEL, RECORDED_LABEL)
     )

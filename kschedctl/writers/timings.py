@@ -20,35 +20,43 @@ def timings_lines(timings: Timings) -> list[str]:
     """Tabulate extension points and plugins, slowest first, followed by the attempts."""
     if not timings.plugins:
         return ["no scheduling attempts, so no plugin ran"]
-    total_seconds = sum(series.total for series in timings.attempts.values())
-    by_point: dict[str, list[tuple[str, DurationHistogram]]] = {}
-    for (point, plugin), series in sorted(timings.plugins.items(), key=lambda item: -item[1].total):
-        by_point.setdefault(point, []).append((plugin, series))
+    total_seconds = sum(duration_histogram.total for duration_histogram in timings.attempts.values())
+    plugins_by_point: dict[str, list[tuple[str, DurationHistogram]]] = {}
+    for (extension_point, plugin), duration_histogram in sorted(
+        timings.plugins.items(), key=lambda item: -item[1].total
+    ):
+        plugins_by_point.setdefault(extension_point, []).append((plugin, duration_histogram))
     rows: list[tuple[str, ...]] = [("", "calls", "total", "each", "share")]
-    for point, plugins in sorted(by_point.items(), key=lambda item: -_sum_series(item[1]).total):
-        rows.append(_row(point, _sum_series(plugins), total_seconds))
-        slow = [
-            (plugin, series)
-            for plugin, series in plugins
-            if series.total >= _MIN_SHARE_FOR_ROW * total_seconds
+    for extension_point, plugins in sorted(
+        plugins_by_point.items(), key=lambda item: -_sum_series(item[1]).total
+    ):
+        rows.append(_timing_row(extension_point, _sum_series(plugins), total_seconds))
+        slow_plugins = [
+            (plugin, duration_histogram)
+            for plugin, duration_histogram in plugins
+            if duration_histogram.total >= _MIN_SHARE_FOR_ROW * total_seconds
         ]
-        rows += [_row(f"  {plugin}", series, total_seconds) for plugin, series in slow]
-        if rest := plugins[len(slow) :]:
+        rows += [
+            _timing_row(f"  {plugin}", duration_histogram, total_seconds)
+            for plugin, duration_histogram in slow_plugins
+        ]
+        if fast_plugins := plugins[len(slow_plugins) :]:
             rows.append(
-                _row(
-                    f"  {len(rest)} others" if len(rest) > 1 else f"  {rest[0][0]}",
-                    _sum_series(rest),
+                _timing_row(
+                    f"  {len(fast_plugins)} others" if len(fast_plugins) > 1 else f"  {fast_plugins[0][0]}",
+                    _sum_series(fast_plugins),
                     total_seconds,
                 )
             )
-    lines = list(_aligned(rows))
+    lines = list(_align_rows(rows))
     lines += [
-        f"{series.count} {result} by profile {profile}, {_format_duration(series.total / series.count)} each"
-        for (profile, result), series in sorted(timings.attempts.items())
+        f"{duration_histogram.count} {attempt_result} by profile {profile}, "
+        f"{_format_duration(duration_histogram.total / duration_histogram.count)} each"
+        for (profile, attempt_result), duration_histogram in sorted(timings.attempts.items())
     ]
-    in_plugins = sum(series.total for series in timings.plugins.values())
+    plugin_seconds = sum(duration_histogram.total for duration_histogram in timings.plugins.values())
     lines.append(
-        f"attempts took {_format_duration(total_seconds)}, {_format_duration(in_plugins)} of that in plugins"
+        f"attempts took {_format_duration(total_seconds)}, {_format_duration(plugin_seconds)} of that in plugins"
     )
     if timings.pending:
         queue_counts = ", ".join(f"{count} {queue}" for queue, count in timings.pending.items())
@@ -57,16 +65,19 @@ def timings_lines(timings: Timings) -> list[str]:
 
 
 def _sum_series(plugins: Sequence[tuple[str, DurationHistogram]]) -> DurationHistogram:
-    return DurationHistogram(sum(s.count for _, s in plugins), sum(s.total for _, s in plugins))
+    return DurationHistogram(
+        sum(plugin_series.count for _, plugin_series in plugins),
+        sum(plugin_series.total for _, plugin_series in plugins),
+    )
 
 
-def _row(title: str, series: DurationHistogram, total_seconds: float) -> tuple[str, ...]:
-    share = f"{100 * series.total / total_seconds:.0f}%" if total_seconds else ""
+def _timing_row(title: str, duration_histogram: DurationHistogram, total_seconds: float) -> tuple[str, ...]:
+    share = f"{100 * duration_histogram.total / total_seconds:.0f}%" if total_seconds else ""
     return (
         title,
-        str(series.count),
-        _format_duration(series.total),
-        _format_duration(series.total / series.count),
+        str(duration_histogram.count),
+        _format_duration(duration_histogram.total),
+        _format_duration(duration_histogram.total / duration_histogram.count),
         share,
     )
 
@@ -74,32 +85,37 @@ def _row(title: str, series: DurationHistogram, total_seconds: float) -> tuple[s
 def metrics_text(timings: Timings) -> str:
     """Render the Prometheus text format."""
     plugins = [
-        ({"extension_point": point, "plugin": plugin}, series)
-        for (point, plugin), series in timings.plugins.items()
+        ({"extension_point": extension_point, "plugin": plugin}, duration_histogram)
+        for (extension_point, plugin), duration_histogram in timings.plugins.items()
     ]
-    points = [
-        ({"extension_point": point, "profile": profile}, series)
-        for (profile, point), series in timings.points.items()
+    extension_point_series = [
+        ({"extension_point": extension_point, "profile": profile}, duration_histogram)
+        for (profile, extension_point), duration_histogram in timings.points.items()
     ]
     attempts = [
-        ({"profile": profile, "result": result}, series)
-        for (profile, result), series in timings.attempts.items()
+        ({"profile": profile, "result": attempt_result}, duration_histogram)
+        for (profile, attempt_result), duration_histogram in timings.attempts.items()
     ]
     lines = [
         *_histogram(_PLUGIN_METRIC, "Duration of one plugin call, across all nodes.", plugins),
         *_histogram(
-            _EXTENSION_POINT_METRIC, "Duration of all plugins at an extension point in one attempt.", points
+            _EXTENSION_POINT_METRIC,
+            "Duration of all plugins at an extension point in one attempt.",
+            extension_point_series,
         ),
         *_histogram(_ATTEMPT_DURATION_METRIC, "Duration of one scheduling attempt.", attempts),
         *_metric_header(_ATTEMPTS_METRIC, "Number of attempts to schedule pods.", "counter"),
-        *(f"{_ATTEMPTS_METRIC}{_labels(labels)} {series.count}" for labels, series in _sorted(attempts)),
+        *(
+            f"{_ATTEMPTS_METRIC}{_format_labels(labels)} {duration_histogram.count}"
+            for labels, duration_histogram in _sorted_by_labels(attempts)
+        ),
     ]
     if timings.pending:
         lines += _metric_header(
             _PENDING_METRIC, "Number of pods still pending at the end, by queue.", "gauge"
         )
         lines += [
-            f"{_PENDING_METRIC}{_labels({'queue': queue})} {count}"
+            f"{_PENDING_METRIC}{_format_labels({'queue': queue})} {count}"
             for queue, count in timings.pending.items()
         ]
     return "\n".join(lines) + "\n"
@@ -108,45 +124,45 @@ def metrics_text(timings: Timings) -> str:
 LabeledSeries = tuple[dict[str, str], DurationHistogram]
 
 
-def _sorted(labeled_series: Iterable[LabeledSeries]) -> list[LabeledSeries]:
+def _sorted_by_labels(labeled_series: Iterable[LabeledSeries]) -> list[LabeledSeries]:
     return sorted(labeled_series, key=lambda item: tuple(item[0].values()))
 
 
 def _histogram(name: str, help_text: str, labeled_series: Iterable[LabeledSeries]) -> Iterator[str]:
     yield from _metric_header(name, help_text, "histogram")
-    for labels, series in _sorted(labeled_series):
-        cumulative = 0
-        for bound, count in zip(BUCKET_BOUNDS, series.buckets, strict=True):
-            cumulative += count
-            yield f"{name}_bucket{_labels({**labels, 'le': f'{bound:g}'})} {cumulative}"
-        yield f"{name}_bucket{_labels({**labels, 'le': '+Inf'})} {series.count}"
-        yield f"{name}_sum{_labels(labels)} {series.total:.9g}"
-        yield f"{name}_count{_labels(labels)} {series.count}"
+    for labels, duration_histogram in _sorted_by_labels(labeled_series):
+        cumulative_count = 0
+        for bucket_bound, count in zip(BUCKET_BOUNDS, duration_histogram.buckets, strict=True):
+            cumulative_count += count
+            yield f"{name}_bucket{_format_labels({**labels, 'le': f'{bucket_bound:g}'})} {cumulative_count}"
+        yield f"{name}_bucket{_format_labels({**labels, 'le': '+Inf'})} {duration_histogram.count}"
+        yield f"{name}_sum{_format_labels(labels)} {duration_histogram.total:.9g}"
+        yield f"{name}_count{_format_labels(labels)} {duration_histogram.count}"
 
 
 def _metric_header(name: str, help_text: str, kind: str) -> list[str]:
     return [f"# HELP {name} {help_text}", f"# TYPE {name} {kind}"]
 
 
-def _labels(labels: Mapping[str, str]) -> str:
-    shown = (f'{name}="{_escaped(value)}"' for name, value in labels.items())
-    return "{" + ",".join(shown) + "}"
+def _format_labels(labels: Mapping[str, str]) -> str:
+    label_pairs = (f'{name}="{_escape_label_value(value)}"' for name, value in labels.items())
+    return "{" + ",".join(label_pairs) + "}"
 
 
-def _escaped(value: str) -> str:
+def _escape_label_value(value: str) -> str:
     return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
 
 
 def _format_duration(seconds: float) -> str:
-    for size, unit in ((1.0, "s"), (1e-3, "ms")):
-        if seconds >= size:
-            return f"{seconds / size:.3g} {unit}"
+    for unit_seconds, unit in ((1.0, "s"), (1e-3, "ms")):
+        if seconds >= unit_seconds:
+            return f"{seconds / unit_seconds:.3g} {unit}"
     return f"{seconds / 1e-6:.0f} µs"
 
 
-def _aligned(rows: Sequence[Sequence[str]]) -> Iterator[str]:
+def _align_rows(rows: Sequence[Sequence[str]]) -> Iterator[str]:
     """Align rows in columns. All but the first are right-aligned."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    for first, *numbers in rows:
-        cells = [cell.rjust(width) for cell, width in zip(numbers, widths[1:], strict=True)]
-        yield "  ".join([first.ljust(widths[0]), *cells]).rstrip()
+    for row_title, *number_cells in rows:
+        cells = [cell.rjust(width) for cell, width in zip(number_cells, widths[1:], strict=True)]
+        yield "  ".join([row_title.ljust(widths[0]), *cells]).rstrip()

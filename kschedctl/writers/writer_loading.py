@@ -65,7 +65,7 @@ def writer_loaders(
         names: Whether to support `-o name`.
         extra_formats: Additional formats, each as the `module:function` that yields its output.
     """
-    loaders = {
+    loader_by_format = {
         output_format: partial(_data_writer, function_path)
         for output_format, function_path in {**_DATA_FORMATS, **extra_formats}.items()
     }
@@ -73,16 +73,20 @@ def writer_loaders(
         for output_format, function_path in _DOCUMENT_FORMATS.items():
             if wide or output_format is not Format.WIDE:
                 make_writer = _html_writer if output_format is Format.HTML else _document_writer
-                loaders[output_format] = partial(make_writer, f"{module}:{documents}", function_path)
+                loader_by_format[output_format] = partial(make_writer, f"{module}:{documents}", function_path)
         if names:
-            loaders[Format.NAME] = partial(_name_writer, f"{module}:names")
+            loader_by_format[Format.NAME] = partial(_name_writer, f"{module}:names")
     return MappingProxyType(
-        {output_format: loaders[output_format] for output_format in Format if output_format in loaders}
+        {
+            output_format: loader_by_format[output_format]
+            for output_format in Format
+            if output_format in loader_by_format
+        }
     )
 
 
 def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:
-    documents, pieces = _import_function(documents_path), _import_function(function_path)
+    documents, render_chunks = _import_function(documents_path), _import_function(function_path)
 
     def write(
         reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()
@@ -91,13 +95,13 @@ def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:
             yield from above
             yield from _to_documents(documents, reports, look)
 
-        return cast("Iterator[str]", pieces(all_documents(), look))
+        return cast("Iterator[str]", render_chunks(all_documents(), look))
 
     return write
 
 
 def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
-    documents, pieces = _import_function(documents_path), _import_function(function_path)
+    documents, render_chunks = _import_function(documents_path), _import_function(function_path)
 
     def write(
         reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()
@@ -113,7 +117,7 @@ def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
             yield from above
             yield from _to_documents(documents, recording_reports(), look)
 
-        return cast("Iterator[str]", pieces(all_documents(), look, seen_reports))
+        return cast("Iterator[str]", render_chunks(all_documents(), look, seen_reports))
 
     return write
 
@@ -126,21 +130,23 @@ def _to_documents(
         return documents(reports, context)
     from kschedctl.reports.strict_caveats import strict_documents
 
-    return strict_documents(reports, lambda watched: documents(watched, context), display.allowed_caveats)
+    return strict_documents(
+        reports, lambda watched_reports: documents(watched_reports, context), display.allowed_caveats
+    )
 
 
 def _data_writer(function_path: str) -> Writer[Any]:
-    pieces = _import_function(function_path)
-    return lambda reports, display, above=(): pieces(reports, display)
+    render_chunks = _import_function(function_path)
+    return lambda reports, display, above=(): render_chunks(reports, display)
 
 
 def _name_writer(function_path: str) -> Writer[Any]:
-    names = _import_function(function_path)
+    extract_names = _import_function(function_path)
     return lambda reports, display, above=(): (
-        f"{escape_workflow_commands(safe_text(name))}\n" for name in names(reports)
+        f"{escape_workflow_commands(safe_text(name))}\n" for name in extract_names(reports)
     )
 
 
 def _import_function(function_path: str) -> Callable[..., Any]:
-    module, _, name = function_path.partition(":")
-    return cast("Callable[..., Any]", getattr(import_module(module), name))
+    module_path, _, function_name = function_path.partition(":")
+    return cast("Callable[..., Any]", getattr(import_module(module_path), function_name))

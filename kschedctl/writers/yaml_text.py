@@ -17,16 +17,18 @@ def yaml_text(data: Any) -> str:
     """Dump plain data, escaping strings that could mislead a reader or act as CI commands."""
     import yaml
 
-    safe = is_safe_json(msgspec.json.encode(data).decode("utf-8", "surrogatepass"))
+    is_safe = is_safe_json(msgspec.json.encode(data).decode("utf-8", "surrogatepass"))
     dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
-    if safe:
-        text = str(
+    if is_safe:
+        dumped_yaml = str(
             yaml.dump(data, Dumper=dumper, sort_keys=False, allow_unicode=True, width=_UNLIMITED_WIDTH)
         )
-        if not has_ci_commands(text):
-            return text
-    text = str(yaml.dump(data, Dumper=_quoting_dumper(dumper), sort_keys=False, width=_UNLIMITED_WIDTH))
-    return escape_logging_commands(text, r"\x23")
+        if not has_ci_commands(dumped_yaml):
+            return dumped_yaml
+    dumped_yaml = str(
+        yaml.dump(data, Dumper=_quoting_dumper(dumper), sort_keys=False, width=_UNLIMITED_WIDTH)
+    )
+    return escape_logging_commands(dumped_yaml, r"\x23")
 
 
 @cache
@@ -36,9 +38,9 @@ def _quoting_dumper(dumper: Any) -> Any:
     class Quoting(dumper):  # type: ignore[misc]
         pass
 
-    def quoted(self: Any, text: str) -> Any:
-        style = '"' if has_ci_commands(text) else None
-        return self.represent_scalar("tag:yaml.org,2002:str", text, style=style)
+    def represent_string(self: Any, dumped_yaml: str) -> Any:
+        quote_style = '"' if has_ci_commands(dumped_yaml) else None
+        return self.represent_scalar("tag:yaml.org,2002:str", dumped_yaml, style=quote_style)
 
-    Quoting.add_representer(str, quoted)
+    Quoting.add_representer(str, represent_string)
     return Quoting

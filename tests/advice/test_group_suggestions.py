@@ -24,7 +24,7 @@ def _advice(objects, pods, *, version=V1_37, gates=None):
     loaded = session(objects, version=version, gates=on, every_failure=True)
     asked = [made(item) for item in pods]
     before = len(loaded.cluster.pods.records)
-    result = group_suggestions(loaded, asked[0], asked, limits=FULL_LIMITS)
+    result = group_suggestions(loaded, asked[0], asked, search_limits=FULL_LIMITS)
     assert len(loaded.cluster.pods.records) == before
     assert failing_group_fixes(objects, pods, result, loaded) == []
     return result
@@ -144,7 +144,7 @@ def test_fix_for_pending_group_must_schedule_the_requested_pod():
     objects = [node("n1", cpu="2"), group("g", 3, version="1.37"), *members("g", 3, cpu="2")]
     loaded = session(objects, version=V1_37, gates=GATES["1.37"], every_failure=True)
     asked = loaded.find("default", "g-1")
-    texts = [item.text for item in group_suggestions(loaded, asked, limits=FULL_LIMITS).fixes]
+    texts = [item.text for item in group_suggestions(loaded, asked, search_limits=FULL_LIMITS).fixes]
     assert "Lower minCount to 1" not in texts  # g-0 would be scheduled instead
     assert "Lower the cpu request to 666m for each of its 3 pods" in texts
 
@@ -154,7 +154,7 @@ def test_group_pods_added_after_loading_are_counted_once():
     records = [loaded.add_candidate(made(item)) for item in members("g", 2)]
     for record in records:
         GroupMembers.for_cluster(loaded.cluster).add_queued_pod(record)
-    assert [item.text for item in group_suggestions(loaded, records[0], limits=FULL_LIMITS).fixes] == [
+    assert [item.text for item in group_suggestions(loaded, records[0], search_limits=FULL_LIMITS).fixes] == [
         "Lower minCount to 2"
     ]
 

@@ -269,7 +269,7 @@ def _rank_by_cost_alone(monkeypatch):
     monkeypatch.setitem(COSTS, "request", 2)
     monkeypatch.setattr(search, "highest_risk", lambda changes: Risk.SAFE)
     monkeypatch.setattr(search.WorkloadVerifier, "verify", lambda self, changes, proof: (changes, proof))
-    monkeypatch.setattr(search, "_rank", lambda fix: (False, fix.cost))
+    monkeypatch.setattr(search, "_fix_rank", lambda fix: (False, fix.cost))
 
 
 def _by_cost(loaded, candidate, decision):

@@ -56,7 +56,7 @@ def install(monkeypatch: pytest.MonkeyPatch) -> RetryClock:
     class Reader(RetryingReader):
         def __init__(self, *args, **kwargs):
             super().__init__(*args, clock=clock.now, **kwargs)
-            self._stop = StopEvent()
+            self._stop_event = StopEvent()
 
         def _request_timeout(self, path):
             seconds = super()._request_timeout(path)

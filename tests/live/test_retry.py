@@ -51,7 +51,7 @@ def response(status, **headers):
 def reader_of(*replies, seconds=60.0, request_seconds=30.0):
     clock, connection = Clock(), Replies(*replies)
     reader = RetryingReader(connection, seconds, request_seconds, clock)
-    reader._stop.wait = clock.wait
+    reader._stop_event.wait = clock.wait
     return reader, clock, connection
 
 
@@ -181,7 +181,7 @@ def test_each_distinct_failure_is_warned_about_once():
         Replies(response(429), response(429), IncompleteResponse("cut"), response(200)),
     )
     reader = RetryingReader(connection, 60.0, 30.0, clock, Told())
-    reader._stop.wait = clock.wait
+    reader._stop_event.wait = clock.wait
     reader.get("/x")
     assert reported == [
         "context test: GET /x: 429 later; retrying for up to 60s",

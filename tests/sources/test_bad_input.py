@@ -230,7 +230,7 @@ def test_gzip_over_size_limit_is_rejected(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "in").write_bytes(gzip.compress(b" " * 2**21))
     with pytest.raises(KschedError, match="in: unpacks to more than 1 MiB"):
-        content.Input("in").read(limit=2**20)
+        content.Input("in").read(max_bytes=2**20)
 
 
 def test_all_errors_of_all_files_are_reported_in_order(tmp_path, monkeypatch):

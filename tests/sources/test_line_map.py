@@ -70,7 +70,9 @@ def test_yaml_field_lines_follow_aliases_and_merge_keys(path, line):
 
 
 def test_yaml_lines_are_offset_for_later_documents():
-    assert yaml_line_map(b"a: 1\n...\n---\nb: 1\nc: 2\n", first_line=11, number=1).line_of(("c",)) == 15
+    assert (
+        yaml_line_map(b"a: 1\n...\n---\nb: 1\nc: 2\n", first_line=11, document_number=1).line_of(("c",)) == 15
+    )
 
 
 def test_json_line_map_reports_duplicate_keys():

@@ -32,9 +32,9 @@ def _validate_node_affinity(affinity: Field, gates: AdmissionGates) -> Problems:
             yield terms.required("must have at least one node selector term")
         for term in terms.items:
             yield from _validate_term(term, gates, check_values=True)
-    for preferred in affinity[PREFERRED].items:
-        yield from _validate_weight(preferred["weight"])
-        yield from _validate_term(preferred["preference"], gates, check_values=False)
+    for preferred_term in affinity[PREFERRED].items:
+        yield from _validate_weight(preferred_term["weight"])
+        yield from _validate_term(preferred_term["preference"], gates, check_values=False)
 
 
 def _validate_term(term: Field, gates: AdmissionGates, *, check_values: bool) -> Problems:
@@ -42,33 +42,33 @@ def _validate_term(term: Field, gates: AdmissionGates, *, check_values: bool) ->
     for expression in term["matchExpressions"].items:
         yield from validate_value_count(expression, ordered=True)
         yield from label_key_errors(expression["key"], gates)
-        for value in expression["values"].items if check_values else ():
-            yield from validate_label_value(value, gates)
-    for field in term["matchFields"].items:
-        yield from _validate_field(field)
+        for label_value in expression["values"].items if check_values else ():
+            yield from validate_label_value(label_value, gates)
+    for match_field in term["matchFields"].items:
+        yield from _validate_field(match_field)
 
 
-def _validate_field(field: Field) -> Problems:
-    operator, values = field["operator"], field["values"]
+def _validate_field(match_field: Field) -> Problems:
+    operator, values = match_field["operator"], match_field["values"]
     if operator.text not in ("In", "NotIn"):
         yield operator.invalid_value(operator.text, "not a valid selector operator")
     elif len(values.items) != 1:
         yield values.required(
             "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
         )
-    if field["key"].text != NODE_NAME_FIELD:
-        yield field["key"].invalid_value(field["key"].text, "not a valid field selector key")
+    if match_field["key"].text != NODE_NAME_FIELD:
+        yield match_field["key"].invalid_value(match_field["key"].text, "not a valid field selector key")
         return
-    for name in values.items:
-        yield from validate_dns_subdomain(name)
+    for node_name in values.items:
+        yield from validate_dns_subdomain(node_name)
 
 
 def _validate_pod_affinity(affinity: Field, gates: AdmissionGates) -> Problems:
     for term in affinity[REQUIRED].items:
         yield from _validate_pod_term(term, gates)
-    for weighted in affinity[PREFERRED].items:
-        yield from _validate_weight(weighted["weight"])
-        yield from _validate_pod_term(weighted["podAffinityTerm"], gates)
+    for weighted_term in affinity[PREFERRED].items:
+        yield from _validate_weight(weighted_term["weight"])
+        yield from _validate_pod_term(weighted_term["podAffinityTerm"], gates)
 
 
 def _validate_pod_term(term: Field, gates: AdmissionGates) -> Problems:

@@ -33,65 +33,67 @@ def validate_claim_template(template: Field, gates: AdmissionGates) -> Problems:
     metadata, spec = template["metadata"], template["spec"]
     yield from validate_annotations(metadata["annotations"], gates)
     yield from validate_labels(metadata["labels"], gates)
-    for name in _FORBIDDEN_METADATA_FIELDS:
-        if metadata[name].value:
-            yield metadata[_ERROR_PATH_SPELLINGS.get(name, name)].forbidden("cannot be set")
+    for field_name in _FORBIDDEN_METADATA_FIELDS:
+        if metadata[field_name].value:
+            yield metadata[_ERROR_PATH_SPELLINGS.get(field_name, field_name)].forbidden("cannot be set")
     yield from _validate_access_modes(spec["accessModes"])
     yield from validate_label_selector(spec["selector"], gates)
     yield from _validate_storage(spec)
-    for name in ("storageClassName", "volumeAttributesClassName"):
-        if spec[name].text:
-            yield from validate_dns_subdomain(spec[name])
+    for field_name in ("storageClassName", "volumeAttributesClassName"):
+        if spec[field_name].text:
+            yield from validate_dns_subdomain(spec[field_name])
     yield from validate_enum(spec["volumeMode"], _VOLUME_MODES)
     yield from _validate_data_sources(spec)
 
 
-def _validate_access_modes(modes: Field) -> Problems:
-    if not modes.items:
-        yield modes.required("at least 1 access mode is required")
-    for mode in modes.strings:
-        if mode not in _ACCESS_MODES:
-            yield Field(modes.path, mode).unsupported(_ACCESS_MODES)
-    if _READ_WRITE_ONCE_POD in modes.strings and any(
-        mode in _ACCESS_MODES and mode != _READ_WRITE_ONCE_POD for mode in modes.strings
+def _validate_access_modes(access_modes: Field) -> Problems:
+    if not access_modes.items:
+        yield access_modes.required("at least 1 access mode is required")
+    for access_mode in access_modes.strings:
+        if access_mode not in _ACCESS_MODES:
+            yield Field(access_modes.path, access_mode).unsupported(_ACCESS_MODES)
+    if _READ_WRITE_ONCE_POD in access_modes.strings and any(
+        access_mode in _ACCESS_MODES and access_mode != _READ_WRITE_ONCE_POD
+        for access_mode in access_modes.strings
     ):
-        yield modes.forbidden(f"may not use {_READ_WRITE_ONCE_POD} with other access modes")
+        yield access_modes.forbidden(f"may not use {_READ_WRITE_ONCE_POD} with other access modes")
 
 
 def _validate_storage(spec: Field) -> Problems:
     """Validate the storage request, which the API server reports as `resources[storage]`."""
-    storage = spec["resources"]["requests"]["storage"]
+    storage_request = spec["resources"]["requests"]["storage"]
     error_field = spec["resources"].at_key("storage")
-    if not storage.is_set:
+    if not storage_request.is_set:
         yield error_field.required()
-    elif storage.quantity <= ZERO:
-        yield error_field.invalid_value(str(storage.quantity), "must be greater than zero")
+    elif storage_request.quantity <= ZERO:
+        yield error_field.invalid_value(str(storage_request.quantity), "must be greater than zero")
 
 
 def _validate_data_sources(spec: Field) -> Problems:
-    source, reference = spec["dataSource"], spec["dataSourceRef"]
-    for field in (source, reference):
+    data_source, data_source_ref = spec["dataSource"], spec["dataSourceRef"]
+    for field in (data_source, data_source_ref):
         if field.is_set:
             yield from _validate_data_source(field)
-    namespace = reference["namespace"].text
+    namespace = data_source_ref["namespace"].text
     if namespace:
-        yield from validate_dns_label(reference["namespace"])
-    if not source.is_set:
+        yield from validate_dns_label(data_source_ref["namespace"])
+    if not data_source.is_set:
         return
     if namespace:
         yield spec.invalid_value({}, "may not be specified when dataSourceRef.namespace is specified")
-    elif reference.is_set and any(
-        source[name].value != reference[name].value for name in ("apiGroup", "kind", "name")
+    elif data_source_ref.is_set and any(
+        data_source[field_name].value != data_source_ref[field_name].value
+        for field_name in ("apiGroup", "kind", "name")
     ):
         yield spec.invalid_value({}, "must match dataSourceRef")
 
 
-def _validate_data_source(source: Field) -> Problems:
-    yield from validate_required_strings(source, "name", "kind")
-    group, kind = source["apiGroup"], source["kind"].text
-    if not group.text and kind != "PersistentVolumeClaim":
-        yield source.invalid_value(
+def _validate_data_source(data_source: Field) -> Problems:
+    yield from validate_required_strings(data_source, "name", "kind")
+    api_group, kind = data_source["apiGroup"], data_source["kind"].text
+    if not api_group.text and kind != "PersistentVolumeClaim":
+        yield data_source.invalid_value(
             kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
         )
-    if group.text:
-        yield from group.invalid_each(dns_subdomain_problems(group.text))
+    if api_group.text:
+        yield from api_group.invalid_each(dns_subdomain_problems(api_group.text))

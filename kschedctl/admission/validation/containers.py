@@ -55,48 +55,52 @@ def validate_containers(pod: PodValidationContext) -> Problems:
     containers = pod.spec["containers"]
     if not containers.items:
         yield containers.required()
-    names: set[str] = set()
+    seen_names: set[str] = set()
     for container in containers.items:
         yield from _validate_container_common(container, pod)
-        yield from _validate_unique_name(container["name"], names)
-        names.add(container["name"].text)
+        yield from _validate_unique_name(container["name"], seen_names)
+        seen_names.add(container["name"].text)
         yield from validate_lifecycle_and_probes(container, pod.grace_period_seconds, pod.spec["os"])
         yield from validate_container_restart(container, pod.gates)
     yield from validate_host_ports(containers, list(range(len(containers.items))))
 
 
-def validate_init_containers(pod: PodValidationContext) -> Problems:
+def validate_init_containers(pod_context: PodValidationContext) -> Problems:
     """Validate the init containers, whose names differ from those of the containers too."""
-    names = {container["name"].text for container in pod.spec["containers"].items}
-    containers = pod.spec["initContainers"]
+    seen_names = {container["name"].text for container in pod_context.spec["containers"].items}
+    containers = pod_context.spec["initContainers"]
     for i, container in enumerate(containers.items):
-        yield from _validate_container_common(container, pod)
-        yield from validate_init_container_restart(container, pod.gates)
-        yield from _validate_unique_name(container["name"], names)
+        yield from _validate_container_common(container, pod_context)
+        yield from validate_init_container_restart(container, pod_context.gates)
+        yield from _validate_unique_name(container["name"], seen_names)
         yield from validate_host_ports(containers, [i])
         if container["restartPolicy"].text == "Always":
-            yield from validate_lifecycle_and_probes(container, pod.grace_period_seconds, pod.spec["os"])
+            yield from validate_lifecycle_and_probes(
+                container, pod_context.grace_period_seconds, pod_context.spec["os"]
+            )
         else:
             for name in ("lifecycle", *PROBES):
                 if container[name].is_set:
                     yield container[name].forbidden(_SIDECAR_ONLY_MESSAGE)
-        yield from validate_init_container_resizes(container, pod.gates)
+        yield from validate_init_container_resizes(container, pod_context.gates)
 
 
-def validate_ephemeral_containers(pod: PodValidationContext) -> Problems:
+def validate_ephemeral_containers(pod_context: PodValidationContext) -> Problems:
     """Validate ephemeral containers. A new pod may not have any, but their other errors are reported too."""
-    other_names = {
-        c["name"].text for list_name in ("containers", "initContainers") for c in pod.spec[list_name].items
+    regular_names = {
+        c["name"].text
+        for list_name in ("containers", "initContainers")
+        for c in pod_context.spec[list_name].items
     }
-    names = set(other_names)
-    for container in pod.spec["ephemeralContainers"].items:
-        yield from _validate_container_common(container, pod)
+    seen_names = set(regular_names)
+    for container in pod_context.spec["ephemeralContainers"].items:
+        yield from _validate_container_common(container, pod_context)
         yield from validate_image(container)
-        yield from _validate_unique_name(container["name"], names)
-        names.add(container["name"].text)
-        target = container["targetContainerName"]
-        if target.text and target.text not in other_names:
-            yield target.not_found()
+        yield from _validate_unique_name(container["name"], seen_names)
+        seen_names.add(container["name"].text)
+        target_container = container["targetContainerName"]
+        if target_container.text and target_container.text not in regular_names:
+            yield target_container.not_found()
         for name in _FORBIDDEN_EPHEMERAL_FIELDS:
             if container[name].value or (container[name].is_set and name not in _EMPTY_IS_ABSENT):
                 yield container[name].forbidden("cannot be set for an Ephemeral Container")
@@ -112,14 +116,14 @@ def validate_image(container: Field) -> Problems:
         yield container["image"].invalid("must not have leading or trailing whitespace")
 
 
-def _validate_unique_name(name: Field, names: set[str]) -> Problems:
-    if name.text in names:
+def _validate_unique_name(name: Field, seen_names: set[str]) -> Problems:
+    if name.text in seen_names:
         yield name.duplicate()
     elif name.text:
-        names.add(name.text)
+        seen_names.add(name.text)
 
 
-def _validate_container_common(container: Field, pod: PodValidationContext) -> Problems:
+def _validate_container_common(container: Field, pod_context: PodValidationContext) -> Problems:
     name = container["name"]
     if not name.text:
         yield name.required()
@@ -129,12 +133,14 @@ def _validate_container_common(container: Field, pod: PodValidationContext) -> P
         yield container["image"].required()
     yield from validate_optional_enum(container["terminationMessagePolicy"], _MESSAGE_POLICIES)
     yield from validate_ports(container["ports"])
-    yield from validate_environment(container, pod.gates)
-    yield from validate_mounts(container, pod.volumes)
+    yield from validate_environment(container, pod_context.gates)
+    yield from validate_mounts(container, pod_context.volumes)
     yield from validate_optional_enum(container["imagePullPolicy"], PULL_POLICIES)
-    yield from validate_container_resources(container["resources"], pod.claim_names, pod.gates)
-    yield from validate_resize_policies(container, pod.spec["restartPolicy"].text, pod.gates)
-    has_user_namespace = pod.spec["hostUsers"].is_false
+    yield from validate_container_resources(
+        container["resources"], pod_context.claim_names, pod_context.gates
+    )
+    yield from validate_resize_policies(container, pod_context.spec["restartPolicy"].text, pod_context.gates)
+    has_user_namespace = pod_context.spec["hostUsers"].is_false
     yield from validate_container_security(
         container["securityContext"], has_user_namespace=has_user_namespace
     )

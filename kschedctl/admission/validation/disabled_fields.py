@@ -42,67 +42,69 @@ def drop_disabled_fields(spec: Document, gates: AdmissionGates) -> Document:
 
 def dropped_fields(spec: Document, gates: AdmissionGates) -> list[str]:
     """Return the paths of fields that are gated off or unknown to this API server version."""
-    paths = list(_removed_paths(spec, drop_disabled_fields(spec, gates), "spec"))
+    dropped_paths = list(_removed_paths(spec, drop_disabled_fields(spec, gates), "spec"))
     unknown_field = "schedulingGroup" if gates.facts.uses_workload_ref else "workloadRef"
     if gates.pod_groups and spec.get(unknown_field) is not None:
-        paths.append(f"spec.{unknown_field}")
-    return paths
+        dropped_paths.append(f"spec.{unknown_field}")
+    return dropped_paths
 
 
-def _removed_paths(before: Any, after: Any, path: str) -> Iterator[str]:
-    """Yield the paths that are in `before` but not in `after`."""
-    if isinstance(before, dict) and isinstance(after, dict):
-        for name, value in before.items():
-            if name not in after:
-                yield f"{path}.{name}"
+def _removed_paths(original_value: Any, stripped_value: Any, path: str) -> Iterator[str]:
+    """Yield the paths that are in `original_value` but not in `stripped_value`."""
+    if isinstance(original_value, dict) and isinstance(stripped_value, dict):
+        for field_name, value in original_value.items():
+            if field_name not in stripped_value:
+                yield f"{path}.{field_name}"
             else:
-                yield from _removed_paths(value, after[name], f"{path}.{name}")
-    elif isinstance(before, list) and isinstance(after, list):
-        if len(before) != len(after):
+                yield from _removed_paths(value, stripped_value[field_name], f"{path}.{field_name}")
+    elif isinstance(original_value, list) and isinstance(stripped_value, list):
+        if len(original_value) != len(stripped_value):
             yield path
             return
-        for i, (old, new) in enumerate(zip(before, after, strict=True)):
-            yield from _removed_paths(old, new, f"{path}[{i}]")
+        for i, (original_element, stripped_element) in enumerate(
+            zip(original_value, stripped_value, strict=True)
+        ):
+            yield from _removed_paths(original_element, stripped_element, f"{path}[{i}]")
 
 
 def _deep_copy(value: Any) -> Any:
     """Deep-copy JSON-like data."""
     if isinstance(value, dict):
-        return {key: _deep_copy(entry) for key, entry in value.items()}
-    return [_deep_copy(entry) for entry in value] if isinstance(value, list | tuple) else value
+        return {key: _deep_copy(nested_value) for key, nested_value in value.items()}
+    return [_deep_copy(nested_value) for nested_value in value] if isinstance(value, list | tuple) else value
 
 
 def _containers(spec: Document) -> Iterator[Document]:
-    for name in ("initContainers", "containers", "ephemeralContainers"):
-        yield from _mappings_at(spec, name)
+    for field_name in ("initContainers", "containers", "ephemeralContainers"):
+        yield from _mappings_at(spec, field_name)
 
 
-def _mappings_at(owner: Any, *path: str) -> Iterator[Document]:
+def _mappings_at(parent_value: Any, *path: str) -> Iterator[Document]:
     """Yield the mappings at the end of a path; lists on the way are walked through."""
-    if isinstance(owner, list):
-        for entry in owner:
-            yield from _mappings_at(entry, *path)
-    elif isinstance(owner, dict):
+    if isinstance(parent_value, list):
+        for nested_value in parent_value:
+            yield from _mappings_at(nested_value, *path)
+    elif isinstance(parent_value, dict):
         if path:
-            yield from _mappings_at(owner.get(path[0]), *path[1:])
+            yield from _mappings_at(parent_value.get(path[0]), *path[1:])
         else:
-            yield owner
+            yield parent_value
 
 
 def _drop_image_volumes(spec: Document) -> None:
     volumes = list(_mappings_at(spec, "volumes"))
-    names = {volume.get("name") for volume in volumes if volume.get("image") is not None}
+    image_volume_names = {volume.get("name") for volume in volumes if volume.get("image") is not None}
     spec["volumes"] = [volume for volume in volumes if volume.get("image") is None]
     for container in _containers(spec):
         mounts = _mappings_at(container, "volumeMounts")
-        container["volumeMounts"] = [mount for mount in mounts if mount.get("name") not in names]
+        container["volumeMounts"] = [mount for mount in mounts if mount.get("name") not in image_volume_names]
 
 
 def _drop_restart_policies(spec: Document) -> None:
     for container in _containers(spec):
         container.pop("restartPolicyRules", None)
-    for name in ("containers", "ephemeralContainers"):
-        for container in _mappings_at(spec, name):
+    for field_name in ("containers", "ephemeralContainers"):
+        for container in _mappings_at(spec, field_name):
             container.pop("restartPolicy", None)
     for container in _mappings_at(spec, "initContainers"):
         if container.get("restartPolicy") != "Always":

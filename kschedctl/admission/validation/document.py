@@ -59,14 +59,15 @@ def _merged_metadata(metadata: ObjectMeta, spec: PodSpec) -> Document:
 def _merged_spec(spec: PodSpec, manifest: Mapping[str, Any]) -> Document:
     document = _overlay_typed_fields(spec, PodSpec, manifest)
     for name, containers in {"containers": spec.containers, "initContainers": spec.init_containers}.items():
-        manifest_entries = _manifest_entries(manifest, name, [c.name for c in containers])
+        manifest_entries = _manifest_entries(manifest, name, [container.name for container in containers])
         document[name] = [
-            _overlay_typed_fields(c, Container, entry)
-            for c, entry in zip(containers, manifest_entries, strict=True)
+            _overlay_typed_fields(container, Container, manifest_entry)
+            for container, manifest_entry in zip(containers, manifest_entries, strict=True)
         ]
-    manifest_entries = _manifest_entries(manifest, "volumes", [v.name for v in spec.volumes])
+    manifest_entries = _manifest_entries(manifest, "volumes", [volume.name for volume in spec.volumes])
     document["volumes"] = [
-        _merged_volume(v, entry) for v, entry in zip(spec.volumes, manifest_entries, strict=True)
+        _merged_volume(volume, manifest_entry)
+        for volume, manifest_entry in zip(spec.volumes, manifest_entries, strict=True)
     ]
     return document
 
@@ -76,41 +77,43 @@ def _merged_volume(volume: Volume, manifest: Mapping[str, Any]) -> Document:
     # The type keeps too little of these volumes to validate them without the document.
     is_partly_typed = volume.is_configuration or volume.is_local_storage or volume.projected is not None
     document = dict(manifest) or ({"name": volume.name} if is_partly_typed else _to_dict(volume))
-    sourceless = all(value is None for name, value in document.items() if name != "name")
-    return {**document, "emptyDir": {}} if sourceless else document
+    has_no_source = all(value is None for name, value in document.items() if name != "name")
+    return {**document, "emptyDir": {}} if has_no_source else document
 
 
 def _overlay_typed_fields(
-    typed: KubeObject, type_: type[KubeObject], manifest: Mapping[str, Any]
+    typed_object: KubeObject, type_: type[KubeObject], manifest: Mapping[str, Any]
 ) -> Document:
     """Overlay the manifest with the current values of the typed fields."""
     typed_fields = set(type_.__struct_encode_fields__) - _PARTLY_TYPED_FIELDS
     document = {name: value for name, value in manifest.items() if name not in typed_fields}
-    return document | {name: value for name, value in _to_dict(typed).items() if name in typed_fields}
+    return document | {name: value for name, value in _to_dict(typed_object).items() if name in typed_fields}
 
 
 def _to_dict(value: KubeObject) -> Document:
-    data = msgspec.to_builtins(value)
-    assert isinstance(data, dict)
-    return data
+    raw_object = msgspec.to_builtins(value)
+    assert isinstance(raw_object, dict)
+    return raw_object
 
 
 def _manifest_section(spec: PodSpec, name: str) -> Mapping[str, Any]:
     """Return a top-level section of the spec's manifest, or an empty mapping if there is none."""
-    part = spec.written.get(name) if isinstance(spec, ManifestPodSpec) else None
-    return part if isinstance(part, Mapping) else {}
+    manifest_section = spec.written.get(name) if isinstance(spec, ManifestPodSpec) else None
+    return manifest_section if isinstance(manifest_section, Mapping) else {}
 
 
-def _manifest_entries(manifest: Mapping[str, Any], name: str, names: list[str]) -> list[Mapping[str, Any]]:
+def _manifest_entries(
+    manifest: Mapping[str, Any], name: str, expected_names: list[str]
+) -> list[Mapping[str, Any]]:
     """Match list entries to the manifest by position, or by name if entries were added or removed."""
     raw_entries = manifest.get(name)
-    entries = (
-        [entry if isinstance(entry, Mapping) else {} for entry in raw_entries]
+    mapping_entries = (
+        [manifest_entry if isinstance(manifest_entry, Mapping) else {} for manifest_entry in raw_entries]
         if isinstance(raw_entries, list)
         else []
     )
-    entry_names = [str(entry.get("name") or "") for entry in entries]
-    if entry_names == names:
-        return entries
-    by_name = dict(zip(entry_names, entries, strict=True))
-    return [by_name.get(name, {}) for name in names]
+    entry_names = [str(manifest_entry.get("name") or "") for manifest_entry in mapping_entries]
+    if entry_names == expected_names:
+        return mapping_entries
+    entry_by_name = dict(zip(entry_names, mapping_entries, strict=True))
+    return [entry_by_name.get(name, {}) for name in expected_names]

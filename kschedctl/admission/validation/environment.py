@@ -50,8 +50,8 @@ _CONVERTIBLE_FIELD_PATHS = {
 }
 
 _RESOURCES = tuple(
-    f"{kind}.{resource}"
-    for kind in ("limits", "requests")
+    f"{resource_label}.{resource}"
+    for resource_label in ("limits", "requests")
     for resource in ("cpu", "ephemeral-storage", "memory")
 )
 _HUGEPAGES = ("limits.hugepages-", "requests.hugepages-")
@@ -61,36 +61,36 @@ _DIVISOR_MESSAGE = f"only divisor's values {', '.join(_VALID_DIVISORS)} are supp
 
 def validate_environment(container: Field, gates: AdmissionGates) -> Problems:
     """Validate a container's `env` and `envFrom`."""
-    for variable in container["env"].items:
-        if not variable["name"].text:
-            yield variable["name"].required()
+    for env_var in container["env"].items:
+        if not env_var["name"].text:
+            yield env_var["name"].required()
         else:
-            yield from validate_env_var_name(variable["name"])
-        if variable["valueFrom"].is_set:
-            yield from _validate_value_from(variable, gates)
+            yield from validate_env_var_name(env_var["name"])
+        if env_var["valueFrom"].is_set:
+            yield from _validate_value_from(env_var, gates)
     for source in container["envFrom"].items:
         if source["prefix"].text:
             yield from validate_env_var_name(source["prefix"])
         yield from _validate_env_from_source(container["envFrom"], source)
 
 
-def _validate_value_from(variable: Field, gates: AdmissionGates) -> Problems:
-    source = variable["valueFrom"]
-    rules: dict[str, Callable[[Field, AdmissionGates], Problems]] = {
+def _validate_value_from(env_var: Field, gates: AdmissionGates) -> Problems:
+    source = env_var["valueFrom"]
+    validator_by_source: dict[str, Callable[[Field, AdmissionGates], Problems]] = {
         "fieldRef": validate_env_field_ref,
         "resourceFieldRef": lambda field, _: validate_resource_field(field, in_volume=False),
         "configMapKeyRef": _validate_key_selector,
         "secretKeyRef": _validate_key_selector,
         "fileKeyRef": _validate_file_key,
     }
-    set_sources = [name for name in rules if source[name].is_set]
+    set_sources = [name for name in validator_by_source if source[name].is_set]
     for name in set_sources:
-        yield from rules[name](source[name], gates)
+        yield from validator_by_source[name](source[name], gates)
     if not set_sources:
-        names = list(rules) if gates.env_files else list(rules)[:-1]
-        choices = ", ".join(f"`{name}`" for name in names[:-1])
-        yield source.invalid_value("", f"must specify one of: {choices} or `{names[-1]}`")
-    elif variable["value"].text:
+        source_names = list(validator_by_source) if gates.env_files else list(validator_by_source)[:-1]
+        choices_text = ", ".join(f"`{name}`" for name in source_names[:-1])
+        yield source.invalid_value("", f"must specify one of: {choices_text} or `{source_names[-1]}`")
+    elif env_var["value"].text:
         yield source.invalid_value("", "may not be specified when `value` is not empty")
     elif len(set_sources) > 1:
         yield source.invalid_value("", "may not have more than one field specified at a time")
@@ -102,30 +102,32 @@ def validate_env_field_ref(selector: Field, gates: AdmissionGates) -> Problems:
 
 
 def validate_object_field_selector(
-    selector: Field, supported: tuple[str, ...], gates: AdmissionGates
+    selector: Field, supported_paths: tuple[str, ...], gates: AdmissionGates
 ) -> Problems:
     """Validate a `fieldRef`, which must name a supported field or a single label or annotation."""
-    version, field = selector["apiVersion"], selector["fieldPath"]
+    api_version, field = selector["apiVersion"], selector["fieldPath"]
     if not field.text:
         yield field.required()
         return
-    subscripted = _SUBSCRIPTED.fullmatch(field.text)
-    if problem := _conversion_problem(version.text or "v1", field.text, subscripted):
+    subscript_match = _SUBSCRIPTED.fullmatch(field.text)
+    if problem := _conversion_problem(api_version.text or "v1", field.text, subscript_match):
         yield field.invalid(f"error converting fieldPath: {problem}")
-    elif subscripted:
-        key = subscripted[2].lower() if subscripted[1] == "metadata.annotations" else subscripted[2]
+    elif subscript_match:
+        key = (
+            subscript_match[2].lower() if subscript_match[1] == "metadata.annotations" else subscript_match[2]
+        )
         yield from label_key_errors(Field(selector.path, key), gates)
     else:
         path = "spec.nodeName" if field.text == "spec.host" else field.text
-        if path not in supported:
-            yield Field(field.path, path).unsupported(supported)
+        if path not in supported_paths:
+            yield Field(field.path, path).unsupported(supported_paths)
 
 
-def _conversion_problem(version: str, path: str, subscripted: re.Match[str] | None) -> str:
-    if version != "v1":
-        return f"unsupported pod version: {version}"
-    if subscripted:
-        is_supported = subscripted[1] in _LABEL_FIELDS
+def _conversion_problem(api_version: str, path: str, subscript_match: re.Match[str] | None) -> str:
+    if api_version != "v1":
+        return f"unsupported pod version: {api_version}"
+    if subscript_match:
+        is_supported = subscript_match[1] in _LABEL_FIELDS
         return "" if is_supported else f"field label does not support subscript: {path}"
     return (
         ""
@@ -153,15 +155,15 @@ def validate_resource_field(selector: Field, *, in_volume: bool) -> Problems:
             name, "only divisor's values 1m and 1 are supported with the cpu resource"
         )
     resource_labels = {"memory": "memory", "ephemeral-storage": "local ephemeral storage"}
-    kind = (
+    resource_label = (
         "hugepages"
         if name.startswith(_HUGEPAGES)
         else resource_labels.get(resource_name)
         if name in _RESOURCES
         else None
     )
-    if kind and divisor_text not in _VALID_DIVISORS:
-        yield divisor.invalid_value(name, f"{_DIVISOR_MESSAGE} {kind} resource")
+    if resource_label and divisor_text not in _VALID_DIVISORS:
+        yield divisor.invalid_value(name, f"{_DIVISOR_MESSAGE} {resource_label} resource")
 
 
 def _validate_key_selector(selector: Field, _: AdmissionGates) -> Problems:
@@ -173,7 +175,7 @@ def _validate_key_selector(selector: Field, _: AdmissionGates) -> Problems:
 
 
 def _validate_file_key(selector: Field, _: AdmissionGates) -> Problems:
-    for name, rule in {
+    for name, validate_field in {
         "key": validate_env_var_name,
         "volumeName": validate_dns_label,
         "path": validate_path_no_backsteps,
@@ -181,7 +183,7 @@ def _validate_file_key(selector: Field, _: AdmissionGates) -> Problems:
         if not selector[name].text:
             yield selector[name].required()
         else:
-            yield from rule(selector[name])
+            yield from validate_field(selector[name])
 
 
 def _validate_env_from_source(sources: Field, source: Field) -> Problems:
@@ -202,8 +204,8 @@ def validate_file_key_ref_volumes(spec: Field, containers: list[Field]) -> Probl
     """Check that each `fileKeyRef` refers to an emptyDir volume."""
     volumes = {volume["name"].text: volume for volume in spec["volumes"].items}
     for container in containers:
-        for variable in container["env"].items:
-            reference = variable["valueFrom"]["fileKeyRef"]
+        for env_var in container["env"].items:
+            reference = env_var["valueFrom"]["fileKeyRef"]
             if not reference.is_set:
                 continue
             name = reference["volumeName"]

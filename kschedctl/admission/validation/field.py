@@ -25,8 +25,8 @@ class Field(Struct):
     value: Any = None
 
     def __getitem__(self, name: str) -> Field:
-        inner = self.value.get(name) if isinstance(self.value, dict) else None
-        return Field(f"{self.path}.{name}" if self.path else name, inner)
+        child_value = self.value.get(name) if isinstance(self.value, dict) else None
+        return Field(f"{self.path}.{name}" if self.path else name, child_value)
 
     def at_index(self, index: int, value: Any = None) -> Field:
         """Return an entry of this list, by position."""
@@ -36,9 +36,9 @@ class Field(Struct):
         """Return an entry of this map, by key."""
         return Field(f"{self.path}[{key}]", value)
 
-    def with_value_of(self, other: Field) -> Field:
+    def with_value_of(self, source_field: Field) -> Field:
         """Return another field's value at this path, for errors that the API server reports at an odd path."""
-        return Field(self.path, other.value)
+        return Field(self.path, source_field.value)
 
     def with_value(self, value: Any) -> Field:
         """Return a field with another value at this path."""
@@ -72,19 +72,19 @@ class Field(Struct):
     @property
     def items(self) -> list[Field]:
         """The entries of a list."""
-        values = self.value if isinstance(self.value, list | tuple) else ()
-        return [self.at_index(i, value) for i, value in enumerate(values)]
+        raw_values = self.value if isinstance(self.value, list | tuple) else ()
+        return [self.at_index(i, value) for i, value in enumerate(raw_values)]
 
     @property
     def strings(self) -> list[str]:
         """The strings of a list."""
-        return [item.text for item in self.items]
+        return [list_element.text for list_element in self.items]
 
     @property
     def entries(self) -> dict[str, Field]:
         """The entries of a map, in order of their keys."""
-        values = self.value if isinstance(self.value, dict) else {}
-        return {str(key): self.at_key(str(key), value) for key, value in sorted(values.items())}
+        raw_values = self.value if isinstance(self.value, dict) else {}
+        return {str(key): self.at_key(str(key), value) for key, value in sorted(raw_values.items())}
 
     @property
     def quantity(self) -> Quantity:
@@ -94,34 +94,34 @@ class Field(Struct):
         except QuantityError:
             return ZERO
 
-    def required(self, detail: str = "") -> FieldProblem:
+    def required(self, error_detail: str = "") -> FieldProblem:
         """Return a `Required value` error."""
-        return FieldProblem(self.path, field_errors.required_value(detail))
+        return FieldProblem(self.path, field_errors.required_value(error_detail))
 
-    def forbidden(self, detail: str) -> FieldProblem:
+    def forbidden(self, error_detail: str) -> FieldProblem:
         """Return a `Forbidden` error."""
-        return FieldProblem(self.path, field_errors.forbidden(detail))
+        return FieldProblem(self.path, field_errors.forbidden(error_detail))
 
-    def invalid(self, detail: str) -> FieldProblem:
+    def invalid(self, error_detail: str) -> FieldProblem:
         """Return an `Invalid value` error."""
-        return self.invalid_value(self.value, detail)
+        return self.invalid_value(self.value, error_detail)
 
-    def invalid_value(self, bad_value: object, detail: str) -> FieldProblem:
+    def invalid_value(self, bad_value: object, error_detail: str) -> FieldProblem:
         """Return an `Invalid value` error that prints `bad_value` instead of the field's value."""
-        return FieldProblem(self.path, field_errors.invalid_value(bad_value, detail))
+        return FieldProblem(self.path, field_errors.invalid_value(bad_value, error_detail))
 
-    def invalid_pointer(self, detail: str) -> FieldProblem:
+    def invalid_pointer(self, error_detail: str) -> FieldProblem:
         """Return an `Invalid value` error for a `*string` field, which the API server prints as JSON."""
-        return FieldProblem(self.path, field_errors.invalid_pointer(self.text, detail))
+        return FieldProblem(self.path, field_errors.invalid_pointer(self.text, error_detail))
 
-    def invalid_each(self, details: Iterable[str]) -> Problems:
+    def invalid_each(self, error_details: Iterable[str]) -> Problems:
         """Yield an `Invalid value` error for each detail."""
-        for detail in details:
-            yield self.invalid_value(self.text, detail)
+        for error_detail in error_details:
+            yield self.invalid_value(self.text, error_detail)
 
-    def unsupported(self, supported: Sequence[str]) -> FieldProblem:
+    def unsupported(self, supported_values: Sequence[str]) -> FieldProblem:
         """Return an `Unsupported value` error."""
-        return FieldProblem(self.path, field_errors.unsupported_value(self.text, supported))
+        return FieldProblem(self.path, field_errors.unsupported_value(self.text, supported_values))
 
     def duplicate(self, bad_value: str | None = None) -> FieldProblem:
         """Return a `Duplicate value` error."""
@@ -129,9 +129,9 @@ class Field(Struct):
             self.path, field_errors.duplicate_value(self.text if bad_value is None else bad_value)
         )
 
-    def not_found(self, detail: str = "") -> FieldProblem:
+    def not_found(self, error_detail: str = "") -> FieldProblem:
         """Return a `Not found` error."""
-        return FieldProblem(self.path, field_errors.not_found(self.text, detail))
+        return FieldProblem(self.path, field_errors.not_found(self.text, error_detail))
 
     def too_long(self, limit: int) -> FieldProblem:
         """Return a `Too long` error for a limit in bytes."""
@@ -142,22 +142,22 @@ class Field(Struct):
         return FieldProblem(self.path, field_errors.too_many(len(self.items), limit))
 
 
-def validate_enum(field: Field, supported: Sequence[str]) -> Problems:
+def validate_enum(field: Field, supported_values: Sequence[str]) -> Problems:
     """Check that the field, if set, has a supported value. An empty string counts as set."""
-    if field.is_set and field.text not in supported:
-        yield field.unsupported(supported)
+    if field.is_set and field.text not in supported_values:
+        yield field.unsupported(supported_values)
 
 
-def validate_optional_enum(field: Field, supported: Sequence[str]) -> Problems:
+def validate_optional_enum(field: Field, supported_values: Sequence[str]) -> Problems:
     """Check that the field is empty, which selects its default, or has a supported value."""
-    if field.text and field.text not in supported:
-        yield field.unsupported(supported)
+    if field.text and field.text not in supported_values:
+        yield field.unsupported(supported_values)
 
 
-def validate_in_range(field: Field, low: int, high: int) -> Problems:
+def validate_in_range(field: Field, lower_bound: int, upper_bound: int) -> Problems:
     """Check that the field, if set, is within an inclusive range."""
-    if field.is_set and not low <= field.number <= high:
-        yield field.invalid(f"must be between {low} and {high}, inclusive")
+    if field.is_set and not lower_bound <= field.number <= upper_bound:
+        yield field.invalid(f"must be between {lower_bound} and {upper_bound}, inclusive")
 
 
 def validate_nonnegative(field: Field) -> Problems:
@@ -166,8 +166,8 @@ def validate_nonnegative(field: Field) -> Problems:
         yield field.invalid("must be greater than or equal to 0")
 
 
-def validate_required_strings(parent: Field, *names: str) -> Problems:
+def validate_required_strings(parent_field: Field, *field_names: str) -> Problems:
     """Check that the named string fields are not empty."""
-    for name in names:
-        if not parent[name].text:
-            yield parent[name].required()
+    for name in field_names:
+        if not parent_field[name].text:
+            yield parent_field[name].required()

@@ -25,9 +25,9 @@ def validate_label_value(field: Field, gates: AdmissionGates) -> Problems:
 
 def validate_labels(labels: Field, gates: AdmissionGates) -> Problems:
     """Validate the keys and values of a label map."""
-    for key, value in labels.entries.items():
-        yield from label_key_errors(Field(labels.path, key), gates)
-        yield from validate_label_value(Field(labels.path, value.text), gates)
+    for label_key, label_value in labels.entries.items():
+        yield from label_key_errors(Field(labels.path, label_key), gates)
+        yield from validate_label_value(Field(labels.path, label_value.text), gates)
 
 
 def validate_label_selector(selector: Field, gates: AdmissionGates) -> Problems:
@@ -36,8 +36,8 @@ def validate_label_selector(selector: Field, gates: AdmissionGates) -> Problems:
     for expression in selector["matchExpressions"].items:
         yield from validate_value_count(expression)
         yield from label_key_errors(expression["key"], gates)
-        for value in expression["values"].items:
-            yield from validate_label_value(value, gates)
+        for label_value in expression["values"].items:
+            yield from validate_label_value(label_value, gates)
 
 
 def validate_value_count(requirement: Field, *, ordered: bool = False) -> Problems:
@@ -58,39 +58,39 @@ def validate_value_count(requirement: Field, *, ordered: bool = False) -> Proble
 
 def validate_merged_keys(term: Field, gates: AdmissionGates) -> Problems:
     """Validate `matchLabelKeys` and `mismatchLabelKeys` after they were merged into the selector."""
-    selector, keys = term["labelSelector"], term["matchLabelKeys"]
-    for field in (keys, term["mismatchLabelKeys"]):
+    selector, match_label_keys = term["labelSelector"], term["matchLabelKeys"]
+    for field in (match_label_keys, term["mismatchLabelKeys"]):
         if field.items and not selector.is_set:
             yield field.forbidden(_NO_SELECTOR_MESSAGE)
             continue
-        for key in field.items:
-            yield from label_key_errors(key, gates)
+        for label_key in field.items:
+            yield from label_key_errors(label_key, gates)
     if selector.is_set:
         yield from _validate_keys_appear_once(term, selector)
-    mismatched = set(term["mismatchLabelKeys"].strings)
-    for key in keys.items:
-        if key.text in mismatched:
-            yield key.invalid(IN_BOTH_LISTS_MESSAGE)
+    mismatch_keys = set(term["mismatchLabelKeys"].strings)
+    for label_key in match_label_keys.items:
+        if label_key.text in mismatch_keys:
+            yield label_key.invalid(IN_BOTH_LISTS_MESSAGE)
 
 
 def _validate_keys_appear_once(term: Field, selector: Field) -> Problems:
     """Check that each merged key appears only once in the selector. Errors use the owner's path."""
-    positions = {key: i for i, key in enumerate(term["matchLabelKeys"].strings)}
-    selected = set(selector["matchLabels"].entries)
+    index_by_key = {label_key: i for i, label_key in enumerate(term["matchLabelKeys"].strings)}
+    selector_keys = set(selector["matchLabels"].entries)
     for expression in selector["matchExpressions"].items:
-        key = expression["key"].text
-        if key in positions and key in selected:
-            yield term.at_index(positions[key], key).invalid(IN_SELECTOR_MESSAGE)
-        selected.add(key)
+        label_key = expression["key"].text
+        if label_key in index_by_key and label_key in selector_keys:
+            yield term.at_index(index_by_key[label_key], label_key).invalid(IN_SELECTOR_MESSAGE)
+        selector_keys.add(label_key)
 
 
 def validate_unmerged_keys(term: Field, gates: AdmissionGates) -> Problems:
     """Validate `matchLabelKeys` when the API server does not merge them. None may be in the selector."""
-    keys, selector = term["matchLabelKeys"], term["labelSelector"]
-    if keys.items and not selector.is_set:
-        yield keys.forbidden(_NO_SELECTOR_MESSAGE)
-    selected = {expression["key"].text for expression in selector["matchExpressions"].items}
-    for key in keys.items:
-        yield from label_key_errors(key, gates)
-        if key.text in selected or key.text in selector["matchLabels"].entries:
-            yield key.invalid(IN_SELECTOR_MESSAGE)
+    match_label_keys, selector = term["matchLabelKeys"], term["labelSelector"]
+    if match_label_keys.items and not selector.is_set:
+        yield match_label_keys.forbidden(_NO_SELECTOR_MESSAGE)
+    selector_keys = {expression["key"].text for expression in selector["matchExpressions"].items}
+    for label_key in match_label_keys.items:
+        yield from label_key_errors(label_key, gates)
+        if label_key.text in selector_keys or label_key.text in selector["matchLabels"].entries:
+            yield label_key.invalid(IN_SELECTOR_MESSAGE)

@@ -33,12 +33,12 @@ _OPTIONAL_OWNER_FIELDS = ("controller", "blockOwnerDeletion")
 
 def validate_object_name(metadata: Field) -> Problems:
     """Validate `name` and `generateName`, the metadata that differs between replicas."""
-    name, prefix = metadata["name"], metadata["generateName"]
-    if prefix.text:
-        yield from prefix.invalid_each(dns_subdomain_problems(mask_trailing_dash(prefix.text)))
+    name, generate_name = metadata["name"], metadata["generateName"]
+    if generate_name.text:
+        yield from generate_name.invalid_each(dns_subdomain_problems(mask_trailing_dash(generate_name.text)))
     if name.text:
         yield from validate_dns_subdomain(name)
-    elif not prefix.text:
+    elif not generate_name.text:
         yield name.required("name or generateName is required")
 
 
@@ -55,33 +55,33 @@ def validate_shared_metadata(metadata: Field, gates: AdmissionGates) -> Problems
 
 def validate_annotations(annotations: Field, gates: AdmissionGates) -> Problems:
     """Validate annotation keys and their total size."""
-    size = 0
+    total_bytes = 0
     for key, value in annotations.entries.items():
         problems = label_key_problems(key.lower(), in_bytes=gates.facts.label_limits_in_bytes)
         yield from Field(annotations.path, key).invalid_each(problems)
-        size += len(key.encode()) + len(value.text.encode())
-    if size > _MAX_ANNOTATION_BYTES:
+        total_bytes += len(key.encode()) + len(value.text.encode())
+    if total_bytes > _MAX_ANNOTATION_BYTES:
         yield annotations.too_long(_MAX_ANNOTATION_BYTES)
 
 
-def _validate_owners(owners: Field, gates: AdmissionGates) -> Problems:
+def _validate_owners(owner_references: Field, gates: AdmissionGates) -> Problems:
     """Validate owner references. At most one may be the controller."""
     first_controller = ""
-    for owner in owners.items:
+    for owner in owner_references.items:
         if gates.facts.owner_errors_have_index:
             yield from _validate_owner(owner)
         else:
-            yield from _validate_unindexed_owner(owners, owner)
+            yield from _validate_unindexed_owner(owner_references, owner)
         if owner["apiVersion"].text == "v1" and owner["kind"].text == "Event":
-            error_field = owner if gates.facts.owner_errors_have_index else owners
+            error_field = owner if gates.facts.owner_errors_have_index else owner_references
             yield error_field.invalid_value(
                 _printed_owner(owner), "/v1, Kind=Event is disallowed from being an owner"
             )
         if owner["controller"].is_true:
             owner_name = f"{owner['kind'].text}/{owner['name'].text}"
             if first_controller:
-                yield owners.invalid_value(
-                    [_printed_owner(other) for other in owners.items],
+                yield owner_references.invalid_value(
+                    [_printed_owner(listed_owner) for listed_owner in owner_references.items],
                     "Only one reference can have Controller set to true. "
                     f'Found "true" in references for {first_controller} and {owner_name}',
                 )
@@ -89,29 +89,29 @@ def _validate_owners(owners: Field, gates: AdmissionGates) -> Problems:
 
 
 def _validate_owner(owner: Field) -> Problems:
-    version = owner["apiVersion"]
-    if version.text and (version.text.endswith("/") or version.text.count("/") > 1):
-        yield version.invalid("must be <group>/<version> or <version>")
+    api_version = owner["apiVersion"]
+    if api_version.text and (api_version.text.endswith("/") or api_version.text.count("/") > 1):
+        yield api_version.invalid("must be <group>/<version> or <version>")
     for name in ("apiVersion", "kind", "name", "uid"):
         if not owner[name].text:
             yield owner[name].required("must not be empty")
 
 
-def _validate_unindexed_owner(owners: Field, owner: Field) -> Problems:
+def _validate_unindexed_owner(owner_references: Field, owner: Field) -> Problems:
     """Validate an owner reference for versions that report errors without its list index."""
-    version = owner["apiVersion"].text
-    if not version or version.endswith("/") or version.count("/") > 1:
-        yield owners["apiVersion"].invalid_value(version, "version must not be empty")
+    api_version = owner["apiVersion"].text
+    if not api_version or api_version.endswith("/") or api_version.count("/") > 1:
+        yield owner_references["apiVersion"].invalid_value(api_version, "version must not be empty")
     for name in ("kind", "name", "uid"):
         if not owner[name].text:
-            yield owners[name].invalid_value("", "must not be empty")
+            yield owner_references[name].invalid_value("", "must not be empty")
 
 
 def _printed_owner(owner: Field) -> dict[str, object]:
-    fields = {name: owner[name].value for name in _OWNER_FIELDS}
+    owner_fields = {name: owner[name].value for name in _OWNER_FIELDS}
     return {
         name: value if name in _OPTIONAL_OWNER_FIELDS else value or ""
-        for name, value in fields.items()
+        for name, value in owner_fields.items()
         if value is not None or name not in _OPTIONAL_OWNER_FIELDS
     }
 
@@ -120,8 +120,8 @@ def _validate_finalizers(finalizers: Field, gates: AdmissionGates) -> Problems:
     for name in finalizers.strings:
         yield from label_key_errors(Field(finalizers.path, name), gates)
     if {"orphan", "foregroundDeletion"} <= set(finalizers.strings):
-        detail = "finalizer orphan and foregroundDeletion cannot be both set"
-        yield finalizers.invalid(detail)
+        error_detail = "finalizer orphan and foregroundDeletion cannot be both set"
+        yield finalizers.invalid(error_detail)
     for finalizer in finalizers.items:
         if "/" not in finalizer.text and finalizer.text not in _STANDARD_FINALIZERS:
             yield finalizer.invalid("name is neither a standard finalizer name nor is it fully qualified")
@@ -140,26 +140,30 @@ def validate_pod_annotations(
     annotations: Field, spec: Field, containers: list[Field], gates: AdmissionGates
 ) -> Problems:
     """Validate the well-known pod annotations."""
-    entries = annotations.entries
-    if _MIRROR_ANNOTATION in entries and not spec["nodeName"].text:
-        yield entries[_MIRROR_ANNOTATION].invalid("must set spec.nodeName if mirror pod annotation is set")
-    if _TOLERATIONS in entries and entries[_TOLERATIONS].text:
-        yield from _validate_tolerations(annotations, entries[_TOLERATIONS].text, gates)
-    if _DELETION_COST_ANNOTATION in entries and gates.pod_deletion_cost:
-        cost = entries[_DELETION_COST_ANNOTATION]
-        if not re.match(r"-|0$|[1-9]", cost.text) or parse_int(cost.text, 32) is None:
-            yield cost.invalid("must be a 32bit integer")
+    annotation_fields = annotations.entries
+    if _MIRROR_ANNOTATION in annotation_fields and not spec["nodeName"].text:
+        yield annotation_fields[_MIRROR_ANNOTATION].invalid(
+            "must set spec.nodeName if mirror pod annotation is set"
+        )
+    if _TOLERATIONS in annotation_fields and annotation_fields[_TOLERATIONS].text:
+        yield from _validate_tolerations(annotations, annotation_fields[_TOLERATIONS].text, gates)
+    if _DELETION_COST_ANNOTATION in annotation_fields and gates.pod_deletion_cost:
+        deletion_cost = annotation_fields[_DELETION_COST_ANNOTATION]
+        if not re.match(r"-|0$|[1-9]", deletion_cost.text) or parse_int(deletion_cost.text, 32) is None:
+            yield deletion_cost.invalid("must be a 32bit integer")
     yield from validate_profile_annotations(annotations, {container["name"].text for container in containers})
 
 
-def _validate_tolerations(annotations: Field, text: str, gates: AdmissionGates) -> Problems:
+def _validate_tolerations(annotations: Field, tolerations_json: str, gates: AdmissionGates) -> Problems:
     """Validate the JSON in the legacy tolerations annotation."""
     from kschedctl.sources.untrusted_json import parse_json
 
     try:
-        tolerations = parse_json(text)
+        tolerations = parse_json(tolerations_json)
     except ValueError:
-        detail = f"invalid character {quote(text.lstrip()[:1])} looking for beginning of value"
-        yield annotations.invalid_value(_TOLERATIONS, detail)
+        error_detail = (
+            f"invalid character {quote(tolerations_json.lstrip()[:1])} looking for beginning of value"
+        )
+        yield annotations.invalid_value(_TOLERATIONS, error_detail)
         return
     yield from validate_tolerations(annotations[_TOLERATIONS].with_value(tolerations), gates)

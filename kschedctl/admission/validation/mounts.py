@@ -15,18 +15,18 @@ _RECURSIVE_READ_ONLY_MODES = ("Disabled", "Enabled", "IfPossible")
 def validate_mounts(container: Field, volumes: Mapping[str, Field]) -> Problems:
     """Validate a container's mounts and devices against `volumes`, the pod's valid volumes by name."""
     mounts, devices = container["volumeMounts"], container["volumeDevices"]
-    privileged = container["securityContext"]["privileged"].is_true
+    is_privileged = container["securityContext"]["privileged"].is_true
     device_paths = {device["name"].text: device["devicePath"].text for device in devices.items}
-    seen: set[str] = set()
+    seen_paths: set[str] = set()
     for mount in mounts.items:
-        yield from _validate_mount(mount, volumes, device_paths, seen)
-        yield from _validate_mount_details(mounts, mount, privileged=privileged)
+        yield from _validate_mount(mount, volumes, device_paths, seen_paths)
+        yield from _validate_mount_details(mounts, mount, is_privileged=is_privileged)
         yield from _validate_bind_options(mount, volumes)
     yield from _validate_devices(devices, mounts, volumes)
 
 
 def _validate_mount(
-    mount: Field, volumes: Mapping[str, Field], device_paths: Mapping[str, str], seen: set[str]
+    mount: Field, volumes: Mapping[str, Field], device_paths: Mapping[str, str], seen_paths: set[str]
 ) -> Problems:
     name, path = mount["name"], mount["mountPath"]
     if not name.text:
@@ -35,16 +35,16 @@ def _validate_mount(
         yield name.not_found()
     if not path.text:
         yield path.required()
-    if path.text in seen:
+    if path.text in seen_paths:
         yield path.invalid_value(path.text, "must be unique")
-    seen.add(path.text)
+    seen_paths.add(path.text)
     if name.text in device_paths:
         yield name.invalid_value(name.text, "must not already exist in volumeDevices")
     if path.text in device_paths.values():
         yield path.invalid_value(path.text, "must not already exist as a path in volumeDevices")
 
 
-def _validate_mount_details(mounts: Field, mount: Field, *, privileged: bool) -> Problems:
+def _validate_mount_details(mounts: Field, mount: Field, *, is_privileged: bool) -> Problems:
     """Validate the mount fields that the API server reports without the list index."""
     sub_path, sub_path_expr = mount["subPath"], mount["subPathExpr"]
     if sub_path.text:
@@ -55,42 +55,44 @@ def _validate_mount_details(mounts: Field, mount: Field, *, privileged: bool) ->
         yield from validate_local_descending_path(Field(f"{mounts.path}.subPathExpr", sub_path_expr.value))
     propagation = Field(f"{mounts.path}.mountPropagation", mount["mountPropagation"].value)
     yield from validate_enum(propagation, _PROPAGATIONS)
-    if propagation.text == "Bidirectional" and not privileged:
+    if propagation.text == "Bidirectional" and not is_privileged:
         yield propagation.forbidden(
             "Bidirectional mount propagation is available only to privileged containers"
         )
-    recursive = Field(f"{mounts.path}.recursiveReadOnly", mount["recursiveReadOnly"].value)
-    if recursive.text in ("Enabled", "IfPossible"):
+    recursive_read_only = Field(f"{mounts.path}.recursiveReadOnly", mount["recursiveReadOnly"].value)
+    if recursive_read_only.text in ("Enabled", "IfPossible"):
         if not mount["readOnly"].is_true:
-            yield recursive.forbidden("may only be specified when readOnly is true")
+            yield recursive_read_only.forbidden("may only be specified when readOnly is true")
         if propagation.is_set and propagation.text != "None":
-            yield recursive.forbidden("may only be specified when mountPropagation is None or not specified")
-    yield from validate_enum(recursive, _RECURSIVE_READ_ONLY_MODES)
+            yield recursive_read_only.forbidden(
+                "may only be specified when mountPropagation is None or not specified"
+            )
+    yield from validate_enum(recursive_read_only, _RECURSIVE_READ_ONLY_MODES)
 
 
 def _validate_bind_options(mount: Field, volumes: Mapping[str, Field]) -> Problems:
-    options = mount["bindMountOptions"]
-    seen: set[str] = set()
-    for option in options.items:
-        if option.text in seen:
-            yield option.duplicate()
-        yield from validate_enum(option, _BIND_OPTIONS)
-        seen.add(option.text)
+    bind_options = mount["bindMountOptions"]
+    seen_options: set[str] = set()
+    for bind_option in bind_options.items:
+        if bind_option.text in seen_options:
+            yield bind_option.duplicate()
+        yield from validate_enum(bind_option, _BIND_OPTIONS)
+        seen_options.add(bind_option.text)
     volume = volumes.get(mount["name"].text)
-    if options.items and volume is not None and volume["image"].is_set:
-        yield options.invalid("bindMountOptions may not be used with image volumes")
+    if bind_options.items and volume is not None and volume["image"].is_set:
+        yield bind_options.invalid("bindMountOptions may not be used with image volumes")
 
 
 def _validate_devices(devices: Field, mounts: Field, volumes: Mapping[str, Field]) -> Problems:
     mount_paths = {mount["name"].text: mount["mountPath"].text for mount in mounts.items}
-    names: set[str] = set()
-    paths: set[str] = set()
+    seen_names: set[str] = set()
+    seen_paths: set[str] = set()
     for device in devices.items:
         name, path = device["name"], device["devicePath"]
         volume = volumes.get(name.text)
         if not name.text:
             yield name.required()
-        if name.text in names:
+        if name.text in seen_names:
             yield name.invalid_value(name.text, "must be unique")
         if volume is None:
             yield name.not_found()
@@ -100,15 +102,15 @@ def _validate_devices(devices: Field, mounts: Field, volumes: Mapping[str, Field
             )
         if not path.text:
             yield path.required()
-        if path.text in paths:
+        if path.text in seen_paths:
             yield path.invalid_value(path.text, "must be unique")
         if ".." in path.text.split("/"):
             yield path.invalid("can not contain backsteps ('..')")
         else:
-            paths.add(path.text)
+            seen_paths.add(path.text)
         if name.text in mount_paths:
             yield name.invalid_value(name.text, "must not already exist in volumeMounts")
         if path.text in mount_paths.values():
             yield path.invalid_value(path.text, "must not already exist as a path in volumeMounts")
         if name.text:
-            names.add(name.text)
+            seen_names.add(name.text)

@@ -56,13 +56,13 @@ def _validate_name(obj: TopLevel) -> Problems:
 
 def _validate_references(spec: Field, *, required: bool = False) -> Problems:
     """Validate the references to the parent group and the Workload template."""
-    parent, workload = spec["parentCompositePodGroupName"], spec["workloadRef"]
-    if parent.is_set:
-        yield from _validate_dns_subdomain(parent)
+    parent_field, workload = spec["parentCompositePodGroupName"], spec["workloadRef"]
+    if parent_field.is_set:
+        yield from _validate_dns_subdomain(parent_field)
     if required and not workload.is_set:
         yield workload.required()
     if workload.is_set:
-        yield from _validate_required_name(workload["workloadName"], label=False)
+        yield from _validate_required_name(workload["workloadName"], is_dns_label=False)
         yield from _validate_required_name(workload["templateName"])
 
 
@@ -82,22 +82,22 @@ def _validate_group(group: Field, min_count_field: str, gates: AdmissionGates) -
     yield from validate_enum(group["preemptionPolicy"], _PREEMPTION_POLICIES)
 
 
-def _validate_minimum(count: Field) -> Problems:
-    if count.number == 0:
-        yield count.required()
-    elif count.number < 0:
-        yield count.invalid("must be greater than or equal to 1")
+def _validate_minimum(min_count: Field) -> Problems:
+    if min_count.number == 0:
+        yield min_count.required()
+    elif min_count.number < 0:
+        yield min_count.invalid("must be greater than or equal to 1")
 
 
 def _validate_topology(topology: Field, gates: AdmissionGates) -> Problems:
     if len(topology.items) > 1:
         yield FieldProblem(topology.path, f"Too many: {len(topology.items)}: must have at most 1 item")
         return
-    for entry in topology.items:
-        if entry["key"].text:
-            yield from label_key_errors(entry["key"], gates)
+    for list_entry in topology.items:
+        if list_entry["key"].text:
+            yield from label_key_errors(list_entry["key"], gates)
         else:
-            yield entry["key"].required()
+            yield list_entry["key"].required()
 
 
 def _validate_claims(claims: Field) -> Problems:
@@ -113,12 +113,12 @@ def _validate_claims(claims: Field) -> Problems:
                 yield from _validate_dns_subdomain(name)
 
 
-def _validate_disruption_mode(mode: Field) -> Problems:
+def _validate_disruption_mode(disruption_mode: Field) -> Problems:
     """Validate `disruptionMode`, which is a string in 1.36 and a union in later versions."""
-    if isinstance(mode.value, str):
-        yield from validate_enum(mode, _DISRUPTION_MODES)
-    elif mode.is_set:
-        yield from _validate_union(mode, ("single", "all"))
+    if isinstance(disruption_mode.value, str):
+        yield from validate_enum(disruption_mode, _DISRUPTION_MODES)
+    elif disruption_mode.is_set:
+        yield from _validate_union(disruption_mode, ("single", "all"))
 
 
 def _validate_embedded_groups(groups: Field) -> Problems:
@@ -128,46 +128,50 @@ def _validate_embedded_groups(groups: Field) -> Problems:
     if len(groups.items) > _MAX_TEMPLATES:
         yield groups.too_many(_MAX_TEMPLATES)
         return
-    names: set[str] = set()
+    seen_names: set[str] = set()
     for group in groups.items:
         name, policy = group["name"], group["policy"]
         yield from name.invalid_each(dns_label_problems(name.text))
-        if name.text in names:
+        if name.text in seen_names:
             yield name.duplicate()
-        names.add(name.text)
+        seen_names.add(name.text)
         yield from _validate_gang_policy(policy)
 
 
 def _validate_gang_policy(policy: Field) -> Problems:
     set_members = [f"`{name}`" for name in ("basic", "gang") if policy[name].is_set]
-    choice = "exactly one of `basic`, `gang` is required"
+    choices_text = "exactly one of `basic`, `gang` is required"
     if not set_members:
-        yield policy.required(choice)
+        yield policy.required(choices_text)
     elif len(set_members) > 1:
-        yield policy.invalid_value(f"{{{', '.join(set_members)}}}", f"{choice}, but multiple fields are set")
+        yield policy.invalid_value(
+            f"{{{', '.join(set_members)}}}", f"{choices_text}, but multiple fields are set"
+        )
     elif policy["gang"].is_set and policy["gang"]["minCount"].number <= 0:
         yield policy["gang"]["minCount"].invalid("must be greater than zero")
 
 
 def _validate_workload(spec: Field, gates: AdmissionGates) -> Problems:
-    leaves, nested = spec[_LEAF_TEMPLATES_FIELD], spec[_COMPOSITE_TEMPLATES_FIELD]
-    yield from _validate_globally_unique_names(spec, {leaf["name"].text for leaf in leaves.items})
-    for template in nested.items:
+    leaf_templates, composite_templates = spec[_LEAF_TEMPLATES_FIELD], spec[_COMPOSITE_TEMPLATES_FIELD]
+    yield from _validate_globally_unique_names(
+        spec, {leaf_template["name"].text for leaf_template in leaf_templates.items}
+    )
+    for template in composite_templates.items:
         if _template_depth(template) >= _MAX_TEMPLATE_DEPTH:
             yield template.with_value_of(template[_COMPOSITE_TEMPLATES_FIELD]).invalid(
                 f"maximum template hierarchy depth is {_MAX_TEMPLATE_DEPTH}"
             )
     yield from _validate_priorities(spec)
-    for template in _walk_composite_templates(nested):
+    for template in _walk_composite_templates(composite_templates):
         if not template[_LEAF_TEMPLATES_FIELD].items and not template[_COMPOSITE_TEMPLATES_FIELD].items:
-            detail = "must have at least one child PodGroupTemplate or CompositePodGroupTemplate"
-            yield template.invalid_value(template["name"].text, detail)
+            error_detail = "must have at least one child PodGroupTemplate or CompositePodGroupTemplate"
+            yield template.invalid_value(template["name"].text, error_detail)
     yield from _validate_union(spec, (_LEAF_TEMPLATES_FIELD, _COMPOSITE_TEMPLATES_FIELD))
-    yield from _validate_templates(leaves, nested, gates)
+    yield from _validate_templates(leaf_templates, composite_templates, gates)
 
 
-def _validate_templates(leaves: Field, nested: Field, gates: AdmissionGates) -> Problems:
-    for templates, min_count_field in ((leaves, "minCount"), (nested, "minGroupCount")):
+def _validate_templates(leaf_templates: Field, composite_templates: Field, gates: AdmissionGates) -> Problems:
+    for templates, min_count_field in ((leaf_templates, "minCount"), (composite_templates, "minGroupCount")):
         if len(templates.items) > _MAX_TEMPLATES:
             yield templates.too_many(_MAX_TEMPLATES)
             continue
@@ -180,25 +184,26 @@ def _validate_templates(leaves: Field, nested: Field, gates: AdmissionGates) -> 
             )
 
 
-def _validate_globally_unique_names(parent: Field, names: set[str]) -> Problems:
+def _validate_globally_unique_names(parent_field: Field, seen_names: set[str]) -> Problems:
     """Report template names that are reused across lists. Duplicates within a list are checked separately."""
-    nested = parent[_COMPOSITE_TEMPLATES_FIELD].items
-    yield from _duplicate_name_errors(nested, names)
-    for template in nested:
-        yield from _duplicate_name_errors(template[_LEAF_TEMPLATES_FIELD].items, names)
-        yield from _validate_globally_unique_names(template, names)
+    composite_templates = parent_field[_COMPOSITE_TEMPLATES_FIELD].items
+    yield from _duplicate_name_errors(composite_templates, seen_names)
+    for template in composite_templates:
+        yield from _duplicate_name_errors(template[_LEAF_TEMPLATES_FIELD].items, seen_names)
+        yield from _validate_globally_unique_names(template, seen_names)
 
 
-def _duplicate_name_errors(templates: Sequence[Field], names: set[str]) -> Problems:
+def _duplicate_name_errors(templates: Sequence[Field], seen_names: set[str]) -> Problems:
     for template in templates:
-        if template["name"].text in names:
+        if template["name"].text in seen_names:
             yield template["name"].duplicate()
-    names.update(template["name"].text for template in templates)
+    seen_names.update(template["name"].text for template in templates)
 
 
 def _template_depth(template: Field) -> int:
     return 1 + max(
-        (_template_depth(child) for child in template[_COMPOSITE_TEMPLATES_FIELD].items), default=0
+        (_template_depth(child_template) for child_template in template[_COMPOSITE_TEMPLATES_FIELD].items),
+        default=0,
     )
 
 
@@ -210,53 +215,57 @@ def _walk_composite_templates(templates: Field) -> Iterator[Field]:
 
 def _validate_priorities(spec: Field) -> Problems:
     """Check that all templates of a Workload have the same priority."""
-    priorities = [_priority(leaf) for leaf in spec[_LEAF_TEMPLATES_FIELD].items]
+    priorities = [_priority(leaf_template) for leaf_template in spec[_LEAF_TEMPLATES_FIELD].items]
     if len(set(priorities)) > 1:
         yield FieldProblem("spec", "Invalid value: null: detected multiple priority configurations")
         return
     for template in _walk_composite_templates(spec[_COMPOSITE_TEMPLATES_FIELD]):
         priorities += [
             _priority(template),
-            *(_priority(leaf) for leaf in template[_LEAF_TEMPLATES_FIELD].items),
+            *(_priority(leaf_template) for leaf_template in template[_LEAF_TEMPLATES_FIELD].items),
         ]
     if len(set(priorities)) > 1:
-        detail = "all priority and priorityClassName values must be identical, detected multiple values"
-        yield FieldProblem("spec", f"Invalid value: null: {detail}")
+        error_detail = "all priority and priorityClassName values must be identical, detected multiple values"
+        yield FieldProblem("spec", f"Invalid value: null: {error_detail}")
 
 
 def _priority(template: Field) -> tuple[str, object]:
     return template["priorityClassName"].text, template["priority"].value
 
 
-def _validate_union(union: Field, members: Sequence[str]) -> Problems:
+def _validate_union(union_field: Field, member_names: Sequence[str]) -> Problems:
     """Check that exactly one member of a union is set."""
-    set_members = [name for name in members if union[name].is_set and union[name].value != []]
-    choice = ", ".join(f"`{name}`" for name in members)
+    set_members = [
+        name for name in member_names if union_field[name].is_set and union_field[name].value != []
+    ]
+    choices_text = ", ".join(f"`{name}`" for name in member_names)
     if not set_members:
-        yield union.invalid_value("", f"must specify one of: {choice}")
+        yield union_field.invalid_value("", f"must specify one of: {choices_text}")
     elif len(set_members) > 1:
-        yield union.invalid_value(f"{{{', '.join(set_members)}}}", f"must specify exactly one of: {choice}")
+        yield union_field.invalid_value(
+            f"{{{', '.join(set_members)}}}", f"must specify exactly one of: {choices_text}"
+        )
 
 
-def _validate_required_name(name: Field, *, label: bool = True) -> Problems:
+def _validate_required_name(name: Field, *, is_dns_label: bool = True) -> Problems:
     if not name.text:
         yield name.required()
     else:
-        yield from (_validate_dns_label if label else _validate_dns_subdomain)(name)
+        yield from (_validate_dns_label if is_dns_label else _validate_dns_subdomain)(name)
 
 
 def _validate_dns_label(name: Field) -> Problems:
-    yield from name.invalid_each(dns_label_problems(name.text, unit=_LENGTH_UNIT))
+    yield from name.invalid_each(dns_label_problems(name.text, length_unit=_LENGTH_UNIT))
 
 
 def _validate_dns_subdomain(name: Field) -> Problems:
-    yield from name.invalid_each(dns_subdomain_problems(name.text, unit=_LENGTH_UNIT))
+    yield from name.invalid_each(dns_subdomain_problems(name.text, length_unit=_LENGTH_UNIT))
 
 
-def _validate_unique_names(entries: Field) -> Problems:
-    names: set[str] = set()
-    for entry in entries.items:
-        if entry["name"].text in names:
-            entry_json = msgspec.json.encode(entry.value).decode()
-            yield FieldProblem(entry.path, f"Duplicate value: {entry_json}")
-        names.add(entry["name"].text)
+def _validate_unique_names(named_entries: Field) -> Problems:
+    seen_names: set[str] = set()
+    for list_entry in named_entries.items:
+        if list_entry["name"].text in seen_names:
+            entry_json = msgspec.json.encode(list_entry.value).decode()
+            yield FieldProblem(list_entry.path, f"Duplicate value: {entry_json}")
+        seen_names.add(list_entry["name"].text)

@@ -16,49 +16,49 @@ _MAX_SEARCH_LIST = 2048
 _MAX_HOSTNAME = 64
 
 
-def validate_dns_config(config: Field, policy: str, gates: AdmissionGates) -> Problems:
+def validate_dns_config(dns_config: Field, dns_policy: str, gates: AdmissionGates) -> Problems:
     """Validate `dnsConfig`, which `dnsPolicy: None` requires."""
-    servers, searches = config["nameservers"], config["searches"]
-    if policy == "None":
-        if not config.is_set:
-            yield config.required("must provide `dnsConfig` when `dnsPolicy` is None")
+    nameservers, search_domains = dns_config["nameservers"], dns_config["searches"]
+    if dns_policy == "None":
+        if not dns_config.is_set:
+            yield dns_config.required("must provide `dnsConfig` when `dnsPolicy` is None")
             return
-        if not servers.items:
-            yield servers.required("must provide at least one DNS nameserver when `dnsPolicy` is None")
+        if not nameservers.items:
+            yield nameservers.required("must provide at least one DNS nameserver when `dnsPolicy` is None")
             return
-    if len(servers.items) > _MAX_NAMESERVERS:
-        yield servers.invalid(f"must not have more than {_MAX_NAMESERVERS} nameservers")
-    for server in servers.items:
+    if len(nameservers.items) > _MAX_NAMESERVERS:
+        yield nameservers.invalid(f"must not have more than {_MAX_NAMESERVERS} nameservers")
+    for server in nameservers.items:
         yield from validate_ip_address(server, strict=gates.strict_addresses)
-    if len(searches.items) > _MAX_SEARCHES:
-        yield searches.invalid(f"must not have more than {_MAX_SEARCHES} search paths")
-    if len(" ".join(searches.strings).encode()) > _MAX_SEARCH_LIST:
-        yield searches.invalid(
+    if len(search_domains.items) > _MAX_SEARCHES:
+        yield search_domains.invalid(f"must not have more than {_MAX_SEARCHES} search paths")
+    if len(" ".join(search_domains.strings).encode()) > _MAX_SEARCH_LIST:
+        yield search_domains.invalid(
             f"must not have more than {_MAX_SEARCH_LIST} characters (including spaces) in the search list"
         )
-    for search in searches.items:
-        yield from validate_dns_search(search)
-    for option in config["options"].items:
-        if not option["name"].text:
-            yield option.required("must not be empty")
+    for search_domain in search_domains.items:
+        yield from validate_dns_search(search_domain)
+    for dns_option in dns_config["options"].items:
+        if not dns_option["name"].text:
+            yield dns_option.required("must not be empty")
 
 
-def validate_host_aliases(aliases: Field, gates: AdmissionGates) -> Problems:
+def validate_host_aliases(host_aliases: Field, gates: AdmissionGates) -> Problems:
     """Validate the entries of the pod's hosts file."""
-    for alias in aliases.items:
-        yield from validate_ip_address(alias["ip"], strict=gates.strict_addresses)
-        for name in alias["hostnames"].items:
+    for host_alias in host_aliases.items:
+        yield from validate_ip_address(host_alias["ip"], strict=gates.strict_addresses)
+        for name in host_alias["hostnames"].items:
             yield from validate_dns_subdomain(name)
 
 
 def validate_hostname_override(spec: Field) -> Problems:
     """Validate `spec.hostnameOverride`."""
-    override = spec["hostnameOverride"]
-    if not override.is_set:
+    hostname_override = spec["hostnameOverride"]
+    if not hostname_override.is_set:
         return
     for name in ("setHostnameAsFQDN", "hostNetwork"):
         if spec[name].is_true:
-            yield override.forbidden(f"may not be specified when {name} is true")
-    if len(override.text.encode()) > _MAX_HOSTNAME:
-        yield override.too_long(_MAX_HOSTNAME)
-    yield from validate_dns_subdomain(override)
+            yield hostname_override.forbidden(f"may not be specified when {name} is true")
+    if len(hostname_override.text.encode()) > _MAX_HOSTNAME:
+        yield hostname_override.too_long(_MAX_HOSTNAME)
+    yield from validate_dns_subdomain(hostname_override)

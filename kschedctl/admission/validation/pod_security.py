@@ -25,27 +25,27 @@ _SELINUX_CHANGE_POLICIES = ("MountOption", "Recursive")
 
 def validate_pod_security(spec: Field, gates: AdmissionGates) -> Problems:
     """Validate `spec.securityContext`, and the combination of `shareProcessNamespace` and `hostPID`."""
-    context = spec["securityContext"]
+    security_context = spec["securityContext"]
     for name in ("fsGroup", "runAsUser", "runAsGroup"):
-        yield from validate_in_range(context[name], 0, MAX_ID)
-    for group in context["supplementalGroups"].items:
-        yield from validate_in_range(group, 0, MAX_ID)
+        yield from validate_in_range(security_context[name], 0, MAX_ID)
+    for supplemental_group in security_context["supplementalGroups"].items:
+        yield from validate_in_range(supplemental_group, 0, MAX_ID)
     if spec["shareProcessNamespace"].is_true and spec["hostPID"].is_true:
-        parent = spec if gates.facts.share_process_error_under_spec else context
-        error_field = parent["shareProcessNamespace"]
+        error_parent = spec if gates.facts.share_process_error_under_spec else security_context
+        error_field = error_parent["shareProcessNamespace"]
         yield error_field.invalid_value(True, "ShareProcessNamespace and HostPID cannot both be enabled")
-    yield from _validate_sysctls(context["sysctls"], spec)
-    yield from validate_enum(context["fsGroupChangePolicy"], _FS_GROUP_CHANGE_POLICIES)
-    yield from validate_seccomp(context["seccompProfile"])
-    yield from validate_windows_options(context["windowsOptions"])
-    yield from validate_apparmor(context["appArmorProfile"])
-    yield from validate_enum(context["supplementalGroupsPolicy"], _SUPPLEMENTAL_GROUPS_POLICIES)
+    yield from _validate_sysctls(security_context["sysctls"], spec)
+    yield from validate_enum(security_context["fsGroupChangePolicy"], _FS_GROUP_CHANGE_POLICIES)
+    yield from validate_seccomp(security_context["seccompProfile"])
+    yield from validate_windows_options(security_context["windowsOptions"])
+    yield from validate_apparmor(security_context["appArmorProfile"])
+    yield from validate_enum(security_context["supplementalGroupsPolicy"], _SUPPLEMENTAL_GROUPS_POLICIES)
     selinux_policies = _SELINUX_CHANGE_POLICIES if gates.selinux_mount else _SELINUX_CHANGE_POLICIES[1:]
-    yield from validate_enum(context["seLinuxChangePolicy"], selinux_policies)
+    yield from validate_enum(security_context["seLinuxChangePolicy"], selinux_policies)
 
 
 def _validate_sysctls(sysctls: Field, spec: Field) -> Problems:
-    names: set[str] = set()
+    seen_names: set[str] = set()
     for sysctl in sysctls.items:
         name = sysctl["name"]
         if not name.text:
@@ -54,12 +54,12 @@ def _validate_sysctls(sysctls: Field, spec: Field) -> Problems:
             yield name.invalid(
                 f"must have at most {_MAX_SYSCTL_LENGTH} characters and match regex ^{_SYSCTL}$"
             )
-        elif name.text in names:
+        elif name.text in seen_names:
             yield name.duplicate()
         namespace = _host_namespace_field(name.text)
         if namespace and spec[namespace].is_true:
             yield name.invalid(f"may not be specified when '{namespace}' is true")
-        names.add(name.text)
+        seen_names.add(name.text)
 
 
 def _host_namespace_field(sysctl: str) -> str | None:
@@ -76,13 +76,13 @@ def validate_host_users(spec: Field, containers: list[Field], gates: AdmissionGa
     """Check the restrictions on `hostUsers: false`, such as not sharing host namespaces."""
     if not spec["hostUsers"].is_false:
         return
-    detail = "when `hostUsers` is false"
+    error_detail = "when `hostUsers` is false"
     if spec["hostNetwork"].is_true and not gates.user_namespaces_host_network:
-        yield spec["hostNetwork"].forbidden(detail)
+        yield spec["hostNetwork"].forbidden(error_detail)
     for name in ("HostPID", "HostIPC"):
         # The API server capitalizes these two field names in the error path.
         if spec[f"h{name[1:]}"].is_true:
-            yield spec[name].forbidden(detail)
+            yield spec[name].forbidden(error_detail)
     for container in containers:
         if container["volumeDevices"].items:
-            yield container["volumeDevices"].forbidden(detail)
+            yield container["volumeDevices"].forbidden(error_detail)

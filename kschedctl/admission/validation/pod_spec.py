@@ -69,17 +69,19 @@ _CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")
 def _validate_spec(
     spec: Field, metadata: Field, containers: list[Field], typed_spec: PodSpec, gates: AdmissionGates
 ) -> Problems:
-    grace = spec["terminationGracePeriodSeconds"]
-    seconds = grace.number if grace.is_set else _DEFAULT_GRACE_SECONDS
+    grace_period = spec["terminationGracePeriodSeconds"]
+    grace_seconds = grace_period.number if grace_period.is_set else _DEFAULT_GRACE_SECONDS
     volumes: dict[str, Field] = {}
-    claims = frozenset(claim["name"].text for claim in spec["resourceClaims"].items) - {""}
-    context = PodValidationContext(spec, volumes, claims, seconds if seconds >= 0 else 1, gates)
+    claim_names = frozenset(claim["name"].text for claim in spec["resourceClaims"].items) - {""}
+    pod_context = PodValidationContext(
+        spec, volumes, claim_names, grace_seconds if grace_seconds >= 0 else 1, gates
+    )
     yield from validate_volumes(spec, metadata["name"].text, gates, volumes)
     yield from validate_resource_claims(spec["resourceClaims"], metadata["annotations"])
-    yield from validate_containers(context)
-    yield from validate_init_containers(context)
-    yield from validate_ephemeral_containers(context)
-    yield from _validate_pod_resources(spec, typed_spec, claims, gates)
+    yield from validate_containers(pod_context)
+    yield from validate_init_containers(pod_context)
+    yield from validate_ephemeral_containers(pod_context)
+    yield from _validate_pod_resources(spec, typed_spec, claim_names, gates)
     if spec["hostNetwork"].is_true:
         yield from validate_host_network_ports(spec["containers"])
     yield from validate_optional_enum(spec["restartPolicy"], _RESTART_POLICIES)
@@ -109,7 +111,7 @@ def _validate_spec(
 
 
 def _validate_pod_resources(
-    spec: Field, typed_spec: PodSpec, claims: frozenset[str], gates: AdmissionGates
+    spec: Field, typed_spec: PodSpec, claim_names: frozenset[str], gates: AdmissionGates
 ) -> Problems:
     resources = spec["resources"]
     if not resources.is_set or not gates.pod_level_resources:
@@ -117,31 +119,31 @@ def _validate_pod_resources(
     if spec["os"]["name"].text == "windows":
         yield resources.forbidden("may not be set for a windows pod")
     else:
-        yield from validate_pod_resources(resources, typed_spec, claims, gates)
+        yield from validate_pod_resources(resources, typed_spec, claim_names, gates)
 
 
 def _validate_scheduling_gates(scheduling_gates: Field, gates: AdmissionGates) -> Problems:
-    names: set[str] = set()
+    seen_names: set[str] = set()
     for gate in scheduling_gates.items:
         name = Field(gate.path, gate["name"].text)
         yield from label_key_errors(name, gates)
-        if name.text in names:
+        if name.text in seen_names:
             yield name.duplicate()
-        names.add(name.text)
+        seen_names.add(name.text)
 
 
 def _validate_names(spec: Field) -> Problems:
     """Validate the names of other objects, the deadline, and the pod's own host names."""
-    account = spec["serviceAccountName"]
+    service_account = spec["serviceAccountName"]
     # The deprecated `serviceAccount` applies if `serviceAccountName` is unset.
-    name = account.text or spec["serviceAccount"].text
+    name = service_account.text or spec["serviceAccount"].text
     if name:
-        yield from validate_dns_subdomain(account.with_value(name))
+        yield from validate_dns_subdomain(service_account.with_value(name))
     if spec["nodeName"].text:
         yield from validate_dns_subdomain(spec["nodeName"])
-    deadline = spec["activeDeadlineSeconds"]
-    if deadline.is_set and not 1 <= deadline.number <= _MAX_DEADLINE:
-        yield deadline.invalid(f"must be between 1 and {_MAX_DEADLINE}, inclusive")
+    active_deadline = spec["activeDeadlineSeconds"]
+    if active_deadline.is_set and not 1 <= active_deadline.number <= _MAX_DEADLINE:
+        yield active_deadline.invalid(f"must be between 1 and {_MAX_DEADLINE}, inclusive")
     for field in (spec["hostname"], spec["subdomain"]):
         if field.text:
             yield from validate_dns_label(field)
@@ -152,25 +154,27 @@ def _validate_class_names(spec: Field) -> Problems:
         yield from validate_dns_subdomain(spec["priorityClassName"])
     if spec["runtimeClassName"].is_set:
         yield from validate_dns_subdomain(spec["runtimeClassName"])
-    policy = spec["preemptionPolicy"]
-    if policy.value == "":
-        yield policy.required()
+    preemption_policy = spec["preemptionPolicy"]
+    if preemption_policy.value == "":
+        yield preemption_policy.required()
     else:
-        yield from validate_enum(policy, _PREEMPTION_POLICIES)
+        yield from validate_enum(preemption_policy, _PREEMPTION_POLICIES)
 
 
 def _validate_group_reference(spec: Field, gates: AdmissionGates) -> Problems:
     """Validate the reference to the group of a pod."""
     if gates.facts.uses_workload_ref:
-        reference = spec["workloadRef"]
-        if reference.is_set:
-            yield from reference["name"].invalid_each(dns_subdomain_problems(reference["name"].text))
-            yield from reference["podGroup"].invalid_each(dns_label_problems(reference["podGroup"].text))
-            if reference["podGroupReplicaKey"].text:
-                yield from validate_dns_label(reference["podGroupReplicaKey"])
+        workload_ref = spec["workloadRef"]
+        if workload_ref.is_set:
+            yield from workload_ref["name"].invalid_each(dns_subdomain_problems(workload_ref["name"].text))
+            yield from workload_ref["podGroup"].invalid_each(
+                dns_label_problems(workload_ref["podGroup"].text)
+            )
+            if workload_ref["podGroupReplicaKey"].text:
+                yield from validate_dns_label(workload_ref["podGroupReplicaKey"])
         return
-    group, name = spec["schedulingGroup"], spec["schedulingGroup"]["podGroupName"]
-    if group.is_set and not name.is_set:
+    scheduling_group, name = spec["schedulingGroup"], spec["schedulingGroup"]["podGroupName"]
+    if scheduling_group.is_set and not name.is_set:
         yield name.invalid("must specify one of: `podGroupName`")
-    elif group.is_set:
+    elif scheduling_group.is_set:
         yield from validate_dns_subdomain(name)

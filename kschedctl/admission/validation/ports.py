@@ -10,15 +10,15 @@ _PROTOCOLS = ("SCTP", "TCP", "UDP")
 
 def validate_ports(ports: Field) -> Problems:
     """Validate a container's ports. Names must be unique."""
-    names: set[str] = set()
+    seen_names: set[str] = set()
     for port in ports.items:
-        name = port["name"]
-        if problems := port_name_problems(name.text) if name.text else []:
-            yield from name.invalid_each(problems)
-        elif name.text in names:
-            yield name.duplicate()
-        elif name.text:
-            names.add(name.text)
+        port_name = port["name"]
+        if problems := port_name_problems(port_name.text) if port_name.text else []:
+            yield from port_name.invalid_each(problems)
+        elif port_name.text in seen_names:
+            yield port_name.duplicate()
+        elif port_name.text:
+            seen_names.add(port_name.text)
         if not port["containerPort"].number:
             yield port["containerPort"].required()
         else:
@@ -28,19 +28,19 @@ def validate_ports(ports: Field) -> Problems:
         yield from validate_optional_enum(port["protocol"], _PROTOCOLS)
 
 
-def validate_host_ports(containers: Field, indexes: list[int]) -> Problems:
-    """Check that concurrent containers use distinct host ports. Error paths index into `indexes`."""
+def validate_host_ports(containers: Field, container_indexes: list[int]) -> Problems:
+    """Check that concurrent containers use distinct host ports. Error paths index into `container_indexes`."""
     used_ports: set[str] = set()
-    for i, index in enumerate(indexes):
-        for port in containers.items[index]["ports"].items:
-            number = port["hostPort"].number
-            if not number:
+    for i, container_index in enumerate(container_indexes):
+        for port in containers.items[container_index]["ports"].items:
+            host_port_number = port["hostPort"].number
+            if not host_port_number:
                 continue
-            key = f"{port['protocol'].text}/{port['hostIP'].text}/{number}"
-            if key in used_ports:
-                path_suffix = port["hostPort"].path.removeprefix(f"{containers.path}[{index}]")
-                yield Field(f"{containers.path}[{i}]{path_suffix}").duplicate(key)
-            used_ports.add(key)
+            host_port_key = f"{port['protocol'].text}/{port['hostIP'].text}/{host_port_number}"
+            if host_port_key in used_ports:
+                path_suffix = port["hostPort"].path.removeprefix(f"{containers.path}[{container_index}]")
+                yield Field(f"{containers.path}[{i}]{path_suffix}").duplicate(host_port_key)
+            used_ports.add(host_port_key)
 
 
 def validate_host_network_ports(containers: Field) -> Problems:
@@ -49,5 +49,5 @@ def validate_host_network_ports(containers: Field) -> Problems:
         for port in container["ports"].items:
             host_port = port["hostPort"]
             if host_port.number != port["containerPort"].number:
-                detail = "must match `containerPort` when `hostNetwork` is true"
-                yield host_port.invalid_value(host_port.number, detail)
+                error_detail = "must match `containerPort` when `hostNetwork` is true"
+                yield host_port.invalid_value(host_port.number, error_detail)

@@ -27,57 +27,64 @@ _MAX_ANNOTATION_BYTES = 256 * 1024
 _CERTIFICATE_PATHS = ("credentialBundlePath", "keyPath", "certificateChainPath")
 
 
-def validate_items(items: Field) -> Problems:
-    """Validate the key-to-path `items` of a ConfigMap or Secret volume."""
-    for item in items.items:
-        yield from _validate_item(item)
+def validate_items(key_to_paths: Field) -> Problems:
+    """Validate the key-to-path `key_to_paths` of a ConfigMap or Secret volume."""
+    for key_to_path in key_to_paths.items:
+        yield from _validate_item(key_to_path)
 
 
-def _validate_item(item: Field) -> Problems:
-    yield from validate_required_strings(item, "key", "path")
-    yield from validate_local_non_reserved_path(item["path"])
-    yield from validate_file_mode(item["mode"])
+def _validate_item(key_to_path: Field) -> Problems:
+    yield from validate_required_strings(key_to_path, "key", "path")
+    yield from validate_local_non_reserved_path(key_to_path["path"])
+    yield from validate_file_mode(key_to_path["mode"])
 
 
-def validate_downward_api_file(file: Field, supported: tuple[str, ...], gates: AdmissionGates) -> Problems:
+def validate_downward_api_file(
+    downward_api_file: Field, supported_paths: tuple[str, ...], gates: AdmissionGates
+) -> Problems:
     """Validate a downward API volume item."""
-    yield from validate_required_strings(file, "path")
-    yield from validate_local_non_reserved_path(file["path"])
-    field, resource = file["fieldRef"], file["resourceFieldRef"]
-    if field.is_set:
-        yield from validate_object_field_selector(field, supported, gates)
-        if resource.is_set:
-            yield file.invalid_value(
+    yield from validate_required_strings(downward_api_file, "path")
+    yield from validate_local_non_reserved_path(downward_api_file["path"])
+    field_ref, resource_field_ref = downward_api_file["fieldRef"], downward_api_file["resourceFieldRef"]
+    if field_ref.is_set:
+        yield from validate_object_field_selector(field_ref, supported_paths, gates)
+        if resource_field_ref.is_set:
+            yield downward_api_file.invalid_value(
                 "resource", "fieldRef and resourceFieldRef can not be specified simultaneously"
             )
-    elif resource.is_set:
-        yield from validate_resource_field(resource, in_volume=True)
+    elif resource_field_ref.is_set:
+        yield from validate_resource_field(resource_field_ref, in_volume=True)
     else:
-        yield file.required("one of fieldRef and resourceFieldRef is required")
-    yield from validate_file_mode(file["mode"])
+        yield downward_api_file.required("one of fieldRef and resourceFieldRef is required")
+    yield from validate_file_mode(downward_api_file["mode"])
 
 
 def validate_projected(volume: Field, gates: AdmissionGates) -> Problems:
     """Validate a projected volume. Paths must be unique across its sources."""
     yield from validate_file_mode(volume["defaultMode"])
     used_paths: set[str] = set()
-    for source in volume["sources"].items:
-        yield from _validate_secret_and_config_map(source, volume, used_paths)
-        for file in source["downwardAPI"]["items"].items:
+    for projection_source in volume["sources"].items:
+        yield from _validate_secret_and_config_map(projection_source, volume, used_paths)
+        for downward_api_file in projection_source["downwardAPI"]["items"].items:
             yield from validate_downward_api_file(
-                source["downwardAPI"].with_value_of(file), VOLUME_FIELD_PATHS, gates
+                projection_source["downwardAPI"].with_value_of(downward_api_file), VOLUME_FIELD_PATHS, gates
             )
-            yield from _register_path(volume, file["path"].text, file["path"].text, used_paths)
-        if source["serviceAccountToken"].is_set:
-            yield from _validate_token(source["serviceAccountToken"], volume)
-        if source["clusterTrustBundle"].is_set:
-            yield from _validate_bundle(source["clusterTrustBundle"], gates)
-            path = source["clusterTrustBundle"]["path"].text
+            yield from _register_path(
+                volume, downward_api_file["path"].text, downward_api_file["path"].text, used_paths
+            )
+        if projection_source["serviceAccountToken"].is_set:
+            yield from _validate_token(projection_source["serviceAccountToken"], volume)
+        if projection_source["clusterTrustBundle"].is_set:
+            yield from _validate_bundle(projection_source["clusterTrustBundle"], gates)
+            path = projection_source["clusterTrustBundle"]["path"].text
             yield from _register_path(volume, path, path, used_paths, include_empty=True)
-        if source["podCertificate"].is_set:
-            yield from _validate_certificate(source["podCertificate"], volume, used_paths, gates)
-        if isinstance(source.value, dict) and sum(value is not None for value in source.value.values()) > 1:
-            yield source.forbidden("may not specify more than 1 volume type per source")
+        if projection_source["podCertificate"].is_set:
+            yield from _validate_certificate(projection_source["podCertificate"], volume, used_paths, gates)
+        if (
+            isinstance(projection_source.value, dict)
+            and sum(value is not None for value in projection_source.value.values()) > 1
+        ):
+            yield projection_source.forbidden("may not specify more than 1 volume type per source")
 
 
 def _register_path(
@@ -90,23 +97,27 @@ def _register_path(
         used_paths.add(path)
 
 
-def _validate_secret_and_config_map(source: Field, volume: Field, used_paths: set[str]) -> Problems:
+def _validate_secret_and_config_map(
+    projection_source: Field, volume: Field, used_paths: set[str]
+) -> Problems:
     for kind in ("secret", "configMap"):
-        config = source[kind]
-        if not config.is_set:
+        config_source = projection_source[kind]
+        if not config_source.is_set:
             continue
-        yield from validate_required_strings(config, "name")
-        for item in config["items"].items:
-            yield from _validate_item(item)
-            yield from _register_path(volume, item["path"].text, config["name"].text, used_paths)
+        yield from validate_required_strings(config_source, "name")
+        for key_to_path in config_source["items"].items:
+            yield from _validate_item(key_to_path)
+            yield from _register_path(
+                volume, key_to_path["path"].text, config_source["name"].text, used_paths
+            )
 
 
 def _validate_token(token: Field, volume: Field) -> Problems:
-    seconds, path = token["expirationSeconds"], token["path"]
-    if seconds.is_set and seconds.number < 600:
-        yield seconds.invalid("may not specify a duration less than 10 minutes")
-    if seconds.number > _MAX_TOKEN_SECONDS:
-        yield seconds.invalid("may not specify a duration larger than 2^32 seconds")
+    expiration_seconds, path = token["expirationSeconds"], token["path"]
+    if expiration_seconds.is_set and expiration_seconds.number < 600:
+        yield expiration_seconds.invalid("may not specify a duration less than 10 minutes")
+    if expiration_seconds.number > _MAX_TOKEN_SECONDS:
+        yield expiration_seconds.invalid("may not specify a duration larger than 2^32 seconds")
     # The API server reports this path under the volume, not the token.
     if not path.text:
         yield volume["path"].required()
@@ -114,11 +125,11 @@ def _validate_token(token: Field, volume: Field) -> Problems:
         yield from validate_local_non_reserved_path(volume["path"].with_value_of(path))
 
 
-def _validate_bundle(bundle: Field, gates: AdmissionGates) -> Problems:
-    name, signer, selector = bundle["name"], bundle["signerName"], bundle["labelSelector"]
+def _validate_bundle(trust_bundle: Field, gates: AdmissionGates) -> Problems:
+    name, signer, selector = trust_bundle["name"], trust_bundle["signerName"], trust_bundle["labelSelector"]
     if name.is_set and signer.is_set:
-        yield bundle.invalid_value(
-            _bundle_as_go_struct(bundle, gates), "only one of name and signerName may be used"
+        yield trust_bundle.invalid_value(
+            _bundle_as_go_struct(trust_bundle, gates), "only one of name and signerName may be used"
         )
     elif name.is_set:
         if not name.text:
@@ -134,17 +145,17 @@ def _validate_bundle(bundle: Field, gates: AdmissionGates) -> Problems:
         yield from validate_signer_name(signer)
         yield from validate_label_selector(selector, gates)
     else:
-        yield bundle.required("either name or signerName must be specified")
-    yield from validate_required_strings(bundle, "path")
-    yield from validate_local_non_reserved_path(bundle["path"])
+        yield trust_bundle.required("either name or signerName must be specified")
+    yield from validate_required_strings(trust_bundle, "path")
+    yield from validate_local_non_reserved_path(trust_bundle["path"])
 
 
-def _bundle_as_go_struct(bundle: Field, gates: AdmissionGates) -> dict[str, object]:
+def _bundle_as_go_struct(trust_bundle: Field, gates: AdmissionGates) -> dict[str, object]:
     """Return the source with the internal field names, which is how the API server prints it."""
-    names = ("name", "signerName", "labelSelector", "optional")
-    go_fields = {f"{name[0].upper()}{name[1:]}": bundle[name].value for name in names}
-    user = {"User": bundle["user"].value} if gates.facts.projected_sources_have_user else {}
-    return {**go_fields, "Path": bundle["path"].text, **user}
+    field_names = ("name", "signerName", "labelSelector", "optional")
+    go_fields = {f"{name[0].upper()}{name[1:]}": trust_bundle[name].value for name in field_names}
+    user_field = {"User": trust_bundle["user"].value} if gates.facts.projected_sources_have_user else {}
+    return {**go_fields, "Path": trust_bundle["path"].text, **user_field}
 
 
 def _validate_certificate(
@@ -155,27 +166,29 @@ def _validate_certificate(
     key_types = (*_KEY_TYPES, *(MLDSA_KEY_TYPES if gates.mldsa_certificates else ()))
     if certificate["keyType"].text not in key_types:
         yield certificate["keyType"].unsupported(key_types)
-    seconds = certificate["maxExpirationSeconds"]
-    if seconds.is_set and seconds.number < 3600:
-        yield seconds.invalid("if provided, maxExpirationSeconds must be >= 3600")
-    domain = certificate["signerName"].text.partition("/")[0]
-    max_seconds = _SECONDS_PER_DAY if f".{domain}".endswith(".kubernetes.io") else 91 * _SECONDS_PER_DAY
-    if seconds.number > max_seconds:
-        yield seconds.invalid(f"if provided, maxExpirationSeconds must be <= {max_seconds}")
-    paths = [certificate[name] for name in _CERTIFICATE_PATHS if certificate[name].text]
-    for path in paths:
+    expiration_seconds = certificate["maxExpirationSeconds"]
+    if expiration_seconds.is_set and expiration_seconds.number < 3600:
+        yield expiration_seconds.invalid("if provided, maxExpirationSeconds must be >= 3600")
+    signer_domain = certificate["signerName"].text.partition("/")[0]
+    max_seconds = (
+        _SECONDS_PER_DAY if f".{signer_domain}".endswith(".kubernetes.io") else 91 * _SECONDS_PER_DAY
+    )
+    if expiration_seconds.number > max_seconds:
+        yield expiration_seconds.invalid(f"if provided, maxExpirationSeconds must be <= {max_seconds}")
+    certificate_paths = [certificate[name] for name in _CERTIFICATE_PATHS if certificate[name].text]
+    for path in certificate_paths:
         yield from validate_local_non_reserved_path(path)
         yield from _register_path(volume, path.text, path.text, used_paths)
-    if not paths:
+    if not certificate_paths:
         yield certificate.required(
             "specify at least one of credentialBundlePath, keyPath, and certificateChainPath"
         )
 
 
 def _validate_user_annotations(annotations: Field) -> Problems:
-    size = 0
+    total_bytes = 0
     for key, value in annotations.entries.items():
-        size += len(key.encode()) + len(value.text.encode())
+        total_bytes += len(key.encode()) + len(value.text.encode())
         key_field = Field(annotations.path, key.lower())
         problems = label_key_problems(key.lower())
         if not key:
@@ -184,5 +197,5 @@ def _validate_user_annotations(annotations: Field) -> Problems:
             yield from key_field.invalid_each(problems)
         elif "/" not in key:
             yield key_field.invalid('must be a domain-prefixed key (such as "acme.io/foo")')
-    if size > _MAX_ANNOTATION_BYTES:
+    if total_bytes > _MAX_ANNOTATION_BYTES:
         yield annotations.too_long(_MAX_ANNOTATION_BYTES)

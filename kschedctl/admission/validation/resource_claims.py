@@ -10,32 +10,34 @@ _MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 
 def validate_resource_claims(claims: Field, annotations: Field) -> Problems:
     """Validate the entries. Names must be unique, and each sets either a ResourceClaim or a template."""
-    names: set[str] = set()
+    seen_names: set[str] = set()
     for claim in claims.items:
         if _MIRROR_ANNOTATION in annotations.entries:
             yield Field("[]").forbidden("static pods do not support resource claims")
             continue
-        yield from _validate_name(claim["name"], names)
+        yield from _validate_name(claim["name"], seen_names)
         claim_name, template_name = claim["resourceClaimName"], claim["resourceClaimTemplateName"]
         if claim_name.is_set and template_name.is_set:
-            detail = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
-            yield claim.invalid_value(_as_go_struct(claim), detail)
+            error_detail = (
+                "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
+            )
+            yield claim.invalid_value(_as_go_struct(claim), error_detail)
         if not claim_name.is_set and not template_name.is_set:
-            detail = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
-            yield claim.invalid_value(_as_go_struct(claim), detail)
+            error_detail = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
+            yield claim.invalid_value(_as_go_struct(claim), error_detail)
         for name in (claim_name, template_name):
             if name.is_set:
                 yield from validate_dns_subdomain(name)
 
 
-def _validate_name(name: Field, names: set[str]) -> Problems:
+def _validate_name(name: Field, seen_names: set[str]) -> Problems:
     if not name.text:
         yield name.required()
-    elif name.text in names:
+    elif name.text in seen_names:
         yield name.duplicate()
     else:
         yield from validate_dns_label(name)
-        names.add(name.text)
+        seen_names.add(name.text)
 
 
 def _as_go_struct(claim: Field) -> dict[str, object]:

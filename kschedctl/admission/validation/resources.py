@@ -40,8 +40,8 @@ _OBJECT_COUNT_RESOURCES = frozenset(
 """Names of the object count quota resources."""
 _QUOTA_NAMES = _OBJECT_COUNT_RESOURCES | {
     "storage",
-    *(f"requests.{name}" for name in (CPU, MEMORY, EPHEMERAL_STORAGE, "storage")),
-    *(f"limits.{name}" for name in (CPU, MEMORY, EPHEMERAL_STORAGE)),
+    *(f"requests.{resource_name}" for resource_name in (CPU, MEMORY, EPHEMERAL_STORAGE, "storage")),
+    *(f"limits.{resource_name}" for resource_name in (CPU, MEMORY, EPHEMERAL_STORAGE)),
 }
 """Standard resource names that containers cannot request."""
 
@@ -81,131 +81,149 @@ def _validate_init_limits(resources: Field, spec: PodSpec) -> Problems:
     limits = resources["limits"].entries
     containers = Field(resources.path.removesuffix("resources") + "initContainers", None)
     for i, container in enumerate(spec.init_containers):
-        for name, limit in sorted(parse_quantities(container.resources.limits).items()):
-            if name in limits and limit > limits[name].quantity:
-                detail = f"must be less than or equal to pod limits of {limits[name].quantity}"
+        for resource_name, limit in sorted(parse_quantities(container.resources.limits).items()):
+            if resource_name in limits and limit > limits[resource_name].quantity:
+                error_detail = f"must be less than or equal to pod limits of {limits[resource_name].quantity}"
                 yield (
                     containers.at_index(i)["resources"]["limits"]
-                    .at_key(name)
-                    .invalid_value(str(limit), detail)
+                    .at_key(resource_name)
+                    .invalid_value(str(limit), error_detail)
                 )
 
 
 def _validate_aggregates(resources: Field, spec: PodSpec) -> Problems:
     requests, limits = resources["requests"].entries, resources["limits"].entries
     container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.requests))
-    for name, total in sorted(container_sums.items()):
-        if name in requests and requests[name].quantity < total:
-            detail = f"must be greater than or equal to aggregate container requests of {total}"
-            yield _invalid_quantity(requests[name], detail)
+    for resource_name, container_total in sorted(container_sums.items()):
+        if resource_name in requests and requests[resource_name].quantity < container_total:
+            error_detail = (
+                f"must be greater than or equal to aggregate container requests of {container_total}"
+            )
+            yield _invalid_quantity(requests[resource_name], error_detail)
     container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
-    for name, total in sorted(container_sums.items()):
-        if name in limits and _is_hugepages(name) and limits[name].quantity < total:
-            detail = f"must be greater than or equal to aggregate container limits of {total}"
-            yield _invalid_quantity(limits[name], detail)
+    for resource_name, container_total in sorted(container_sums.items()):
+        if (
+            resource_name in limits
+            and _is_hugepages(resource_name)
+            and limits[resource_name].quantity < container_total
+        ):
+            error_detail = f"must be greater than or equal to aggregate container limits of {container_total}"
+            yield _invalid_quantity(limits[resource_name], error_detail)
     for i, container in enumerate(spec.containers):
-        for name, limit in sorted(parse_quantities(container.resources.limits).items()):
-            if name in limits and limit > limits[name].quantity:
+        for resource_name, limit in sorted(parse_quantities(container.resources.limits).items()):
+            if resource_name in limits and limit > limits[resource_name].quantity:
                 # The API server reports this path under the pod's resources, although no such field exists.
-                error_field = resources["containers"].at_index(i).at_key(name)["limits"]
-                detail = f"must be less than or equal to pod limits of {limits[name].quantity}"
-                yield error_field.invalid_value(str(limit), detail)
+                error_field = resources["containers"].at_index(i).at_key(resource_name)["limits"]
+                error_detail = f"must be less than or equal to pod limits of {limits[resource_name].quantity}"
+                yield error_field.invalid_value(str(limit), error_detail)
 
 
 def _validate_requirements(resources: Field, name_rule: NameRule, gates: AdmissionGates) -> Problems:
     limits, requests = resources["limits"].entries, resources["requests"].entries
-    for name, limit in limits.items():
-        yield from _validate_entry(name, limit, name_rule, gates)
-    for name, request in requests.items():
-        yield from _validate_entry(name, request, name_rule, gates)
-        yield from _validate_request(resources, name, request.quantity, limits.get(name))
-    names = limits.keys() | requests.keys()
-    if any(map(_is_hugepages, names)) and not names & {CPU, MEMORY}:
+    for resource_name, limit in limits.items():
+        yield from _validate_entry(resource_name, limit, name_rule, gates)
+    for resource_name, request in requests.items():
+        yield from _validate_entry(resource_name, request, name_rule, gates)
+        yield from _validate_request(resources, resource_name, request.quantity, limits.get(resource_name))
+    resource_names = limits.keys() | requests.keys()
+    if any(map(_is_hugepages, resource_names)) and not resource_names & {CPU, MEMORY}:
         yield resources.forbidden("HugePages require cpu or memory")
 
 
-def _validate_entry(name: str, entry: Field, name_rule: NameRule, gates: AdmissionGates) -> Problems:
-    yield from name_rule(Field(entry.path, name), gates)
-    quantity = entry.quantity
+def _validate_entry(
+    resource_name: str, resource_field: Field, name_rule: NameRule, gates: AdmissionGates
+) -> Problems:
+    yield from name_rule(Field(resource_field.path, resource_name), gates)
+    quantity = resource_field.quantity
     if quantity < ZERO:
-        yield _invalid_quantity(entry, _NOT_NEGATIVE)
-    if (name in _OBJECT_COUNT_RESOURCES or is_extended_resource(name)) and not _is_integer(quantity, gates):
-        yield _invalid_quantity(entry, "must be an integer")
-    if _is_hugepages(name) and not _is_whole_pages(name, quantity):
-        yield _invalid_quantity(entry, f"{quantity} is not positive integer multiple of {name}")
+        yield _invalid_quantity(resource_field, _NOT_NEGATIVE)
+    if (resource_name in _OBJECT_COUNT_RESOURCES or is_extended_resource(resource_name)) and not _is_integer(
+        quantity, gates
+    ):
+        yield _invalid_quantity(resource_field, "must be an integer")
+    if _is_hugepages(resource_name) and not _is_whole_pages(resource_name, quantity):
+        yield _invalid_quantity(
+            resource_field, f"{quantity} is not positive integer multiple of {resource_name}"
+        )
 
 
-def _validate_request(resources: Field, name: str, request: Quantity, limit: Field | None) -> Problems:
+def _validate_request(
+    resources: Field, resource_name: str, request: Quantity, limit: Field | None
+) -> Problems:
     """Compare a request with its limit. Resources that cannot be overcommitted need an equal limit."""
-    overcommit = _is_native(name) and not _is_hugepages(name)
+    can_overcommit = _is_native(resource_name) and not _is_hugepages(resource_name)
     if limit is None:
-        if not overcommit:
+        if not can_overcommit:
             yield resources["limits"].required("Limit must be set for non overcommitable resources")
-    elif request != limit.quantity and not overcommit:
-        detail = f"must be equal to {name} limit of {limit.quantity}"
-        yield resources["requests"].invalid_value(str(request), detail)
+    elif request != limit.quantity and not can_overcommit:
+        error_detail = f"must be equal to {resource_name} limit of {limit.quantity}"
+        yield resources["requests"].invalid_value(str(request), error_detail)
     elif request > limit.quantity:
-        detail = f"must be less than or equal to {name} limit of {limit.quantity}"
-        yield resources["requests"].invalid_value(str(request), detail)
+        error_detail = f"must be less than or equal to {resource_name} limit of {limit.quantity}"
+        yield resources["requests"].invalid_value(str(request), error_detail)
 
 
-def _validate_container_resource_name(entry: Field, gates: AdmissionGates) -> Problems:
-    name = entry.text
-    problems = list(_validate_resource_name(entry, gates))
+def _validate_container_resource_name(resource_field: Field, gates: AdmissionGates) -> Problems:
+    resource_name = resource_field.text
+    problems = list(_validate_resource_name(resource_field, gates))
     yield from problems
-    if "/" not in name:
-        if name not in (CPU, MEMORY, EPHEMERAL_STORAGE) and not _is_hugepages(name):
-            yield entry.invalid("must be a standard resource for containers")
-    elif not _is_native(name) and not is_extended_resource(name):
-        yield entry.invalid("doesn't follow extended resource name standard")
+    if "/" not in resource_name:
+        if resource_name not in (CPU, MEMORY, EPHEMERAL_STORAGE) and not _is_hugepages(resource_name):
+            yield resource_field.invalid("must be a standard resource for containers")
+    elif not _is_native(resource_name) and not is_extended_resource(resource_name):
+        yield resource_field.invalid("doesn't follow extended resource name standard")
 
 
-def _validate_pod_level_name(entry: Field, gates: AdmissionGates) -> Problems:
-    problems = list(_validate_resource_name(entry, gates))
+def _validate_pod_level_name(resource_field: Field, gates: AdmissionGates) -> Problems:
+    problems = list(_validate_resource_name(resource_field, gates))
     yield from problems
-    if not problems and not is_pod_level_resource(entry.text):
-        yield entry.unsupported(_POD_LEVEL_NAMES)
+    if not problems and not is_pod_level_resource(resource_field.text):
+        yield resource_field.unsupported(_POD_LEVEL_NAMES)
 
 
-def _validate_resource_name(entry: Field, gates: AdmissionGates) -> Problems:
-    name = entry.text
-    yield from label_key_errors(entry, gates)
-    if label_key_problems(name) or "/" in name:
+def _validate_resource_name(resource_field: Field, gates: AdmissionGates) -> Problems:
+    resource_name = resource_field.text
+    yield from label_key_errors(resource_field, gates)
+    if label_key_problems(resource_name) or "/" in resource_name:
         return
-    if name in (CPU, MEMORY, EPHEMERAL_STORAGE) or name in _QUOTA_NAMES:
+    if resource_name in (CPU, MEMORY, EPHEMERAL_STORAGE) or resource_name in _QUOTA_NAMES:
         return
-    if not _is_hugepages(name.removeprefix("requests.")):
-        yield entry.invalid("must be a standard resource type or fully qualified")
+    if not _is_hugepages(resource_name.removeprefix("requests.")):
+        yield resource_field.invalid("must be a standard resource type or fully qualified")
 
 
 def _validate_claims(claims: Field, pod_claims: Collection[str]) -> Problems:
     """Validate `resources.claims`. It may list a whole claim or each of its requests, but only once."""
-    seen: set[str] = set()
+    seen_claim_keys: set[str] = set()
     for claim in claims.items:
-        name, request = claim["name"].text, claim["request"]
-        if not name:
+        claim_name, request = claim["name"].text, claim["request"]
+        if not claim_name:
             yield claim.required()
             continue
-        if name in seen:
-            yield claim.duplicate(name)
+        if claim_name in seen_claim_keys:
+            yield claim.duplicate(claim_name)
         elif request.text:
             yield from validate_dns_label(request)
-            key = f"{name}/{request.text}"
-            if key in seen:
-                yield claim.duplicate(key)
-            seen.add(key)
+            claim_request_key = f"{claim_name}/{request.text}"
+            if claim_request_key in seen_claim_keys:
+                yield claim.duplicate(claim_request_key)
+            seen_claim_keys.add(claim_request_key)
         else:
-            yield from (claim.duplicate(name) for other in seen if other.startswith(f"{name}/"))
-            seen.add(name)
-        if name not in pod_claims:
+            yield from (
+                claim.duplicate(claim_name)
+                for seen_key in seen_claim_keys
+                if seen_key.startswith(f"{claim_name}/")
+            )
+            seen_claim_keys.add(claim_name)
+        if claim_name not in pod_claims:
             suffix = f": {', '.join(sorted(pod_claims))}" if pod_claims else " which is empty"
-            detail = f"must be one of the names in pod.spec.resourceClaims{suffix}"
-            yield Field(claim.path, name).not_found(detail)
+            error_detail = f"must be one of the names in pod.spec.resourceClaims{suffix}"
+            yield Field(claim.path, claim_name).not_found(error_detail)
 
 
-def _invalid_quantity(entry: Field, detail: str) -> FieldProblem:
+def _invalid_quantity(resource_field: Field, error_detail: str) -> FieldProblem:
     """Return an `Invalid value` error that prints the quantity in canonical form."""
-    return entry.invalid_value(str(entry.quantity), detail)
+    return resource_field.invalid_value(str(resource_field.quantity), error_detail)
 
 
 def _is_integer(quantity: Quantity, gates: AdmissionGates) -> bool:
@@ -214,17 +232,21 @@ def _is_integer(quantity: Quantity, gates: AdmissionGates) -> bool:
     return quantity.milli_value() % 1000 == 0
 
 
-def _is_native(name: str) -> bool:
-    return "/" not in name or "kubernetes.io/" in name
+def _is_native(resource_name: str) -> bool:
+    return "/" not in resource_name or "kubernetes.io/" in resource_name
 
 
-def _is_hugepages(name: str) -> bool:
-    return name.startswith(HUGEPAGES_PREFIX)
+def _is_hugepages(resource_name: str) -> bool:
+    return resource_name.startswith(HUGEPAGES_PREFIX)
 
 
-def _is_whole_pages(name: str, quantity: Quantity) -> bool:
+def _is_whole_pages(resource_name: str, quantity: Quantity) -> bool:
     try:
-        page = parse_quantity(name.removeprefix(HUGEPAGES_PREFIX))
+        page_size = parse_quantity(resource_name.removeprefix(HUGEPAGES_PREFIX))
     except QuantityError:
         return False
-    return page.value() > 0 and page.milli_value() % 1000 == 0 and quantity.value() % page.value() == 0
+    return (
+        page_size.value() > 0
+        and page_size.milli_value() % 1000 == 0
+        and quantity.value() % page_size.value() == 0
+    )

@@ -22,13 +22,13 @@ def validate_container_restart(container: Field, gates: AdmissionGates) -> Probl
 
 def validate_init_container_restart(container: Field, gates: AdmissionGates) -> Problems:
     """Validate the restart policy of an init container. `Always` makes it a sidecar."""
-    policy, rules = container["restartPolicy"], container["restartPolicyRules"]
+    policy, restart_rules = container["restartPolicy"], container["restartPolicyRules"]
     if not policy.is_set:
-        if rules.items:
+        if restart_rules.items:
             yield policy.required("must specify restartPolicy when restart rules are used")
     elif policy.text == "Always" and not gates.restart_all_containers:
-        if rules.items:
-            yield rules.forbidden(
+        if restart_rules.items:
+            yield restart_rules.forbidden(
                 "restartPolicyRules are not allowed for init containers with restart policy Always"
             )
     elif gates.container_restart_rules:
@@ -36,49 +36,52 @@ def validate_init_container_restart(container: Field, gates: AdmissionGates) -> 
 
 
 def _validate_policy(container: Field, gates: AdmissionGates) -> Problems:
-    policy, rules = container["restartPolicy"], container["restartPolicyRules"]
-    if not policy.is_set and rules.items:
+    policy, restart_rules = container["restartPolicy"], container["restartPolicyRules"]
+    if not policy.is_set and restart_rules.items:
         yield policy.required("must specify restartPolicy when restart rules are used")
     yield from validate_enum(policy, _POLICIES)
-    yield from _validate_count(rules, _MAX_RULES, gates)
-    actions = _ACTIONS if gates.restart_all_containers else _ACTIONS[:1]
-    listed_actions = actions if gates.facts.lists_all_restart_actions else _ACTIONS[:1]
-    for rule in rules.items:
-        action, codes = rule["action"], rule["exitCodes"]
-        if action.text not in actions:
+    yield from _validate_count(restart_rules, _MAX_RULES, gates)
+    allowed_actions = _ACTIONS if gates.restart_all_containers else _ACTIONS[:1]
+    listed_actions = allowed_actions if gates.facts.lists_all_restart_actions else _ACTIONS[:1]
+    for restart_rule in restart_rules.items:
+        action, exit_codes = restart_rule["action"], restart_rule["exitCodes"]
+        if action.text not in allowed_actions:
             yield action.unsupported(listed_actions)
-        if not codes.is_set:
-            yield codes.required("must be specified")
+        if not exit_codes.is_set:
+            yield exit_codes.required("must be specified")
             continue
-        if codes["operator"].text not in _EXIT_CODE_OPERATORS:
-            yield codes["operator"].unsupported(_EXIT_CODE_OPERATORS)
-        yield from _validate_count(codes["values"], _MAX_EXIT_CODES, gates)
+        if exit_codes["operator"].text not in _EXIT_CODE_OPERATORS:
+            yield exit_codes["operator"].unsupported(_EXIT_CODE_OPERATORS)
+        yield from _validate_count(exit_codes["values"], _MAX_EXIT_CODES, gates)
 
 
-def _validate_count(entries: Field, limit: int, gates: AdmissionGates) -> Problems:
-    if len(entries.items) > limit:
+def _validate_count(list_field: Field, max_items: int, gates: AdmissionGates) -> Problems:
+    if len(list_field.items) > max_items:
         reports_count = gates.facts.lists_all_restart_actions
-        yield entries.too_many(limit) if reports_count else entries.too_long(limit)
+        yield list_field.too_many(max_items) if reports_count else list_field.too_long(max_items)
 
 
 def validate_resize_policies(container: Field, pod_policy: str, gates: AdmissionGates) -> Problems:
     """Validate a container's `resizePolicy`. `pod_policy` is `spec.restartPolicy`."""
-    policies = container["resizePolicy"]
-    resources: set[str] = set()
-    for policy in policies.items:
-        resource, restart = policy["resourceName"].text, policy["restartPolicy"].text
-        if resource in resources:
+    resize_policies = container["resizePolicy"]
+    seen_resources: set[str] = set()
+    for policy in resize_policies.items:
+        resource, restart_policy = policy["resourceName"].text, policy["restartPolicy"].text
+        if resource in seen_resources:
             yield policy.duplicate(resource)
-        resources.add(resource)
-        for value, supported in ((resource, _RESIZABLE_RESOURCES), (restart, _RESIZE_POLICIES)):
-            if not value:
-                yield policies.required()
-            elif value not in supported:
-                yield Field(policies.path, value).unsupported(supported)
-        if pod_policy == "Never" and restart != "NotRequired":
+        seen_resources.add(resource)
+        for policy_value, supported_values in (
+            (resource, _RESIZABLE_RESOURCES),
+            (restart_policy, _RESIZE_POLICIES),
+        ):
+            if not policy_value:
+                yield resize_policies.required()
+            elif policy_value not in supported_values:
+                yield Field(resize_policies.path, policy_value).unsupported(supported_values)
+        if pod_policy == "Never" and restart_policy != "NotRequired":
             prefix = "pod " if gates.facts.resize_error_says_pod else ""
-            detail = f"must be 'NotRequired' when {prefix}`restartPolicy` is 'Never'"
-            yield policies.invalid_value(restart, detail)
+            error_detail = f"must be 'NotRequired' when {prefix}`restartPolicy` is 'Never'"
+            yield resize_policies.invalid_value(restart_policy, error_detail)
 
 
 def validate_init_container_resizes(container: Field, gates: AdmissionGates) -> Problems:
@@ -87,5 +90,5 @@ def validate_init_container_resizes(container: Field, gates: AdmissionGates) -> 
         return
     for policy in container["resizePolicy"].items:
         if policy["restartPolicy"].text == "RestartContainer":
-            detail = "must not be set to 'RestartContainer' for non-sidecar initContainers"
-            yield policy["restartPolicy"].invalid(detail)
+            error_detail = "must not be set to 'RestartContainer' for non-sidecar initContainers"
+            yield policy["restartPolicy"].invalid(error_detail)

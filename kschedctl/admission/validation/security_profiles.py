@@ -60,27 +60,27 @@ def validate_apparmor(profile: Field) -> Problems:
         yield profile_type.unsupported(_TYPES)
 
 
-def is_profile_annotation(key: str) -> bool:
+def is_profile_annotation(annotation_key: str) -> bool:
     """Return whether an annotation holds a profile."""
-    return key == _SECCOMP_POD or key.startswith((_SECCOMP_CONTAINER, _APPARMOR_PREFIX))
+    return annotation_key == _SECCOMP_POD or annotation_key.startswith((_SECCOMP_CONTAINER, _APPARMOR_PREFIX))
 
 
 def validate_profile_annotations(annotations: Field, container_names: set[str]) -> Problems:
     """Validate each legacy seccomp and AppArmor annotation."""
-    entries = annotations.entries
-    if _SECCOMP_POD in entries:
+    annotation_fields = annotations.entries
+    if _SECCOMP_POD in annotation_fields:
         yield from _validate_seccomp_annotation(annotations[_SECCOMP_POD])
-    for key in entries:
-        if key.startswith(_SECCOMP_CONTAINER):
-            yield from _validate_seccomp_annotation(annotations[key])
-    for key, entry in entries.items():
-        if not key.startswith(_APPARMOR_PREFIX):
+    for annotation_key in annotation_fields:
+        if annotation_key.startswith(_SECCOMP_CONTAINER):
+            yield from _validate_seccomp_annotation(annotations[annotation_key])
+    for annotation_key, annotation_field in annotation_fields.items():
+        if not annotation_key.startswith(_APPARMOR_PREFIX):
             continue
-        name, profile = key.removeprefix(_APPARMOR_PREFIX), entry.text
-        if name not in container_names:
-            yield entry.invalid_value(name, "container not found")
+        container_name, profile = annotation_key.removeprefix(_APPARMOR_PREFIX), annotation_field.text
+        if container_name not in container_names:
+            yield annotation_field.invalid_value(container_name, "container not found")
         if profile not in ("", "runtime/default", "unconfined") and not profile.startswith(_LOCALHOST):
-            yield entry.invalid(f"invalid AppArmor profile name: {quote(profile)}")
+            yield annotation_field.invalid(f"invalid AppArmor profile name: {quote(profile)}")
 
 
 def _validate_seccomp_annotation(annotation: Field) -> Problems:
@@ -102,34 +102,38 @@ def validate_annotations_match(
             spec["securityContext"]["seccompProfile"], annotations[_SECCOMP_POD], "seccomp", _SECCOMP_DEFAULTS
         )
     for container in containers:
-        key = _SECCOMP_CONTAINER + container["name"].text
-        if key in annotations:
+        annotation_key = _SECCOMP_CONTAINER + container["name"].text
+        if annotation_key in annotations:
             profile = container["securityContext"]["seccompProfile"]
-            yield from _validate_profile_matches(profile, annotations[key], "seccomp", _SECCOMP_DEFAULTS)
+            yield from _validate_profile_matches(
+                profile, annotations[annotation_key], "seccomp", _SECCOMP_DEFAULTS
+            )
     if spec["os"]["name"].text == "windows":
         return
     for container in containers:
-        key = _APPARMOR_PREFIX + container["name"].text
+        annotation_key = _APPARMOR_PREFIX + container["name"].text
         container_profile, pod_profile = (
             container["securityContext"]["appArmorProfile"],
             spec["securityContext"]["appArmorProfile"],
         )
-        if key in annotations:
+        if annotation_key in annotations:
             profile = (
                 container_profile
                 if container_profile.is_set
                 else Field(container_profile.path, pod_profile.value)
             )
-            yield from _validate_profile_matches(profile, annotations[key], "apparmor", ("runtime/default",))
+            yield from _validate_profile_matches(
+                profile, annotations[annotation_key], "apparmor", ("runtime/default",)
+            )
 
 
 def _validate_profile_matches(
-    profile: Field, annotation: str, profile_kind: str, defaults: tuple[str, ...]
+    profile: Field, annotation: str, profile_kind: str, default_profiles: tuple[str, ...]
 ) -> Problems:
     profile_type, localhost_profile = profile["type"], profile["localhostProfile"]
-    accepted = {"Unconfined": ("unconfined",), "RuntimeDefault": defaults}
-    if profile_type.text in accepted:
-        if annotation not in accepted[profile_type.text]:
+    annotations_by_type = {"Unconfined": ("unconfined",), "RuntimeDefault": default_profiles}
+    if profile_type.text in annotations_by_type:
+        if annotation not in annotations_by_type[profile_type.text]:
             yield profile_type.forbidden(f"{profile_kind} type in annotation and field must match")
     elif profile_type.text == "Localhost":
         if not annotation.startswith(_LOCALHOST):

@@ -32,9 +32,9 @@ def validate_dns_subdomain(field: Field) -> Problems:
     yield from field.invalid_each(dns_subdomain_problems(field.text))
 
 
-def mask_trailing_dash(prefix: str) -> str:
+def mask_trailing_dash(name_prefix: str) -> str:
     """Mask a name prefix's trailing dash, which is valid because a suffix will follow it."""
-    return f"{prefix[:-2]}a" if len(prefix) > 1 and prefix.endswith("-") else prefix
+    return f"{name_prefix[:-2]}a" if len(name_prefix) > 1 and name_prefix.endswith("-") else name_prefix
 
 
 def validate_dns_search(field: Field) -> Problems:
@@ -154,13 +154,13 @@ def validate_ip_address(field: Field, *, strict: bool) -> Problems:
         if strict and address.ipv4_mapped is not None:
             yield field.invalid("must not be an IPv4-mapped IPv6 address")
         return
-    parts = field.text.split(".")
+    octets = field.text.split(".")
     try:
-        IPv4Address(".".join(part.lstrip("0") or part[-1:] for part in parts))
+        IPv4Address(".".join(octet.lstrip("0") or octet[-1:] for octet in octets))
     except AddressValueError:
         yield field.invalid_value(field.text, _NOT_AN_ADDRESS)
         return
-    if strict and any(len(part) > 1 and part.startswith("0") for part in parts):
+    if strict and any(len(octet) > 1 and octet.startswith("0") for octet in octets):
         yield field.invalid("must not have leading 0s")
 
 
@@ -170,11 +170,11 @@ def validate_signer_name(field: Field) -> Problems:
     if not name:
         yield field.required()
         return
-    parts = name.split("/")
-    if len(parts) != 2:
+    name_segments = name.split("/")
+    if len(name_segments) != 2:
         yield field.invalid("must be a fully qualified domain and path of the form 'example.com/signer-name'")
         return
-    domain, path = parts
+    domain, path = name_segments
     if byte_length(domain) > 253:
         yield field.too_long(253)
     labels = domain.split(".")
@@ -196,7 +196,7 @@ def validate_signer_name(field: Field) -> Problems:
 
 def bundle_name_problems(name: str) -> tuple[str, ...]:
     """Return the errors for a ClusterTrustBundle name, which may have a signer prefix."""
-    signer, colon, rest = name.rpartition(":")
-    if colon and not signer:
+    signer_prefix, colon, name_suffix = name.rpartition(":")
+    if colon and not signer_prefix:
         return ('ClusterTrustBundle without signer name must not have ":" in its name',)
-    return dns_subdomain_problems(rest)
+    return dns_subdomain_problems(name_suffix)

@@ -34,30 +34,38 @@ def validate_tolerations(tolerations: Field, gates: AdmissionGates) -> Problems:
         yield from validate_optional_enum(effect, _EFFECTS)
 
 
-def _validate_operator(operator: Field, value: Field, gates: AdmissionGates) -> Problems:
+def _validate_operator(operator: Field, toleration_value: Field, gates: AdmissionGates) -> Problems:
     """Validate operator and value. The API server reports most value errors at the operator's path."""
     if operator.text in ("", "Equal"):
-        if problems := label_value_problems(value.text, in_bytes=gates.facts.label_limits_in_bytes):
-            yield operator.invalid_value(value.text, ";".join(problems))
+        if problems := label_value_problems(
+            toleration_value.text, in_bytes=gates.facts.label_limits_in_bytes
+        ):
+            yield operator.invalid_value(toleration_value.text, ";".join(problems))
     elif operator.text == "Exists":
-        if value.text:
-            yield operator.invalid_value(value.text, "value must be empty when `operator` is 'Exists'")
+        if toleration_value.text:
+            yield operator.invalid_value(
+                toleration_value.text, "value must be empty when `operator` is 'Exists'"
+            )
     elif operator.text in _COMPARISON_OPERATORS and gates.facts.has_comparison_operators:
         if gates.toleration_comparison_operators:
-            yield from _validate_integer(value)
+            yield from _validate_integer(toleration_value)
         else:
             yield operator.unsupported((*_OPERATORS, *_COMPARISON_OPERATORS))
     else:
         yield operator.unsupported(_OPERATORS)
 
 
-def _validate_integer(value: Field) -> Problems:
-    text = value.text
-    if not text:
-        yield value.invalid_value(text, "must be non-empty")
-    elif not re.fullmatch(r"0|-?[1-9][0-9]*", text):
-        yield value.invalid_value(text, "must be a valid decimal integer in canonical form")
-    if not re.fullmatch(r"[+-]?[0-9]+", text):
-        yield value.invalid_value(text, f"strconv.ParseInt: parsing {quote(text)}: invalid syntax")
-    elif parse_int(text) is None:
-        yield value.invalid_value(text, f"strconv.ParseInt: parsing {quote(text)}: value out of range")
+def _validate_integer(toleration_value: Field) -> Problems:
+    value_text = toleration_value.text
+    if not value_text:
+        yield toleration_value.invalid_value(value_text, "must be non-empty")
+    elif not re.fullmatch(r"0|-?[1-9][0-9]*", value_text):
+        yield toleration_value.invalid_value(value_text, "must be a valid decimal integer in canonical form")
+    if not re.fullmatch(r"[+-]?[0-9]+", value_text):
+        yield toleration_value.invalid_value(
+            value_text, f"strconv.ParseInt: parsing {quote(value_text)}: invalid syntax"
+        )
+    elif parse_int(value_text) is None:
+        yield toleration_value.invalid_value(
+            value_text, f"strconv.ParseInt: parsing {quote(value_text)}: value out of range"
+        )

@@ -37,10 +37,12 @@ def validate_spread_constraints(constraints: Field, gates: AdmissionGates) -> Pr
         yield from validate_label_selector(constraint["labelSelector"], gates)
 
 
-def _validate_min_domains(domains: Field, action: str) -> Problems:
-    if not domains.is_set:
+def _validate_min_domains(min_domains: Field, when_unsatisfiable: str) -> Problems:
+    if not min_domains.is_set:
         return
-    if domains.number <= 0:
-        yield domains.invalid(_NOT_POSITIVE)
-    if action != "DoNotSchedule":
-        yield domains.invalid(f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}")
+    if min_domains.number <= 0:
+        yield min_domains.invalid(_NOT_POSITIVE)
+    if when_unsatisfiable != "DoNotSchedule":
+        yield min_domains.invalid(
+            f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {when_unsatisfiable}"
+        )

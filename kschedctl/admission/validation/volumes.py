@@ -64,7 +64,9 @@ def validate_volumes(spec: Field, pod_name: str, gates: AdmissionGates, valid: d
         valid: Filled with the valid volumes, by name.
     """
     ephemeral_claim_names = {
-        f"{pod_name}-{v['name'].text}" for v in spec["volumes"].items if v["ephemeral"].is_set
+        f"{pod_name}-{pod_volume['name'].text}"
+        for pod_volume in spec["volumes"].items
+        if pod_volume["ephemeral"].is_set
     }
     for volume in spec["volumes"].items:
         name = volume["name"]
@@ -81,17 +83,20 @@ def validate_volumes(spec: Field, pod_name: str, gates: AdmissionGates, valid: d
 
 def _validate_volume(volume: Field, pod_name: str, gates: AdmissionGates) -> Problems:
     name = volume["name"]
-    set_sources = [source for source in _VALIDATORS_BY_SOURCE if volume[source].is_set]
-    for source in set_sources[:1]:
-        yield from _VALIDATORS_BY_SOURCE[source](
-            volume[_NESTED_ERROR_NAMES.get(source, source)].with_value_of(volume[source]), gates
+    set_sources = [source_name for source_name in _VALIDATORS_BY_SOURCE if volume[source_name].is_set]
+    for source_name in set_sources[:1]:
+        yield from _VALIDATORS_BY_SOURCE[source_name](
+            volume[_NESTED_ERROR_NAMES.get(source_name, source_name)].with_value_of(volume[source_name]),
+            gates,
         )
-        if source == "ephemeral" and pod_name and name.text:
-            claim = f"{pod_name}-{name.text}"
-            for problem in dns_subdomain_problems(claim):
-                yield name.invalid(f'PVC name "{claim}": {problem}')
-    for source in set_sources[1:]:
-        yield volume[_EXTRA_SOURCE_ERROR_NAMES.get(source, source)].forbidden(_MULTIPLE_SOURCES_MESSAGE)
+        if source_name == "ephemeral" and pod_name and name.text:
+            claim_name = f"{pod_name}-{name.text}"
+            for problem in dns_subdomain_problems(claim_name):
+                yield name.invalid(f'PVC name "{claim_name}": {problem}')
+    for source_name in set_sources[1:]:
+        yield volume[_EXTRA_SOURCE_ERROR_NAMES.get(source_name, source_name)].forbidden(
+            _MULTIPLE_SOURCES_MESSAGE
+        )
     yield from _validate_initiator_length(volume)
     if not name.text:
         yield name.required()
@@ -100,9 +105,9 @@ def _validate_volume(volume: Field, pod_name: str, gates: AdmissionGates) -> Pro
 
 
 def _validate_initiator_length(volume: Field) -> Problems:
-    name, source = volume["name"], volume["iscsi"]
-    length = len(f"{name.text}:{source['targetPortal'].text}".encode())
-    if source["initiatorName"].is_set and length > 64:
+    name, volume_source = volume["name"], volume["iscsi"]
+    name_length_bytes = len(f"{name.text}:{volume_source['targetPortal'].text}".encode())
+    if volume_source["initiatorName"].is_set and name_length_bytes > 64:
         yield name.invalid_value(
             name.text,
             "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if "
@@ -110,67 +115,69 @@ def _validate_initiator_length(volume: Field) -> Problems:
         )
 
 
-def _validate_empty_dir(source: Field, _: AdmissionGates) -> Problems:
-    if source["sizeLimit"].quantity < ZERO:
-        yield source["sizeLimit"].forbidden("SizeLimit field must be a valid resource quantity")
+def _validate_empty_dir(volume_source: Field, _: AdmissionGates) -> Problems:
+    if volume_source["sizeLimit"].quantity < ZERO:
+        yield volume_source["sizeLimit"].forbidden("SizeLimit field must be a valid resource quantity")
 
 
-def _validate_host_path(source: Field, _: AdmissionGates) -> Problems:
-    if not source["path"].text:
-        yield source["path"].required()
+def _validate_host_path(volume_source: Field, _: AdmissionGates) -> Problems:
+    if not volume_source["path"].text:
+        yield volume_source["path"].required()
         return
-    yield from validate_path_no_backsteps(source["path"])
-    yield from validate_enum(source["type"], _HOST_PATH_TYPES)
+    yield from validate_path_no_backsteps(volume_source["path"])
+    yield from validate_enum(volume_source["type"], _HOST_PATH_TYPES)
 
 
-def _validate_git_repo(source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(source, "repository")
-    yield from validate_local_descending_path(source["directory"])
+def _validate_git_repo(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from validate_required_strings(volume_source, "repository")
+    yield from validate_local_descending_path(volume_source["directory"])
 
 
 def _disk_validator(name: str) -> SourceValidator:
     """Build the rule for a cloud disk with the ID field `name` and an optional partition."""
 
-    def rule(source: Field, _: AdmissionGates) -> Problems:
-        yield from validate_required_strings(source, name)
-        if not 0 <= source["partition"].number <= 255:
-            yield source["partition"].invalid(_PARTITION_MESSAGE)
+    def validate_source(volume_source: Field, _: AdmissionGates) -> Problems:
+        yield from validate_required_strings(volume_source, name)
+        if not 0 <= volume_source["partition"].number <= 255:
+            yield volume_source["partition"].invalid(_PARTITION_MESSAGE)
 
-    return rule
-
-
-def _validate_secret(source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(source, "secretName")
-    yield from _validate_mode_and_items(source)
+    return validate_source
 
 
-def _validate_config_map(source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(source, "name")
-    yield from _validate_mode_and_items(source)
+def _validate_secret(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from validate_required_strings(volume_source, "secretName")
+    yield from _validate_mode_and_items(volume_source)
 
 
-def _validate_mode_and_items(source: Field) -> Problems:
-    yield from validate_file_mode(source["defaultMode"])
-    yield from validate_items(source["items"])
+def _validate_config_map(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from validate_required_strings(volume_source, "name")
+    yield from _validate_mode_and_items(volume_source)
 
 
-def _validate_nfs(source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(source, "server", "path")
-    if not source["path"].text.startswith("/"):
-        yield source["path"].invalid_value(source["path"].text, "must be an absolute path")
+def _validate_mode_and_items(volume_source: Field) -> Problems:
+    yield from validate_file_mode(volume_source["defaultMode"])
+    yield from validate_items(volume_source["items"])
 
 
-def _validate_iscsi(source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(source, "targetPortal", "iqn")
-    if source["iqn"].text:
-        yield from _validate_iscsi_name(source["iqn"])
-    yield from validate_in_range(source["lun"], 0, 255)
-    chap = source["chapAuthDiscovery"].is_true or source["chapAuthSession"].is_true
-    if chap and not source["secretRef"].is_set:
-        yield source["secretRef"].required()
-    if source["initiatorName"].is_set:
+def _validate_nfs(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from validate_required_strings(volume_source, "server", "path")
+    if not volume_source["path"].text.startswith("/"):
+        yield volume_source["path"].invalid_value(volume_source["path"].text, "must be an absolute path")
+
+
+def _validate_iscsi(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from validate_required_strings(volume_source, "targetPortal", "iqn")
+    if volume_source["iqn"].text:
+        yield from _validate_iscsi_name(volume_source["iqn"])
+    yield from validate_in_range(volume_source["lun"], 0, 255)
+    uses_chap = volume_source["chapAuthDiscovery"].is_true or volume_source["chapAuthSession"].is_true
+    if uses_chap and not volume_source["secretRef"].is_set:
+        yield volume_source["secretRef"].required()
+    if volume_source["initiatorName"].is_set:
         # The API server spells this field in lowercase in the error path.
-        yield from _validate_iscsi_name(source["initiatorname"].with_value_of(source["initiatorName"]))
+        yield from _validate_iscsi_name(
+            volume_source["initiatorname"].with_value_of(volume_source["initiatorName"])
+        )
 
 
 def _validate_iscsi_name(name: Field) -> Problems:
@@ -181,115 +188,115 @@ def _validate_iscsi_name(name: Field) -> Problems:
         yield name.invalid("must be valid format")
 
 
-def _required_fields_validator(*names: str) -> SourceValidator:
+def _required_fields_validator(*field_names: str) -> SourceValidator:
     """Build a rule that only requires the named fields to be non-empty."""
 
-    def rule(source: Field, _: AdmissionGates) -> Problems:
-        yield from validate_required_strings(source, *names)
+    def validate_source(volume_source: Field, _: AdmissionGates) -> Problems:
+        yield from validate_required_strings(volume_source, *field_names)
 
-    return rule
+    return validate_source
 
 
-def _validate_flocker(source: Field, _: AdmissionGates) -> Problems:
-    name, uuid = source["datasetName"].text, source["datasetUUID"].text
+def _validate_flocker(volume_source: Field, _: AdmissionGates) -> Problems:
+    name, uuid = volume_source["datasetName"].text, volume_source["datasetUUID"].text
     if not name and not uuid:
-        yield source.required("one of datasetName and datasetUUID is required")
+        yield volume_source.required("one of datasetName and datasetUUID is required")
     if name and uuid:
-        yield source.invalid_value(
+        yield volume_source.invalid_value(
             "resource", "datasetName and datasetUUID can not be specified simultaneously"
         )
     if "/" in name:
-        yield source["datasetName"].invalid("must not contain '/'")
+        yield volume_source["datasetName"].invalid("must not contain '/'")
 
 
-def _validate_rbd(source: Field, _: AdmissionGates) -> Problems:
-    yield from _validate_monitors(source)
-    yield from validate_required_strings(source, "image")
+def _validate_rbd(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from _validate_monitors(volume_source)
+    yield from validate_required_strings(volume_source, "image")
 
 
-def _validate_cephfs(source: Field, _: AdmissionGates) -> Problems:
-    yield from _validate_monitors(source)
+def _validate_cephfs(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from _validate_monitors(volume_source)
 
 
-def _validate_monitors(source: Field) -> Problems:
-    if not source["monitors"].items:
-        yield source["monitors"].required()
+def _validate_monitors(volume_source: Field) -> Problems:
+    if not volume_source["monitors"].items:
+        yield volume_source["monitors"].required()
 
 
-def _validate_cinder(source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(source, "volumeID")
-    yield from _validate_secret_ref(source["secretRef"])
+def _validate_cinder(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from validate_required_strings(volume_source, "volumeID")
+    yield from _validate_secret_ref(volume_source["secretRef"])
 
 
-def _validate_secret_ref(reference: Field) -> Problems:
-    if reference.is_set:
-        yield from validate_required_strings(reference, "name")
+def _validate_secret_ref(secret_ref: Field) -> Problems:
+    if secret_ref.is_set:
+        yield from validate_required_strings(secret_ref, "name")
 
 
-def _validate_quobyte(source: Field, _: AdmissionGates) -> Problems:
-    registry = source["registry"]
+def _validate_quobyte(volume_source: Field, _: AdmissionGates) -> Problems:
+    registry = volume_source["registry"]
     if not registry.text:
         yield registry.required(_REGISTRY_MESSAGE)
-    elif len(source["tenant"].text.encode()) >= 65:
-        yield source["tenant"].required("must be a UUID and may not exceed a length of 64 characters")
+    elif len(volume_source["tenant"].text.encode()) >= 65:
+        yield volume_source["tenant"].required("must be a UUID and may not exceed a length of 64 characters")
     else:
-        for pair in registry.text.split(","):
-            if not re.fullmatch(r"([^\[\]:]*|\[[^\[\]]*\]):[^:\[\]]*", pair):
+        for host_port_pair in registry.text.split(","):
+            if not re.fullmatch(r"([^\[\]:]*|\[[^\[\]]*\]):[^:\[\]]*", host_port_pair):
                 yield registry.invalid(_REGISTRY_MESSAGE)
-    yield from validate_required_strings(source, "volume")
+    yield from validate_required_strings(volume_source, "volume")
 
 
-def _validate_downward_api(source: Field, gates: AdmissionGates) -> Problems:
-    yield from validate_file_mode(source["defaultMode"])
-    for file in source["items"].items:
+def _validate_downward_api(volume_source: Field, gates: AdmissionGates) -> Problems:
+    yield from validate_file_mode(volume_source["defaultMode"])
+    for file in volume_source["items"].items:
         # The API server omits the item's index from the path.
-        yield from validate_downward_api_file(source.with_value_of(file), VOLUME_FIELD_PATHS, gates)
+        yield from validate_downward_api_file(volume_source.with_value_of(file), VOLUME_FIELD_PATHS, gates)
 
 
-def _validate_fc(source: Field, _: AdmissionGates) -> Problems:
-    names, ids, lun = source["targetWWNs"], source["wwids"], source["lun"]
-    if not names.items and not ids.items:
-        yield names.required("must specify either targetWWNs or wwids, but not both")
-    if names.items and ids.items:
-        yield names.invalid("targetWWNs and wwids can not be specified simultaneously")
-    if names.items and not lun.is_set:
+def _validate_fc(volume_source: Field, _: AdmissionGates) -> Problems:
+    target_wwns, wwids, lun = volume_source["targetWWNs"], volume_source["wwids"], volume_source["lun"]
+    if not target_wwns.items and not wwids.items:
+        yield target_wwns.required("must specify either targetWWNs or wwids, but not both")
+    if target_wwns.items and wwids.items:
+        yield target_wwns.invalid("targetWWNs and wwids can not be specified simultaneously")
+    if target_wwns.items and not lun.is_set:
         yield lun.required("lun is required if targetWWNs is specified")
-    elif names.items:
+    elif target_wwns.items:
         yield from validate_in_range(lun, 0, 255)
 
 
-def _validate_flex_volume(source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(source, "driver")
-    for key, option in source["options"].entries.items():
+def _validate_flex_volume(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from validate_required_strings(volume_source, "driver")
+    for key, option in volume_source["options"].entries.items():
         domain = f".{key.partition('/')[0].lower()}"
         if domain.endswith((".kubernetes.io", ".k8s.io")):
             yield option.invalid_value(key, "kubernetes.io and k8s.io namespaces are reserved")
 
 
-def _validate_azure_disk(source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(source, "diskName", "diskURI")
-    yield from validate_enum(source["cachingMode"], _CACHING_MODES)
-    yield from validate_enum(source["kind"], _DISK_KINDS)
-    uri, managed = source["diskURI"], source["kind"].text == "Managed"
-    if managed and not uri.text.startswith("/subscriptions/"):
-        yield uri.unsupported((_MANAGED_DISK,))
-    if not managed and not uri.text.startswith("https://"):
-        yield uri.unsupported((_BLOB_DISK,))
+def _validate_azure_disk(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from validate_required_strings(volume_source, "diskName", "diskURI")
+    yield from validate_enum(volume_source["cachingMode"], _CACHING_MODES)
+    yield from validate_enum(volume_source["kind"], _DISK_KINDS)
+    disk_uri, is_managed = volume_source["diskURI"], volume_source["kind"].text == "Managed"
+    if is_managed and not disk_uri.text.startswith("/subscriptions/"):
+        yield disk_uri.unsupported((_MANAGED_DISK,))
+    if not is_managed and not disk_uri.text.startswith("https://"):
+        yield disk_uri.unsupported((_BLOB_DISK,))
 
 
-def _validate_storage_os(source: Field, _: AdmissionGates) -> Problems:
-    name, namespace = source["volumeName"], source["volumeNamespace"]
+def _validate_storage_os(volume_source: Field, _: AdmissionGates) -> Problems:
+    name, namespace = volume_source["volumeName"], volume_source["volumeNamespace"]
     if not name.text:
         yield name.required()
     else:
         yield from validate_dns_label(name)
     if namespace.text:
         yield from validate_dns_label(namespace)
-    yield from _validate_secret_ref(source["secretRef"])
+    yield from _validate_secret_ref(volume_source["secretRef"])
 
 
-def _validate_csi(source: Field, gates: AdmissionGates) -> Problems:
-    driver, secret = source["driver"], source["nodePublishSecretRef"]
+def _validate_csi(volume_source: Field, gates: AdmissionGates) -> Problems:
+    driver, secret = volume_source["driver"], volume_source["nodePublishSecretRef"]
     if not driver.text:
         yield driver.required()
     if driver.text or gates.facts.reports_missing_driver_twice:
@@ -300,20 +307,20 @@ def _validate_csi(source: Field, gates: AdmissionGates) -> Problems:
         yield from validate_required_strings(secret, "name")
         if secret["name"].text:
             # The API server reports this at the source's path.
-            yield from validate_dns_subdomain(source["name"].with_value_of(secret["name"]))
+            yield from validate_dns_subdomain(volume_source["name"].with_value_of(secret["name"]))
 
 
-def _validate_ephemeral(source: Field, gates: AdmissionGates) -> Problems:
-    template = source["volumeClaimTemplate"]
+def _validate_ephemeral(volume_source: Field, gates: AdmissionGates) -> Problems:
+    template = volume_source["volumeClaimTemplate"]
     if not template.is_set:
         yield template.required()
     else:
         yield from validate_claim_template(template, gates)
 
 
-def _validate_image(source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(source, "reference")
-    yield from validate_optional_enum(source["pullPolicy"], PULL_POLICIES)
+def _validate_image(volume_source: Field, _: AdmissionGates) -> Problems:
+    yield from validate_required_strings(volume_source, "reference")
+    yield from validate_optional_enum(volume_source["pullPolicy"], PULL_POLICIES)
 
 
 _VALIDATORS_BY_SOURCE: Final[dict[str, SourceValidator]] = {

@@ -28,14 +28,14 @@ _LINUX_ONLY_CONTAINER_FIELDS = (
 )
 
 
-def validate_windows_options(options: Field) -> Problems:
+def validate_windows_options(windows_options: Field) -> Problems:
     """Validate the `windowsOptions` of a pod or container."""
-    if not options.is_set:
+    if not windows_options.is_set:
         return
-    name, spec, user = (
-        options["gmsaCredentialSpecName"],
-        options["gmsaCredentialSpec"],
-        options["runAsUserName"],
+    name, spec, user_name = (
+        windows_options["gmsaCredentialSpecName"],
+        windows_options["gmsaCredentialSpec"],
+        windows_options["runAsUserName"],
     )
     if name.is_set:
         for problem in dns_subdomain_problems(name.text):
@@ -45,51 +45,57 @@ def validate_windows_options(options: Field) -> Problems:
             yield spec.invalid_pointer("gmsaCredentialSpec cannot be an empty string")
         elif len(spec.text.encode()) > _MAX_GMSA_KIB * 1024:
             yield spec.invalid_pointer(f"gmsaCredentialSpec size must be under {_MAX_GMSA_KIB} KiB")
-    if user.is_set:
-        for detail in _user_problems(user.text):
-            yield user.invalid_pointer(f"runAsUserName{detail}")
+    if user_name.is_set:
+        for detail in _user_problems(user_name.text):
+            yield user_name.invalid_pointer(f"runAsUserName{detail}")
 
 
-def _user_problems(text: str) -> list[str]:
+def _user_problems(run_as_user_name: str) -> list[str]:
     """Return the errors for a `runAsUserName`: a user, optionally preceded by a domain and a backslash."""
-    if not text:
+    if not run_as_user_name:
         return [" cannot be an empty string"]
-    if re.search(_CONTROL_CHARS, text):
+    if re.search(_CONTROL_CHARS, run_as_user_name):
         return [" cannot contain control characters"]
-    if text.count("\\") > 1:
+    if run_as_user_name.count("\\") > 1:
         return [" cannot contain more than one backslash"]
-    domain, backslash, user = text.rpartition("\\")
+    domain, backslash, user_name = run_as_user_name.rpartition("\\")
     problems = []
     if len(domain.encode()) >= _MAX_DOMAIN_LENGTH:
         problems.append(f"'s Domain length must be under {_MAX_DOMAIN_LENGTH} characters")
     if backslash and not (re.fullmatch(_NET_BIOS, domain) or re.fullmatch(_DOMAIN, domain)):
         problems.append("'s Domain doesn't match the NetBios nor the DNS format")
-    if not user:
+    if not user_name:
         problems.append("'s User cannot be empty")
-    elif len(user.encode()) > _MAX_USER_LENGTH:
+    elif len(user_name.encode()) > _MAX_USER_LENGTH:
         problems.append(f"'s User length must not be longer than {_MAX_USER_LENGTH} characters")
-    if user and not user.strip(". "):
+    if user_name and not user_name.strip(". "):
         problems.append("'s User cannot contain only periods or spaces")
-    if re.search(_INVALID_USER_CHARS, user):
+    if re.search(_INVALID_USER_CHARS, user_name):
         problems.append("""'s User cannot contain the following characters: "/\\:;|=,+*?<>@[]""")
     return problems
 
 
 def validate_host_processes(spec: Field, containers: list[Field]) -> Problems:
     """Check that either all containers or none are HostProcess containers, which require `hostNetwork`."""
-    pod_value = spec["securityContext"]["windowsOptions"]["hostProcess"]
-    count = 0
+    pod_host_process = spec["securityContext"]["windowsOptions"]["hostProcess"]
+    host_process_count = 0
     for container in containers:
-        container_value = container["securityContext"]["windowsOptions"]["hostProcess"]
-        if pod_value.is_set and container_value.is_set and pod_value.value != container_value.value:
-            pod_value_text = str(pod_value.is_true).lower()
-            yield container_value.invalid(
+        container_host_process = container["securityContext"]["windowsOptions"]["hostProcess"]
+        if (
+            pod_host_process.is_set
+            and container_host_process.is_set
+            and pod_host_process.value != container_host_process.value
+        ):
+            pod_value_text = str(pod_host_process.is_true).lower()
+            yield container_host_process.invalid(
                 f"pod hostProcess value must be identical if both are specified, was {pod_value_text}"
             )
-        count += container_value.is_true if container_value.is_set else pod_value.is_true
-    if not count:
+        host_process_count += (
+            container_host_process.is_true if container_host_process.is_set else pod_host_process.is_true
+        )
+    if not host_process_count:
         return
-    if count != len(containers):
+    if host_process_count != len(containers):
         yield spec.invalid_value(
             "",
             "If pod contains any hostProcess containers then all containers must be HostProcess containers",
@@ -109,9 +115,9 @@ def validate_os_fields(spec: Field, containers: list[Field]) -> Problems:
         yield Field(spec["os"].path, os_name.text).unsupported(_OPERATING_SYSTEMS)
     elif os_name.text == "linux":
         for owner in (spec, *containers):
-            options = owner["securityContext"]["windowsOptions"]
-            if options.is_set:
-                yield options.forbidden("windows options cannot be set for a linux pod")
+            windows_options = owner["securityContext"]["windowsOptions"]
+            if windows_options.is_set:
+                yield windows_options.forbidden("windows options cannot be set for a linux pod")
     else:
         yield from _validate_no_linux_fields(spec, containers)
 
@@ -121,6 +127,6 @@ def _validate_no_linux_fields(spec: Field, containers: list[Field]) -> Problems:
     linux_fields += [spec["hostUsers"], spec["shareProcessNamespace"]]
     linux_fields += [spec[name] for name in ("hostPID", "hostIPC") if spec[name].is_true]
     linux_fields += [c["securityContext"][name] for c in containers for name in _LINUX_ONLY_CONTAINER_FIELDS]
-    for field in linux_fields:
-        if field.is_set and field.value != []:
-            yield field.forbidden("cannot be set for a windows pod")
+    for linux_field in linux_fields:
+        if linux_field.is_set and linux_field.value != []:
+            yield linux_field.forbidden("cannot be set for a windows pod")

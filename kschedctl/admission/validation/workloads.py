@@ -55,10 +55,10 @@ def workload_problems(workload: Workload) -> Problems:
 
 def _rollout_problems(strategy: DeploymentStrategy | None) -> Problems:
     """Reject a rolling update with both limits at 0, which could never make progress."""
-    rolling = None if strategy is None or strategy.type == "Recreate" else strategy.rolling_update
-    if rolling is not None and {rolling.max_surge, rolling.max_unavailable} <= {0, "0%"}:
-        field = Field("spec.strategy.rollingUpdate.maxUnavailable", rolling.max_unavailable)
-        yield field.invalid("may not be 0 when `maxSurge` is 0")
+    rolling_update = None if strategy is None or strategy.type == "Recreate" else strategy.rolling_update
+    if rolling_update is not None and {rolling_update.max_surge, rolling_update.max_unavailable} <= {0, "0%"}:
+        error_field = Field("spec.strategy.rollingUpdate.maxUnavailable", rolling_update.max_unavailable)
+        yield error_field.invalid("may not be 0 when `maxSurge` is 0")
 
 
 def _validate_job_counts(spec: JobSpec, path: str) -> Problems:
@@ -67,21 +67,21 @@ def _validate_job_counts(spec: JobSpec, path: str) -> Problems:
 
 
 def _selector_problems(selector: LabelSelector | None, labels: Mapping[str, str], kind: str) -> Problems:
-    field = Field("spec.selector")
+    error_field = Field("spec.selector")
     if selector is None:
-        yield field.required()
+        yield error_field.required()
     elif selector.empty:
-        yield field.invalid_value({}, f"empty selector is invalid for {kind}")
+        yield error_field.invalid_value({}, f"empty selector is invalid for {kind}")
     else:
         try:
-            parsed = parse_label_selector(selector)
+            parsed_selector = parse_label_selector(selector)
         except SelectorError as error:
-            yield field.invalid_value("", str(error))
+            yield error_field.invalid_value("", str(error))
         else:
-            yield from _validate_selector_matches(parsed, labels)
+            yield from _validate_selector_matches(parsed_selector, labels)
 
 
 def _validate_selector_matches(selector: Selector, labels: Mapping[str, str]) -> Iterator[FieldProblem]:
     if not selector.matches(labels):
-        field = Field("spec.template.metadata.labels", dict(sorted(labels.items())))
-        yield field.invalid("`selector` does not match template `labels`")
+        error_field = Field("spec.template.metadata.labels", dict(sorted(labels.items())))
+        yield error_field.invalid("`selector` does not match template `labels`")

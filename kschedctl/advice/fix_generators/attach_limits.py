@@ -17,32 +17,35 @@ _INCREMENTS: Final = (1, 2, 4)
 _PLUGIN: Final = NodeVolumeLimits.spec.name
 
 
-def attach_limit_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
+def attach_limit_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Raise a node's limits to what the pod needs."""
     plugin = context.framework.plugin(_PLUGIN)
     assert isinstance(plugin, NodeVolumeLimits)
-    state = context.pre_filter_phase.states[_PLUGIN]
-    for row in context.closest_rows(rows, _MAX_NODES).tolist():
-        csi_node = context.cluster.objects.find(CsiNode, context.cluster.nodes.names[row])
-        needed = {s.driver: s.used + s.new_volumes for s in plugin.shortages(state, context.rows, row)}
+    pre_filter_state = context.pre_filter_phase.states[_PLUGIN]
+    for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
+        csi_node = context.cluster.objects.find(CsiNode, context.cluster.nodes.names[node_row])
+        needed_by_driver = {
+            shortage.driver: shortage.used + shortage.new_volumes
+            for shortage in plugin.shortages(pre_filter_state, context.rows, node_row)
+        }
         # An unusable PVC hides how many volumes the pod would attach, so try some increments.
-        for increment in (0,) if needed else _INCREMENTS:
-            if csi_node and (steps := tuple(_raise_limits(csi_node, row, needed, increment))):
+        for increment in (0,) if needed_by_driver else _INCREMENTS:
+            if csi_node and (steps := tuple(_raise_limits(csi_node, node_row, needed_by_driver, increment))):
                 yield steps
 
 
 def _raise_limits(
-    csi_node: CsiNode, row: int, needed: Mapping[str, int], increment: int
+    csi_node: CsiNode, node_row: int, needed_by_driver: Mapping[str, int], increment: int
 ) -> Iterator[FixStep]:
-    for index, driver in enumerate(csi_node.spec.drivers):
-        limit = driver.allocatable.count if driver.allocatable else None
-        if limit is not None and (increment or driver.name in needed):
-            count = needed.get(driver.name, limit + increment)
-            operation = add_op(count, "spec", "drivers", index, "allocatable", "count")
+    for driver_index, driver in enumerate(csi_node.spec.drivers):
+        current_limit = driver.allocatable.count if driver.allocatable else None
+        if current_limit is not None and (increment or driver.name in needed_by_driver):
+            new_limit = needed_by_driver.get(driver.name, current_limit + increment)
+            operation = add_op(new_limit, "spec", "drivers", driver_index, "allocatable", "count")
             yield FixStep(
                 "volume-limit",
-                f"Raise the {driver.name} attach limit on {csi_node.name} from {limit} to {count}",
+                f"Raise the {driver.name} attach limit on {csi_node.name} from {current_limit} to {new_limit}",
                 (ObjectPatch(Reference("CSINode", "", csi_node.name), (operation,)),),
-                cost_factor=round(1 + 0.1 * (count - limit), 2),
-                node_row=row,
+                cost_factor=round(1 + 0.1 * (new_limit - current_limit), 2),
+                node_row=node_row,
             )

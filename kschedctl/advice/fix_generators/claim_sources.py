@@ -56,31 +56,46 @@ def volume_claim_source(
     context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim
 ) -> ClaimSource:
     """Trace a PVC to itself, an ephemeral volume or a volumeClaimTemplate."""
-    reference = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
+    claim_reference = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
     if claim_use.ephemeral:
-        prefix = pointer(
+        template_pointer = pointer(
             "spec", "volumes", volume_index(context, claim_use), "ephemeral", "volumeClaimTemplate"
         )
-        return ClaimSource(reference, f"volume {claim_use.volume}", _POD, prefix)
-    exists = claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound"
-    stateful_set = None if exists else stateful_set_of(context)
-    for index, template in enumerate(stateful_set.spec.volume_claim_templates if stateful_set else ()):
+        return ClaimSource(claim_reference, f"volume {claim_use.volume}", _POD, template_pointer)
+    claim_exists = claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound"
+    stateful_set = None if claim_exists else stateful_set_of(context)
+    for template_index, template in enumerate(
+        stateful_set.spec.volume_claim_templates if stateful_set else ()
+    ):
         if stateful_set is not None and claim.name == f"{template.name}-{context.pod.name}":
-            target = Reference("StatefulSet", stateful_set.namespace, stateful_set.name)
+            template_reference = Reference("StatefulSet", stateful_set.namespace, stateful_set.name)
             note = "an existing StatefulSet must be recreated"
             label = f"volumeClaimTemplate {template.name}"
-            return ClaimSource(reference, label, target, pointer("spec", "volumeClaimTemplates", index), note)
-    return ClaimSource(reference, f"PVC {claim.name}")
+            return ClaimSource(
+                claim_reference,
+                label,
+                template_reference,
+                pointer("spec", "volumeClaimTemplates", template_index),
+                note,
+            )
+    return ClaimSource(claim_reference, f"PVC {claim.name}")
 
 
-def resource_claim_source(context: FixContext, entry: PodResourceClaim, claim: ResourceClaim) -> ClaimSource:
+def resource_claim_source(
+    context: FixContext, pod_claim: PodResourceClaim, claim: ResourceClaim
+) -> ClaimSource:
     """Trace a ResourceClaim to itself or its ResourceClaimTemplate."""
-    reference = Reference("ResourceClaim", claim.namespace, claim.name)
-    name = entry.resource_claim_template_name
-    if name is None or context.cluster.objects.find(ResourceClaimTemplate, name, claim.namespace) is None:
-        return ClaimSource(reference, f"ResourceClaim {claim.name}")
-    target = Reference("ResourceClaimTemplate", claim.namespace, name)
-    return ClaimSource(reference, f"ResourceClaimTemplate {name}", target, pointer("spec"))
+    claim_reference = Reference("ResourceClaim", claim.namespace, claim.name)
+    template_name = pod_claim.resource_claim_template_name
+    if (
+        template_name is None
+        or context.cluster.objects.find(ResourceClaimTemplate, template_name, claim.namespace) is None
+    ):
+        return ClaimSource(claim_reference, f"ResourceClaim {claim.name}")
+    template_reference = Reference("ResourceClaimTemplate", claim.namespace, template_name)
+    return ClaimSource(
+        claim_reference, f"ResourceClaimTemplate {template_name}", template_reference, pointer("spec")
+    )
 
 
 def is_stateful_set_claim(context: FixContext, claim: str) -> bool:
@@ -106,5 +121,10 @@ def claim_from_stateful_set(context: FixContext, claim: str) -> PersistentVolume
         else ()
     )
     return next(
-        (other for other in claims if isinstance(other, PersistentVolumeClaim) and other.name == claim), None
+        (
+            generated_object
+            for generated_object in claims
+            if isinstance(generated_object, PersistentVolumeClaim) and generated_object.name == claim
+        ),
+        None,
     )

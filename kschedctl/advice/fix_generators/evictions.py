@@ -36,22 +36,26 @@ _MAX_REPLICAS: Final = 500
 
 
 def eviction_fixes(
-    context: FixContext, rows: Ints, plugins: Collection[str], *, allow_scale_down: bool = True
+    context: FixContext, node_rows: Ints, plugins: Collection[str], *, allow_scale_down: bool = True
 ) -> Iterator[FixStep]:
     """Suggest waiting, evicting or scaling down, on nodes that `plugins` reject only because of other pods."""
-    trial = _RemovalTrial(context, rows, plugins)
-    yield from trial.wait_for_terminating()
+    removal_trial = _RemovalTrial(context, node_rows, plugins)
+    yield from removal_trial.wait_for_terminating()
     # Replicas of one workload are one choice.
-    singles = trial.single_evictions(lambda pod: (pod.pod_class.template, pod.namespace))
-    yield from list(islice(singles, 5)) or trial.multiple_evictions()
-    yield from islice(trial.evictions_on_other_nodes(), 3)
+    single_eviction_steps = removal_trial.single_evictions(
+        lambda pod: (pod.pod_class.template, pod.namespace)
+    )
+    yield from list(islice(single_eviction_steps, 5)) or removal_trial.multiple_evictions()
+    yield from islice(removal_trial.evictions_on_other_nodes(), 3)
     if allow_scale_down:
-        yield from trial.scale_down_fixes()
+        yield from removal_trial.scale_down_fixes()
 
 
-def single_evictions_per_node(context: FixContext, rows: Ints, plugins: Collection[str]) -> Iterator[FixStep]:
+def single_evictions_per_node(
+    context: FixContext, node_rows: Ints, plugins: Collection[str]
+) -> Iterator[FixStep]:
     """Yield, for each node, the least important pod whose eviction is enough."""
-    yield from _RemovalTrial(context, rows, plugins).single_evictions(
+    yield from _RemovalTrial(context, node_rows, plugins).single_evictions(
         lambda pod: context.cluster.pods.node[pod.id]
     )
 
@@ -59,93 +63,114 @@ def single_evictions_per_node(context: FixContext, rows: Ints, plugins: Collecti
 class _RemovalTrial:
     """Tests pod removals on each node independently."""
 
-    def __init__(self, context: FixContext, rows: Ints, plugins: Collection[str]) -> None:
-        self._context, self._rows = context, context.closest_rows(rows, _MAX_NODES)
+    def __init__(self, context: FixContext, node_rows: Ints, plugins: Collection[str]) -> None:
+        self._context, self._node_rows = context, context.closest_rows(node_rows, _MAX_NODES)
         self._cluster = context.cluster
-        skipped = {p.name for p in context.framework.plugins if p.name not in plugins}
-        phase = context.pre_filter_phase
-        self._phase = PreFilterPhase(dict(phase.states), skipped | phase.skipped)
-        self._pods_by_row = [list(self._cluster.usage.pods[row]) for row in self._rows.tolist()]
-        self._records = self._cluster.pods.records
+        skipped_plugins = {pod_id.name for pod_id in context.framework.plugins if pod_id.name not in plugins}
+        pre_filter_phase = context.pre_filter_phase
+        self._pre_filter_phase = PreFilterPhase(
+            dict(pre_filter_phase.states), skipped_plugins | pre_filter_phase.skipped
+        )
+        self._pods_by_row = [list(self._cluster.usage.pods[row]) for row in self._node_rows.tolist()]
+        self._pod_records = self._cluster.pods.records
 
-    def _remove_stepwise(self, rows: Ints, pods: Sequence[Sequence[int]]) -> Iterator[HypotheticalRows]:
+    def _remove_stepwise(self, node_rows: Ints, pods: Sequence[Sequence[int]]) -> Iterator[HypotheticalRows]:
         """Remove the next of each row's pods in every step, and yield the rows. A pod ID of -1 skips a step."""
-        trial_rows = self._context.framework.hypothetical_rows(self._phase, self._cluster, rows)
-        for step in zip_longest(*pods, fillvalue=-1):
-            self._context.framework.add_or_remove_pods(self._phase, trial_rows, np.array(step, np.int64), -1)
+        trial_rows = self._context.framework.hypothetical_rows(
+            self._pre_filter_phase, self._cluster, node_rows
+        )
+        for pod_id_per_row in zip_longest(*pods, fillvalue=-1):
+            self._context.framework.add_or_remove_pods(
+                self._pre_filter_phase, trial_rows, np.array(pod_id_per_row, np.int64), -1
+            )
             yield trial_rows
 
-    def _fits(self, trial_rows: HypotheticalRows, among: Mask | None = None) -> Mask:
-        framework, record = self._context.framework, self._context.record
-        return framework.run_filter_plugins(record, self._phase, trial_rows, row_mask=among).feasible
+    def _pod_fits_rows(self, trial_rows: HypotheticalRows, row_mask: Mask | None = None) -> Mask:
+        framework, pod_record = self._context.framework, self._context.record
+        return framework.run_filter_plugins(
+            pod_record, self._pre_filter_phase, trial_rows, row_mask=row_mask
+        ).feasible
 
     def wait_for_terminating(self) -> Iterator[FixStep]:
         """Wait for terminating pods."""
-        terminating = [[p for p in pods if self._records[p].pod.is_terminating] for pods in self._pods_by_row]
-        if not any(terminating):
+        terminating_by_row = [
+            [pod_id for pod_id in pods if self._pod_records[pod_id].pod.is_terminating]
+            for pods in self._pods_by_row
+        ]
+        if not any(terminating_by_row):
             return
-        *_, trial_rows = self._remove_stepwise(self._rows, terminating)
-        for index in np.flatnonzero(self._fits(trial_rows))[:2].tolist():
-            if terminating[index]:
-                node = self._cluster.nodes.names[int(self._rows[index])]
-                names = format_names([self._records[p].full_name for p in terminating[index]], 2)
+        *_, trial_rows = self._remove_stepwise(self._node_rows, terminating_by_row)
+        for index in np.flatnonzero(self._pod_fits_rows(trial_rows))[:2].tolist():
+            if terminating_by_row[index]:
+                node = self._cluster.nodes.names[int(self._node_rows[index])]
+                pod_names_text = format_names(
+                    [self._pod_records[pod_id].full_name for pod_id in terminating_by_row[index]], 2
+                )
                 yield FixStep(
                     "wait",
-                    f"Wait for {names} to terminate on {node}",
-                    tuple(_pod_eviction(self._records[p], recreated=False) for p in terminating[index]),
-                    node_row=int(self._rows[index]),
+                    f"Wait for {pod_names_text} to terminate on {node}",
+                    tuple(
+                        _pod_eviction(self._pod_records[pod_id], will_be_recreated=False)
+                        for pod_id in terminating_by_row[index]
+                    ),
+                    node_row=int(self._node_rows[index]),
                 )
 
-    def single_evictions(self, key: Callable[[PodRecord], object]) -> Iterator[FixStep]:
-        """Evict a single pod, least important first, and only the first pod for each `key`."""
+    def single_evictions(self, group_key_of: Callable[[PodRecord], object]) -> Iterator[FixStep]:
+        """Evict a single pod, least important first, and only the first pod for each `group_key_of`."""
         framework, sufficient_pods = self._context.framework, list[int]()
-        base = framework.hypothetical_rows(self._phase, self._cluster, self._rows)
-        for step in zip_longest(*self._pods_by_row, fillvalue=-1):
-            trial_rows, pods = base.take(np.arange(len(step))), np.array(step, np.int64)
-            framework.add_or_remove_pods(self._phase, trial_rows, pods, -1)
-            sufficient_pods += pods[self._fits(trial_rows, pods >= 0)].tolist()
+        base_rows = framework.hypothetical_rows(self._pre_filter_phase, self._cluster, self._node_rows)
+        for pod_id_per_row in zip_longest(*self._pods_by_row, fillvalue=-1):
+            trial_rows, pods = (
+                base_rows.take(np.arange(len(pod_id_per_row))),
+                np.array(pod_id_per_row, np.int64),
+            )
+            framework.add_or_remove_pods(self._pre_filter_phase, trial_rows, pods, -1)
+            sufficient_pods += pods[self._pod_fits_rows(trial_rows, pods >= 0)].tolist()
         first_by_key: dict[object, int] = {}
         for pod in sorted(filter(self._is_evictable, sufficient_pods), key=self._eviction_order):
-            first_by_key.setdefault(key(self._records[pod]), pod)
+            first_by_key.setdefault(group_key_of(self._pod_records[pod]), pod)
         return (self._eviction_step([pod]) for pod in first_by_key.values())
 
     def multiple_evictions(self) -> Iterator[FixStep]:
         """Evict several pods from the nodes that need the fewest evictions."""
-        order = [
+        evictable_by_row = [
             sorted(filter(self._is_evictable, pods), key=self._eviction_order) for pods in self._pods_by_row
         ]
-        victims: dict[int, list[int]] = {}
-        for count, trial_rows in enumerate(
-            islice(self._remove_stepwise(self._rows, order), _MAX_EVICTIONS), 1
+        victims_by_row: dict[int, list[int]] = {}
+        for removed_count, trial_rows in enumerate(
+            islice(self._remove_stepwise(self._node_rows, evictable_by_row), _MAX_EVICTIONS), 1
         ):
-            for index in np.flatnonzero(self._fits(trial_rows)).tolist():
-                victims.setdefault(index, order[index][:count])
-        for index, pods in islice(victims.items(), 2):
-            for spared in pods[::-1]:  # drop unnecessary evictions, the most important pod first
-                if fewer := [pod for pod in pods if pod != spared]:
-                    *_, trial_rows = self._remove_stepwise(self._rows[[index]], [fewer])
-                    pods = fewer if self._fits(trial_rows)[0] else pods
+            for index in np.flatnonzero(self._pod_fits_rows(trial_rows)).tolist():
+                victims_by_row.setdefault(index, evictable_by_row[index][:removed_count])
+        for index, pods in islice(victims_by_row.items(), 2):
+            for spared_pod in pods[::-1]:  # drop unnecessary evictions, the most important pod first
+                if fewer_victims := [pod for pod in pods if pod != spared_pod]:
+                    *_, trial_rows = self._remove_stepwise(self._node_rows[[index]], [fewer_victims])
+                    pods = fewer_victims if self._pod_fits_rows(trial_rows)[0] else pods
             if pods:
                 yield self._eviction_step(pods)
 
     def evictions_on_other_nodes(self) -> Iterator[FixStep]:
         """Evict pods on other nodes that block through anti-affinity, spread or shared devices."""
-        if not any(self._sees_other_nodes(name) for name in self._context.rejected_by_plugin):
+        if not any(self._sees_other_nodes(plugin_name) for plugin_name in self._context.rejected_by_plugin):
             return
-        record, node = self._context.record, self._cluster.pods.node
-        pods_elsewhere = np.flatnonzero((node >= 0) & ~np.isin(node, self._rows)).tolist()
+        pod_record, node_row_by_pod = self._context.record, self._cluster.pods.node
+        pods_elsewhere = np.flatnonzero(
+            (node_row_by_pod >= 0) & ~np.isin(node_row_by_pod, self._node_rows)
+        ).tolist()
         namespace, labels, has_claims = (
-            record.namespace,
-            record.pod.labels,
-            bool(record.pod.spec.resource_claims),
+            pod_record.namespace,
+            pod_record.pod.labels,
+            bool(pod_record.pod.spec.resource_claims),
         )
-        for other in map(self._records.__getitem__, pods_elsewhere):
+        for other_pod in map(self._pod_records.__getitem__, pods_elsewhere):
             if (
-                other.pod_class.terms.required_anti
-                or (other.pod.metadata.labels == labels and other.namespace == namespace)
-                or (has_claims and other.pod.spec.resource_claims)
-            ) and self._is_evictable(other.id):
-                yield replace(self._eviction_step([other.id]), node_row=None)
+                other_pod.pod_class.terms.required_anti
+                or (other_pod.pod.metadata.labels == labels and other_pod.namespace == namespace)
+                or (has_claims and other_pod.pod.spec.resource_claims)
+            ) and self._is_evictable(other_pod.id):
+                yield replace(self._eviction_step([other_pod.id]), node_row=None)
 
     def _sees_other_nodes(self, plugin: str) -> bool:
         spec = self._context.framework.plugin(plugin).spec
@@ -157,96 +182,124 @@ class _RemovalTrial:
         own_workload = ownership.root_owner(self._context.pod)
         store = self._context.cluster.objects
         # An autoscaler would undo a manual scale-down.
-        autoscaled = bounds_by_target(
+        autoscaled_workloads = bounds_by_target(
             [*store.all(HorizontalPodAutoscaler).values(), *store.all(ScaledObject).values()]
         )
         for pod in chain.from_iterable(self._pods_by_row):
-            source = self._records[pod].pod.source
-            if source is None or source.metadata.controller is None or not self._is_evictable(pod):
+            source_pod = self._pod_records[pod].pod.source
+            if source_pod is None or source_pod.metadata.controller is None or not self._is_evictable(pod):
                 continue
-            key = ownership.root_owner(source)
-            if key.kind in _SCALABLE_KINDS and key != own_workload and key not in autoscaled:
-                priority_by_workload[key] = max(
-                    priority_by_workload.get(key, -_SYSTEM_CRITICAL_PRIORITY), self._records[pod].priority
+            workload_key = ownership.root_owner(source_pod)
+            if (
+                workload_key.kind in _SCALABLE_KINDS
+                and workload_key != own_workload
+                and workload_key not in autoscaled_workloads
+            ):
+                priority_by_workload[workload_key] = max(
+                    priority_by_workload.get(workload_key, -_SYSTEM_CRITICAL_PRIORITY),
+                    self._pod_records[pod].priority,
                 )
-        for key in sorted(priority_by_workload, key=lambda key: (priority_by_workload[key], key))[
-            :_MAX_SCALED_WORKLOADS
-        ]:
-            yield from islice(self._scale_downs(key), 1)
+        for workload_key in sorted(
+            priority_by_workload, key=lambda workload_key: (priority_by_workload[workload_key], workload_key)
+        )[:_MAX_SCALED_WORKLOADS]:
+            yield from islice(self._scale_down_steps(workload_key), 1)
 
-    def _scale_downs(self, key: WorkloadKey) -> Iterator[FixStep]:
+    def _scale_down_steps(self, workload_key: WorkloadKey) -> Iterator[FixStep]:
         """Remove a workload's replicas in its controller's order, and yield each count that frees a node."""
-        replicas = [(p, pod) for p, pod in self._bound_pods_of_workload(key) if not pod.is_terminating]
+        replicas = [
+            (pod_id, pod)
+            for pod_id, pod in self._bound_pods_of_workload(workload_key)
+            if not pod.is_terminating
+        ]
         if len(replicas) > _MAX_REPLICAS:
             return
-        ids, pods = {pod.name: p for p, pod in replicas}, [pod for _, pod in replicas]
-        if key.kind == "StatefulSet":
+        pod_id_by_name, pods = {pod.name: pod_id for pod_id, pod in replicas}, [pod for _, pod in replicas]
+        if workload_key.kind == "StatefulSet":
             pods.sort(key=lambda pod: -pod_ordinal(pod.name))
         else:
             pods = replica_deletion_order(pods)
-        deleted_ids = [ids[pod.name] for pod in pods[:-1][:_MAX_EVICTIONS]]
-        on_row = self._rows[:, None] == self._cluster.pods.node[deleted_ids]
-        for count, trial_rows in enumerate(
-            self._remove_stepwise(self._rows, np.where(on_row, deleted_ids, -1).tolist()), 1
+        deleted_ids = [pod_id_by_name[pod.name] for pod in pods[:-1][:_MAX_EVICTIONS]]
+        on_row = self._node_rows[:, None] == self._cluster.pods.node[deleted_ids]
+        for removed_count, trial_rows in enumerate(
+            self._remove_stepwise(self._node_rows, np.where(on_row, deleted_ids, -1).tolist()), 1
         ):
-            if (changed := on_row[:, count - 1]).any() and self._fits(trial_rows)[changed].any():
+            if (affected_rows := on_row[:, removed_count - 1]).any() and self._pod_fits_rows(trial_rows)[
+                affected_rows
+            ].any():
                 yield FixStep(
                     "scale-down",
-                    f"Scale {key} from {len(pods)} to {len(pods) - count}",
-                    tuple(_pod_eviction(self._records[p], recreated=False) for p in deleted_ids[:count]),
-                    cost_factor=count,
-                    command=kubectl.kubectl("scale", Reference(*key), f"--replicas={len(pods) - count}"),
+                    f"Scale {workload_key} from {len(pods)} to {len(pods) - removed_count}",
+                    tuple(
+                        _pod_eviction(self._pod_records[pod_id], will_be_recreated=False)
+                        for pod_id in deleted_ids[:removed_count]
+                    ),
+                    cost_factor=removed_count,
+                    command=kubectl.kubectl(
+                        "scale", Reference(*workload_key), f"--replicas={len(pods) - removed_count}"
+                    ),
                 )
 
-    def _bound_pods_of_workload(self, key: WorkloadKey) -> list[tuple[int, Pod]]:
+    def _bound_pods_of_workload(self, workload_key: WorkloadKey) -> list[tuple[int, Pod]]:
         """Return a workload's bound pods. Look them up by pod class, because replacements can reuse names."""
-        table, ownership = self._cluster.pods, self._context.ownership
-        classes = np.array(
+        pod_table, ownership = self._cluster.pods, self._context.ownership
+        class_in_workload = np.array(
             [
-                (source := pod_class.pod.source) is not None
-                and pod_class.namespace == key.namespace
+                (source_pod := pod_class.pod.source) is not None
+                and pod_class.namespace == workload_key.namespace
                 and pod_class.controller is not None
-                and ownership.root_owner(source) == key
-                for pod_class in map(table.classes.__getitem__, range(len(table.classes)))
+                and ownership.root_owner(source_pod) == workload_key
+                for pod_class in map(pod_table.classes.__getitem__, range(len(pod_table.classes)))
             ]
         )
-        bound = np.flatnonzero(classes[table.pod_class] & (table.node >= 0)).tolist()
-        return [(p, source) for p in bound if (source := self._records[p].pod.source) is not None]
+        bound_pod_ids = np.flatnonzero(
+            class_in_workload[pod_table.pod_class] & (pod_table.node >= 0)
+        ).tolist()
+        return [
+            (pod_id, source_pod)
+            for pod_id in bound_pod_ids
+            if (source_pod := self._pod_records[pod_id].pod.source) is not None
+        ]
 
     def _is_evictable(self, pod: int) -> bool:
         """Exclude DaemonSet, static, system-critical, terminating and spared pods."""
-        record = self._records[pod]
+        pod_record = self._pod_records[pod]
         return not (
-            is_daemon_set_pod(record.pod)
-            or is_static_pod(record.pod)
-            or record.priority >= _SYSTEM_CRITICAL_PRIORITY
-            or record.pod.is_terminating
+            is_daemon_set_pod(pod_record.pod)
+            or is_static_pod(pod_record.pod)
+            or pod_record.priority >= _SYSTEM_CRITICAL_PRIORITY
+            or pod_record.pod.is_terminating
             or pod in self._context.protected_pods
         )
 
     def _eviction_order(self, pod: int) -> tuple[object, ...]:
         """Order pods for eviction by priority, whether they are recreated, and size."""
-        record = self._records[pod]
+        pod_record = self._pod_records[pod]
         request_share = sum(
-            record.pod_class.requests.get(name, 0) / need for name, need in self._context.requests.items()
+            pod_record.pod_class.requests.get(resource_name, 0) / requested_amount
+            for resource_name, requested_amount in self._context.requests.items()
         )
-        return record.priority, not is_recreated(record.pod), request_share, record.full_name
+        return pod_record.priority, not is_recreated(pod_record.pod), request_share, pod_record.full_name
 
     def _eviction_step(self, pods: list[int]) -> FixStep:
         row = int(self._cluster.pods.node[pods[0]])
-        records = [self._records[p] for p in pods]
-        names = format_names([record.full_name for record in records], 3)
-        recreated = all(is_recreated(record.pod) for record in records)
-        command = " && ".join(kubectl.evict(Reference("Pod", r.namespace, r.name)) for r in records)
+        pod_records = [self._pod_records[pod_id] for pod_id in pods]
+        pod_names_text = format_names([pod_record.full_name for pod_record in pod_records], 3)
+        are_all_recreated = all(is_recreated(pod_record.pod) for pod_record in pod_records)
+        command = " && ".join(kubectl.evict(Reference("Pod", r.namespace, r.name)) for r in pod_records)
         return FixStep(
-            "move" if recreated else "evict",
-            f"Evict {names} from {self._cluster.nodes.names[row]}",
-            tuple(_pod_eviction(record, recreated=is_recreated(record.pod)) for record in records),
+            "move" if are_all_recreated else "evict",
+            f"Evict {pod_names_text} from {self._cluster.nodes.names[row]}",
+            tuple(
+                _pod_eviction(pod_record, will_be_recreated=is_recreated(pod_record.pod))
+                for pod_record in pod_records
+            ),
             cost_factor=len(pods),
             node_row=row,
             command=command,
         )
 
 
-def _pod_eviction(record: PodRecord, *, recreated: bool) -> PodEviction:
-    return PodEviction(record.id, Reference("Pod", record.namespace, record.name), recreated)
+def _pod_eviction(pod_record: PodRecord, *, will_be_recreated: bool) -> PodEviction:
+    return PodEviction(
+        pod_record.id, Reference("Pod", pod_record.namespace, pod_record.name), will_be_recreated
+    )

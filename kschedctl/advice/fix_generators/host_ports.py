@@ -14,13 +14,16 @@ from kschedctl.scheduler.cache.host_ports import HostPort
 _MAX_SETS: Final = 4
 
 
-def host_port_fixes(context: FixContext, rows: Ints) -> Iterator[FixStep]:
+def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
     """Remove each set of ports that conflicts on some node."""
-    conflicts = {port: context.rows.port_conflicts(port)[rows] for port in context.record.pod_class.ports}
-    if not conflicts:
+    conflict_mask_by_port = {
+        port: context.rows.port_conflicts(port)[node_rows] for port in context.record.pod_class.ports
+    }
+    if not conflict_mask_by_port:
         return
     conflict_sets = dict.fromkeys(
-        tuple(port for port, in_use in conflicts.items() if in_use[index]) for index in range(len(rows))
+        tuple(port for port, in_use in conflict_mask_by_port.items() if in_use[index])
+        for index in range(len(node_rows))
     )
     for ports in sorted(conflict_sets, key=len)[:_MAX_SETS]:
         yield _remove_ports_step(context, set(ports))
@@ -30,24 +33,33 @@ def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> FixStep:
     """Remove hostPorts, or hostNetwork if it implies them."""
     operations: list[Operation] = []
     needs_host_network = False
-    for key, container_index, port_index in _port_locations(context, ports):
-        has_host_port = "hostPort" in context.document["spec"][key][container_index]["ports"][port_index]
+    for containers_field, container_index, port_index in _port_locations(context, ports):
+        has_host_port = (
+            "hostPort" in context.document["spec"][containers_field][container_index]["ports"][port_index]
+        )
         needs_host_network |= not has_host_port
         if has_host_port:
-            operations.append(remove_op("spec", key, container_index, "ports", port_index, "hostPort"))
+            operations.append(
+                remove_op("spec", containers_field, container_index, "ports", port_index, "hostPort")
+            )
     if needs_host_network:
         operations.append(remove_op("spec", "hostNetwork"))
-    numbers = " and ".join(f"{number}/{protocol}" for _, protocol, number in sorted(ports))
-    text = f"Remove hostNetwork (port {numbers})" if needs_host_network else f"Remove hostPort {numbers}"
-    return FixStep("host-port", text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
+    ports_text = " and ".join(f"{number}/{protocol}" for _, protocol, number in sorted(ports))
+    fix_text = (
+        f"Remove hostNetwork (port {ports_text})" if needs_host_network else f"Remove hostPort {ports_text}"
+    )
+    return FixStep("host-port", fix_text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
 
 
 def _port_locations(context: FixContext, ports: set[HostPort]) -> Iterator[tuple[str, int, int]]:
     """Yield the container list, container index and port index of each host port."""
     spec = context.spec
-    for key, group in (("containers", spec.containers), ("initContainers", spec.init_containers)):
-        for container_index, container in enumerate(group):
+    for containers_field, containers in (
+        ("containers", spec.containers),
+        ("initContainers", spec.init_containers),
+    ):
+        for container_index, container in enumerate(containers):
             for port_index, port in enumerate(container.ports):
                 host_port = (port.host_ip or "0.0.0.0", port.protocol or "TCP", port.host_port)
                 if port.host_port and host_port in ports:
-                    yield key, container_index, port_index
+                    yield containers_field, container_index, port_index

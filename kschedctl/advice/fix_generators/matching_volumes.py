@@ -39,14 +39,14 @@ _MAX_NODES: Final = 2
 
 
 def volume_match_fixes(
-    context: FixContext, claim: PersistentVolumeClaim, claim_source: ClaimSource, rows: Ints
+    context: FixContext, claim: PersistentVolumeClaim, claim_source: ClaimSource, node_rows: Ints
 ) -> Iterator[FixStep]:
     """Yield fixes that keep the PVC's StorageClass."""
-    name = claim_class_name(claim)
+    class_name = claim_class_name(claim)
     class_volumes = [
         volume
         for volume in context.cluster.objects.all(PersistentVolume).values()
-        if volume.spec.storage_class_name == name
+        if volume.spec.storage_class_name == class_name
     ]
     labels = claim.spec.selector.match_labels if claim.spec.selector else {}
     for volume in class_volumes:
@@ -56,9 +56,9 @@ def volume_match_fixes(
         if missing_labels and volume.spec.claim_ref is None:
             yield _label_volume(volume, missing_labels)
     yield from _shrink_claim(context, claim, claim_source, class_volumes)
-    storage_class = context.cluster.objects.find(StorageClass, name, "")
+    storage_class = context.cluster.objects.find(StorageClass, class_name, "")
     if storage_class is not None and storage_class.provisioner == NO_PROVISIONER:
-        yield from _create_local_volume(context, claim, labels, rows)
+        yield from _create_local_volume(context, claim, labels, node_rows)
 
 
 def _is_released(context: FixContext, volume: PersistentVolume) -> bool:
@@ -71,18 +71,27 @@ def _is_released(context: FixContext, volume: PersistentVolume) -> bool:
 
 
 def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> FixStep:
-    target, operation = Reference("PersistentVolume", "", volume.name), remove_op("spec", "claimRef")
-    available = add_with_parents(to_document(volume), "Available", "status", "phase")
-    previous = volume.spec.claim_ref
-    is_same_claim = previous is not None and (previous.namespace, previous.name) == (
+    volume_reference, operation = (
+        Reference("PersistentVolume", "", volume.name),
+        remove_op("spec", "claimRef"),
+    )
+    mark_available_op = add_with_parents(to_document(volume), "Available", "status", "phase")
+    previous_claim_ref = volume.spec.claim_ref
+    is_same_claim = previous_claim_ref is not None and (
+        previous_claim_ref.namespace,
+        previous_claim_ref.name,
+    ) == (
         claim.namespace,
         claim.name,
     )
     return FixStep(
         "claim",
         f"Clear the claimRef of released PersistentVolume {volume.name}",
-        (ObjectPatch(target, (operation,)), ControllerEffect(ObjectPatch(target, (available,)))),
-        command=kubectl.patch(target, [operation]),
+        (
+            ObjectPatch(volume_reference, (operation,)),
+            ControllerEffect(ObjectPatch(volume_reference, (mark_available_op,))),
+        ),
+        command=kubectl.patch(volume_reference, [operation]),
         risk=None if is_same_claim else Risk.DISRUPTIVE,
         note="the pod gets the data of the previous PVC",
     )
@@ -90,13 +99,13 @@ def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> 
 
 def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -> FixStep:
     edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), add_labels(volume, missing_labels))
-    pairs = [f"{key}={value}" for key, value in missing_labels.items()]
+    label_pairs = [f"{key}={value}" for key, value in missing_labels.items()]
     overwrite_flag = ["--overwrite"] if any(key in volume.metadata.labels for key in missing_labels) else []
-    command = kubectl.kubectl("label", "pv", volume.name, *pairs, *overwrite_flag)
-    text = f"Label PersistentVolume {volume.name} with {' and '.join(pairs)}"
+    command = kubectl.kubectl("label", "pv", volume.name, *label_pairs, *overwrite_flag)
+    fix_text = f"Label PersistentVolume {volume.name} with {' and '.join(label_pairs)}"
     return FixStep(
         "claim",
-        text,
+        fix_text,
         (edit,),
         cost_factor=0.9,
         command=command,
@@ -112,44 +121,46 @@ def _shrink_claim(
     class_volumes: Sequence[PersistentVolume],
 ) -> Iterator[FixStep]:
     """Shrink the PVC to an available volume or to the provisioner's capacity."""
-    requested, name = storage_bytes(claim.spec.resources.requests), claim_class_name(claim)
-    sizes = {
+    requested_bytes, class_name = storage_bytes(claim.spec.resources.requests), claim_class_name(claim)
+    size_text_by_bytes = {
         storage_bytes(volume.spec.capacity): str(volume.spec.capacity.get("storage"))
         for volume in class_volumes
     }
     for capacity in context.cluster.objects.all(CsiStorageCapacity).values():
-        for raw in (capacity.maximum_volume_size, capacity.capacity):
-            if capacity.storage_class_name == name and raw is not None:
-                sizes[storage_bytes({"storage": raw})] = str(raw)
-    for size in sorted((size for size in sizes if 0 < size < requested), reverse=True)[:_MAX_SIZES]:
-        operation = add_op(sizes[size], "spec", "resources", "requests", "storage")
+        for raw_quantity in (capacity.maximum_volume_size, capacity.capacity):
+            if capacity.storage_class_name == class_name and raw_quantity is not None:
+                size_text_by_bytes[storage_bytes({"storage": raw_quantity})] = str(raw_quantity)
+    for size_bytes in sorted(
+        (size_bytes for size_bytes in size_text_by_bytes if 0 < size_bytes < requested_bytes), reverse=True
+    )[:_MAX_SIZES]:
+        operation = add_op(size_text_by_bytes[size_bytes], "spec", "resources", "requests", "storage")
         yield FixStep(
             "claim",
-            f"Lower the size of {claim_source.label} to {sizes[size]}",
+            f"Lower the size of {claim_source.label} to {size_text_by_bytes[size_bytes]}",
             claim_source.edits(operation),
             note=claim_source.note or "recreates the unbound PVC with less storage",
-            risk=risk_of_reduction(requested, size),
+            risk=risk_of_reduction(requested_bytes, size_bytes),
             dedup_key=f"size of {claim.name}",
         )
 
 
 def _create_local_volume(
-    context: FixContext, claim: PersistentVolumeClaim, labels: dict[str, str], rows: Ints
+    context: FixContext, claim: PersistentVolumeClaim, labels: dict[str, str], node_rows: Ints
 ) -> Iterator[FixStep]:
     """Create a local PersistentVolume on one of the closest nodes."""
-    for row in context.closest_rows(rows, _MAX_NODES).tolist():
-        node = context.cluster.nodes.objects[row]
-        host = node.metadata.labels.get(HOSTNAME)
-        size = claim.spec.resources.requests.get("storage")
-        if host is None or size is None:
+    for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
+        node = context.cluster.nodes.objects[node_row]
+        hostname = node.metadata.labels.get(HOSTNAME)
+        requested_storage = claim.spec.resources.requests.get("storage")
+        if hostname is None or requested_storage is None:
             continue
-        term = NodeSelectorTerm((NodeSelectorRequirement(HOSTNAME, "In", (host,)),))
+        term = NodeSelectorTerm((NodeSelectorRequirement(HOSTNAME, "In", (hostname,)),))
         volume = PersistentVolume(
             api_version="v1",
             kind="PersistentVolume",
             metadata=ObjectMeta(name=f"{claim.name}-{node.name}", labels=labels),
             spec=PersistentVolumeSpec(
-                capacity={"storage": size},
+                capacity={"storage": requested_storage},
                 access_modes=claim.spec.access_modes,
                 storage_class_name=claim_class_name(claim),
                 volume_mode=claim.spec.volume_mode,
@@ -158,18 +169,18 @@ def _create_local_volume(
             ),
             status=PersistentVolumeStatus(phase="Available"),
         )
-        suffix = "".join(f" and label {key}={value}" for key, value in labels.items())
+        labels_suffix = "".join(f" and label {key}={value}" for key, value in labels.items())
         yield FixStep(
             "new-volume",
-            f"Create a {size} local PersistentVolume on {node.name} with StorageClass {claim_class_name(claim)}"
-            + suffix,
+            f"Create a {requested_storage} local PersistentVolume on {node.name} "
+            f"with StorageClass {claim_class_name(claim)}" + labels_suffix,
             (ObjectCreation((volume,)),),
-            node_row=row,
+            node_row=node_row,
             dedup_key=f"volume for {claim.name}",
         )
 
 
 def storage_bytes(resources: ResourceList) -> int:
     """Return the `storage` amount in bytes, or 0."""
-    raw = resources.get("storage")
-    return 0 if raw is None else parse_quantity(raw).value()
+    raw_quantity = resources.get("storage")
+    return 0 if raw_quantity is None else parse_quantity(raw_quantity).value()

@@ -45,26 +45,32 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
     if is_daemon_set_pod(context.record.pod):
         return
     nodes, spec = context.cluster.nodes.objects, context.spec
-    rows = _suitable_rows(context, np.arange(len(nodes)))
+    node_rows = _suitable_rows(context, np.arange(len(nodes)))
     closed_zones = {_zone(node) for node in nodes if node.name in closed_nodes}
-    open_zones = {_zone(nodes[row]) for row in rows if nodes[row].name not in closed_nodes}
-    evacuated = (
+    open_zones = {_zone(nodes[row]) for row in node_rows if nodes[row].name not in closed_nodes}
+    evacuated_zones = (
         closed_zones - open_zones if open_zones and len(closed_zones) == 1 < len(closed_nodes) else set()
     )
-    type_rows = _distinct_node_types(context, [row for row in rows if _zone(nodes[row]) not in evacuated])
+    type_rows = _distinct_node_types(
+        context, [row for row in node_rows if _zone(nodes[row]) not in evacuated_zones]
+    )
     topology, volume_conflict = _volume_topology(context), _rejected_mask(context, *_STORAGE_PLUGINS)
     spreads_over_zones = _spreads_over_zones(context)
     is_zonal = (
-        spreads_over_zones or bool(topology or evacuated) or ZONE in str((spec.node_selector, spec.affinity))
+        spreads_over_zones
+        or bool(topology or evacuated_zones)
+        or ZONE in str((spec.node_selector, spec.affinity))
     )
     for row in type_rows[:_MAX_NODE_TYPES]:
         source_node, needs_other_zone = nodes[row], volume_conflict[row] and topology
         template = _with_topology(source_node, topology) if needs_other_zone else source_node
         templates = {_zone(template): (template, source_node)}
-        for node in (nodes[other] for other in type_rows if spreads_over_zones and not needs_other_zone):
+        for node in (
+            nodes[other_row] for other_row in type_rows if spreads_over_zones and not needs_other_zone
+        ):
             if len({(_node_pool(n), n.status.allocatable.get("cpu")) for n in (node, source_node)}) == 1:
                 templates.setdefault(_zone(node), (node, node))
-        if _zone(template) not in evacuated:
+        if _zone(template) not in evacuated_zones:
             yield _add_nodes_step(context, list(templates.values()), is_zonal, 1)
 
 
@@ -75,55 +81,59 @@ def _zone(node: Node) -> str | None:
 def _spreads_over_zones(context: FixContext) -> bool:
     """Return whether the replicas may need new nodes in several zones."""
     spec, owner = context.spec, context.pod.metadata.controller
-    anti = spec.affinity.pod_anti_affinity if spec.affinity else None
-    keys = [
+    anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
+    topology_keys = [
         c.topology_key for c in spec.topology_spread_constraints if c.when_unsatisfiable == "DoNotSchedule"
     ]
-    keys += [term.topology_key for term in (anti.required if anti else ())]
-    return ZONE in keys or bool(owner and owner.kind == "StatefulSet" and _volume_topology(context))
+    topology_keys += [term.topology_key for term in (anti_affinity.required if anti_affinity else ())]
+    return ZONE in topology_keys or bool(owner and owner.kind == "StatefulSet" and _volume_topology(context))
 
 
 def _node_pool(node: Node) -> str | None:
-    keys = [key for key in POOL_KEYS if not key.endswith("instance-type")]
-    return node.metadata.first_label([*keys, "pool", "nodepool", "node-pool"])
+    pool_label_keys = [label_key for label_key in POOL_KEYS if not label_key.endswith("instance-type")]
+    return node.metadata.first_label([*pool_label_keys, "pool", "nodepool", "node-pool"])
 
 
-def _add_nodes_text(source_node: Node, count: int) -> str:
+def _add_nodes_text(source_node: Node, new_node_count: int) -> str:
     pool, instance_type = (
         _node_pool(source_node),
         source_node.metadata.labels.get("node.kubernetes.io/instance-type"),
     )
     if pool is None:
-        return f"Add {plural(count, 'node')} like {source_node.name}"
-    nodes = plural(count, f"{instance_type} node" if instance_type else "node")
+        return f"Add {plural(new_node_count, 'node')} like {source_node.name}"
+    nodes_text = plural(new_node_count, f"{instance_type} node" if instance_type else "node")
     if node_pool := source_node.metadata.labels.get(NODE_POOL):  # a NodePool has no size to raise by hand
-        return f"Check that the limits and requirements of NodePool {node_pool} let Karpenter add {nodes}"
-    return f"Add {nodes} to pool {pool}"
+        return (
+            f"Check that the limits and requirements of NodePool {node_pool} let Karpenter add {nodes_text}"
+        )
+    return f"Add {nodes_text} to pool {pool}"
 
 
 def _add_nodes_step(
-    context: FixContext, templates: list[tuple[Node, Node]], is_zonal: bool, count: int
+    context: FixContext, templates: list[tuple[Node, Node]], is_zonal: bool, new_node_count: int
 ) -> FixStep:
     """Add nodes round-robin from `templates`, each a new node and the existing node that it copies."""
     edits, locations = [], []
-    for index, (template, source_node) in enumerate(templates[:count]):
-        node_count, labels = len(range(index, count, len(templates))), template.metadata.labels
+    for index, (template, source_node) in enumerate(templates[:new_node_count]):
+        node_count, labels = len(range(index, new_node_count, len(templates))), template.metadata.labels
         edits.append(ObjectCreation(_new_node_objects(context, template, source_node, node_count)))
         changed_labels = {
-            key: value for key, value in labels.items() if source_node.metadata.labels.get(key) != value
+            label_key: label_value
+            for label_key, label_value in labels.items()
+            if source_node.metadata.labels.get(label_key) != label_value
         }
         if (
             location := labels.get(ZONE)
             if ZONE in changed_labels or not changed_labels
             else _labels_text(changed_labels)
         ):
-            locations.append(location if node_count == count else f"{location} ({node_count})")
-    text = _add_nodes_text(templates[0][1], count) + (
+            locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
+    fix_text = _add_nodes_text(templates[0][1], new_node_count) + (
         f" in {', '.join(locations)}" if is_zonal and locations else ""
     )
     step = FixStep(
         "new-node",
-        text,
+        fix_text,
         tuple(edits),
         dedup_key="shape",
         with_node_count=partial(_add_nodes_step, context, templates, is_zonal),
@@ -133,7 +143,9 @@ def _add_nodes_step(
         _zone(node) for node in nodes if all(t.key != UNREACHABLE_TAINT for t in node.spec.taints)
     }
     if failed_zones := [
-        zone for template, _ in templates[:count] if (zone := _zone(template)) and zone not in healthy_zones
+        zone
+        for template, _ in templates[:new_node_count]
+        if (zone := _zone(template)) and zone not in healthy_zones
     ]:
         return replace(
             step, cost_factor=2, risk=Risk.TRADE_OFF, note=f"only if zone {failed_zones[0]} is available"
@@ -151,78 +163,87 @@ def _needs_devices(context: FixContext) -> bool:
     return bool(context.spec.resource_claims) or any(map(_ACCELERATOR.search, context.requests))
 
 
-def add_nodes_like(context: FixContext, rows: Ints, count: int, suffix: str) -> FixStep | None:
-    """Add nodes of the smallest suitable type among `rows`. `suffix` is appended to the text."""
-    type_rows = _distinct_node_types(context, _suitable_rows(context, rows))
+def add_nodes_like(
+    context: FixContext, node_rows: Ints, new_node_count: int, text_suffix: str
+) -> FixStep | None:
+    """Add nodes of the smallest suitable type among `node_rows`. `text_suffix` is appended to the text."""
+    type_rows = _distinct_node_types(context, _suitable_rows(context, node_rows))
     if not type_rows:
         return None
     source_node = context.cluster.nodes.objects[type_rows[0]]
-    added = ObjectCreation(_new_node_objects(context, source_node, source_node, count))
+    node_creation = ObjectCreation(_new_node_objects(context, source_node, source_node, new_node_count))
     return FixStep(
         "new-node",
-        _add_nodes_text(source_node, count) + suffix,
-        (added,),
-        cost_factor=count,
+        _add_nodes_text(source_node, new_node_count) + text_suffix,
+        (node_creation,),
+        cost_factor=new_node_count,
         dedup_key="shape",
     )
 
 
-def _suitable_rows(context: FixContext, rows: Ints) -> list[int]:
+def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
     """Return the worker nodes whose copies the pod could use without wasting a GPU, closest first."""
     cluster, nodes = context.cluster, context.cluster.nodes.objects
-    possible = required_node_mask(context.spec, cluster) & cluster.present.mask
-    for name, need in context.requests.items():
-        possible &= context.allocatable(name) >= need
+    suitable_mask = required_node_mask(context.spec, cluster) & cluster.present.mask
+    for name, requested_amount in context.requests.items():
+        suitable_mask &= context.allocatable(name) >= requested_amount
     if not _needs_devices(context):
         for name in filter(_ACCELERATOR.search, {name for node in nodes for name in node.status.allocatable}):
-            possible &= context.allocatable(name) == 0
-        slices = (s.spec for s in cluster.objects.all(ResourceSlice).values())
-        with_gpus = {spec.node_name for spec in slices if _ACCELERATOR.search(spec.driver)}
-        possible &= np.array([node.name not in with_gpus for node in nodes], bool)
-    constraints = [mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"]
-    rows, distance = rows[possible[rows]], sum(constraints) + context.shortfall() / 2
+            suitable_mask &= context.allocatable(name) == 0
+        slice_specs = (s.spec for s in cluster.objects.all(ResourceSlice).values())
+        gpu_node_names = {spec.node_name for spec in slice_specs if _ACCELERATOR.search(spec.driver)}
+        suitable_mask &= np.array([node.name not in gpu_node_names for node in nodes], bool)
+    constraint_masks = [
+        mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"
+    ]
+    node_rows, distance_from_fit = (
+        node_rows[suitable_mask[node_rows]],
+        sum(constraint_masks) + context.shortfall() / 2,
+    )
     return [
         row
-        for row in rows[distance[rows].argsort(kind="stable")].tolist()
+        for row in node_rows[distance_from_fit[node_rows].argsort(kind="stable")].tolist()
         if all(t.key.startswith("node.kubernetes.io/") for t in untolerated_taints(context, nodes[row]))
         and CONTROL_PLANE_ROLES.isdisjoint(nodes[row].metadata.labels)
     ]
 
 
-def _distinct_node_types(context: FixContext, rows: list[int]) -> list[int]:
+def _distinct_node_types(context: FixContext, node_rows: list[int]) -> list[int]:
     """Return one row per node type: first those in a suitable location, then the smallest."""
     volume_conflict, affinity_mismatch = (
         _rejected_mask(context, *_STORAGE_PLUGINS),
         _rejected_mask(context, "NodeAffinity"),
     )
     spread_conflict = _rejected_mask(context, "PodTopologySpread", "InterPodAffinity")
-    zonal, type_rows = _spreads_over_zones(context), dict[object, int]()
-    for row in rows:
+    spreads_over_zones, type_rows = _spreads_over_zones(context), dict[object, int]()
+    for row in node_rows:
         node = context.cluster.nodes.objects[row]
-        amounts = tuple(sorted(node.status.allocatable.items(), key=str))
+        allocatable_amounts = tuple(sorted(node.status.allocatable.items(), key=str))
         type_rows.setdefault(
             (
-                amounts,
-                zonal and _zone(node),
+                allocatable_amounts,
+                spreads_over_zones and _zone(node),
                 affinity_mismatch[row],
                 volume_conflict[row],
                 spread_conflict[row],
             ),
             row,
         )
-    cpu = context.allocatable("cpu")
-    ordered = sorted(
-        type_rows.values(), key=lambda row: (volume_conflict[row], spread_conflict[row], cpu[row])
+    allocatable_cpu = context.allocatable("cpu")
+    ordered_rows = sorted(
+        type_rows.values(), key=lambda row: (volume_conflict[row], spread_conflict[row], allocatable_cpu[row])
     )
     # DaemonSet pods may leave too little on the small types, so the largest is always among those tried.
-    largest = sorted(ordered, key=lambda row: -cpu[row])[:1]
-    return list(dict.fromkeys([*ordered[: _MAX_NODE_TYPES - 1], *largest, *ordered]))
+    largest_type_row = sorted(ordered_rows, key=lambda row: -allocatable_cpu[row])[:1]
+    return list(dict.fromkeys([*ordered_rows[: _MAX_NODE_TYPES - 1], *largest_type_row, *ordered_rows]))
 
 
 def _rejected_mask(context: FixContext, *plugins: str) -> Mask:
     """Return the mask of nodes that any of the plugins rejects."""
-    nowhere = np.zeros(context.cluster.nodes.count, bool)
-    return np.asarray(np.any([context.rejected_by_plugin.get(name, nowhere) for name in plugins], axis=0))
+    empty_mask = np.zeros(context.cluster.nodes.count, bool)
+    return np.asarray(
+        np.any([context.rejected_by_plugin.get(plugin_name, empty_mask) for plugin_name in plugins], axis=0)
+    )
 
 
 def _volume_topology(context: FixContext) -> Mapping[str, str]:
@@ -244,20 +265,27 @@ def _volume_topology(context: FixContext) -> Mapping[str, str]:
 
 def _with_topology(node: Node, topology: Mapping[str, str]) -> Node:
     """Copy a node to another location, keeping its zone and region consistent with the driver's labels."""
-    old = node.metadata.labels
-    renamed = {old[key]: value for key, value in topology.items() if key in old}
+    old_labels = node.metadata.labels
+    new_value_by_old = {
+        old_labels[label_key]: label_value
+        for label_key, label_value in topology.items()
+        if label_key in old_labels
+    }
     labels = {
-        key: renamed.get(value, value) if key in TOPOLOGY_LABELS else value for key, value in old.items()
+        label_key: new_value_by_old.get(label_value, label_value)
+        if label_key in TOPOLOGY_LABELS
+        else label_value
+        for label_key, label_value in old_labels.items()
     }
     return replace(node, metadata=replace(node.metadata, labels=labels | dict(topology)))
 
 
 def _labels_text(labels: Mapping[str, str]) -> str:
-    return " and ".join(f"{key}={value}" for key, value in labels.items())
+    return " and ".join(f"{label_key}={label_value}" for label_key, label_value in labels.items())
 
 
 def _new_node_objects(
-    context: FixContext, template: Node, source_node: Node, count: int
+    context: FixContext, template: Node, source_node: Node, new_node_count: int
 ) -> tuple[Node | Pod | CsiNode | ResourceSlice, ...]:
     """Build new nodes with the DaemonSet pods, CSI drivers and devices of `source_node`."""
     cluster = context.cluster
@@ -268,5 +296,5 @@ def _new_node_objects(
     csi_node = cluster.objects.find(CsiNode, source_node.name)
     api_state = ApiState([*nodes, *filter(None, node_pods), *related_objects, *filter(None, [csi_node])])
     existing_ids = {id(obj) for obj in api_state.objects}
-    add_nodes(api_state, template, count, source_node)
+    add_nodes(api_state, template, new_node_count, source_node)
     return tuple(obj for obj in api_state.objects if id(obj) not in existing_ids)  # type: ignore[misc]

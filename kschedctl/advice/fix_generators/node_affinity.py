@@ -43,47 +43,50 @@ _TERMS_PATH: Final = (
 )
 
 
-def node_affinity_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
+def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Correct typos, relax or remove requirements, or label a node."""
-    satisfiable = bool(required_node_mask(context.spec, context.cluster).any())
-    if typos := () if satisfiable else tuple(_typo_fixes(context)):
-        yield typos
+    is_satisfiable = bool(required_node_mask(context.spec, context.cluster).any())
+    if typo_steps := () if is_satisfiable else tuple(_typo_fixes(context)):
+        yield typo_steps
     # If the pod's pool exists, a label would move an unrelated node into it.
-    has_pool = satisfiable and selects_pool(context.spec)
-    seen: set[str] = set()
+    has_pool = is_satisfiable and selects_pool(context.spec)
+    seen_fix_texts: set[str] = set()
     labeled_count = 0
-    for row in context.closest_rows(rows, _MAX_NODES).tolist():
-        node = context.cluster.nodes.objects[row]
-        for steps in _pod_fixes(context, node):
-            text = " and ".join(step.text for step in steps)
-            if text not in seen:
-                seen.add(text)
+    for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
+        node = context.cluster.nodes.objects[node_row]
+        for steps in _pod_spec_fixes(context, node):
+            fix_text = " and ".join(step.text for step in steps)
+            if fix_text not in seen_fix_texts:
+                seen_fix_texts.add(fix_text)
                 yield steps
-        missing = {} if typos else _missing_labels(context.spec, node)
-        if missing and labeled_count < _MAX_LABELED and not any(map(is_managed_label, missing)):
+        missing_labels = {} if typo_steps else _missing_labels(context.spec, node)
+        if missing_labels and labeled_count < _MAX_LABELED and not any(map(is_managed_label, missing_labels)):
             labeled_count += 1
-            step = label_node_step(node, row, missing)
+            step = label_node_step(node, node_row, missing_labels)
             yield (replace(step, risk=Risk.DISRUPTIVE) if has_pool else step,)
 
 
-def is_managed_label(key: str) -> bool:
+def is_managed_label(label_key: str) -> bool:
     """Return whether the kubelet, a cloud provider, a node pool or an autoscaler owns a node label."""
-    return bool(_MANAGED_LABEL.match(key)) or key.endswith(("/control-plane", "/master", "pool", "nodegroup"))
+    return bool(_MANAGED_LABEL.match(label_key)) or label_key.endswith(
+        ("/control-plane", "/master", "pool", "nodegroup")
+    )
 
 
 def selects_pool(spec: PodSpec) -> bool:
     """Return whether a pod selects nodes by more than their platform and location."""
     return any(
-        not key.endswith(_PLATFORM_LABELS + _LOCATION_SUFFIXES) for key, _, _ in _required_labels(spec)
+        not label_key.endswith(_PLATFORM_LABELS + _LOCATION_SUFFIXES)
+        for label_key, _, _ in _required_labels(spec)
     )
 
 
 def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str], tuple[str | int, ...]]]:
     """Yield each required label's key, values and affinity path. The path is empty for a nodeSelector."""
-    for key, value in (spec.node_selector or {}).items():
-        yield key, (value,), ()
-    required = _required_affinity(spec)
-    for term_index, term in enumerate(required.node_selector_terms if required else ()):
+    for label_key, label_value in (spec.node_selector or {}).items():
+        yield label_key, (label_value,), ()
+    required_affinity = _required_affinity(spec)
+    for term_index, term in enumerate(required_affinity.node_selector_terms if required_affinity else ()):
         for index, requirement in enumerate(term.match_expressions):
             if requirement.operator in ("In", "Exists"):
                 yield (
@@ -94,188 +97,224 @@ def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str], tuple[
 
 
 def _typo_fixes(context: FixContext) -> Iterator[FixStep]:
-    labels = [node.metadata.labels for node in context.cluster.nodes.objects]
-    keys, selector = {key for node_labels in labels for key in node_labels}, ("spec", "nodeSelector")
-    for key, values, path in _required_labels(context.pod.spec):
-        field, known_values = (
+    labels_per_node = [node.metadata.labels for node in context.cluster.nodes.objects]
+    known_label_keys, selector_path = (
+        {label_key for node_labels in labels_per_node for label_key in node_labels},
+        ("spec", "nodeSelector"),
+    )
+    for label_key, values, path in _required_labels(context.pod.spec):
+        field_description, known_values = (
             "node affinity" if path else "nodeSelector",
-            {node_labels[key] for node_labels in labels if key in node_labels},
+            {node_labels[label_key] for node_labels in labels_per_node if label_key in node_labels},
         )
-        if corrected := closest_name(key, keys):
+        if corrected_name := closest_name(label_key, known_label_keys):
             operations = (
-                (replace_op(corrected, *path, "key"),)
+                (replace_op(corrected_name, *path, "key"),)
                 if path
-                else (remove_op(*selector, key), add_op(values[0], *selector, corrected))
+                else (remove_op(*selector_path, label_key), add_op(values[0], *selector_path, corrected_name))
             )
-            yield FixStep("typo", f"Change {field} key {key} to {corrected}", (PodPatch(operations),))
-        for index, value in enumerate(values if known_values.isdisjoint(values) else ()):
-            if corrected := closest_name(value, known_values):
+            yield FixStep(
+                "typo",
+                f"Change {field_description} key {label_key} to {corrected_name}",
+                (PodPatch(operations),),
+            )
+        for index, label_value in enumerate(values if known_values.isdisjoint(values) else ()):
+            if corrected_name := closest_name(label_value, known_values):
                 operation = (
-                    replace_op(corrected, *path, "values", index)
+                    replace_op(corrected_name, *path, "values", index)
                     if path
-                    else replace_op(corrected, *selector, key)
+                    else replace_op(corrected_name, *selector_path, label_key)
                 )
                 yield FixStep(
-                    "typo", f"Change {field} {key} from {value} to {corrected}", (PodPatch((operation,)),)
+                    "typo",
+                    f"Change {field_description} {label_key} from {label_value} to {corrected_name}",
+                    (PodPatch((operation,)),),
                 )
 
 
-def _pod_fixes(context: FixContext, node: Node) -> Iterator[FixSteps]:
+def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[FixSteps]:
     """Relax or remove the requirements that a node does not meet."""
-    selector = tuple(_selector_fixes(context, node))
-    required = _required_affinity(context.spec)
-    if required is None or _matches(required, node):
-        if selector:
-            yield selector
+    selector_steps = tuple(_selector_fixes(context, node))
+    required_affinity = _required_affinity(context.spec)
+    if required_affinity is None or _affinity_matches_node(required_affinity, node):
+        if selector_steps:
+            yield selector_steps
         return
     if is_daemon_set_pod(context.record.pod):
         return  # the DaemonSet controller pins the pod to its node
-    for term_index, term in enumerate(required.node_selector_terms):
-        for steps in _term_fixes(required, term_index, term, node):
-            yield (*selector, *steps)
-    terms = required.node_selector_terms
+    for term_index, term in enumerate(required_affinity.node_selector_terms):
+        for steps in _term_fixes(required_affinity, term_index, term, node):
+            yield (*selector_steps, *steps)
+    terms = required_affinity.node_selector_terms
     if len(terms) > 1 or not any(term.match_expressions or term.match_fields for term in terms):
         reason = f"all {len(terms)} terms" if terms else "without terms it matches nothing"
-        text = f"Remove the required node affinity ({reason})"
+        fix_text = f"Remove the required node affinity ({reason})"
         patch = PodPatch((remove_op("spec", *_TERMS_PATH[:3]),))
-        yield (*selector, FixStep("selector-drop", text, (patch,), cost_factor=max(1.0, len(terms) / 2)))
+        yield (
+            *selector_steps,
+            FixStep("selector-drop", fix_text, (patch,), cost_factor=max(1.0, len(terms) / 2)),
+        )
 
 
 def _selector_fixes(context: FixContext, node: Node) -> Iterator[FixStep]:
     """Remove unmatched nodeSelector entries, except those that admission added."""
     node_selector = context.document["spec"].get("nodeSelector", {})
-    unmatched = [k for k, v in (context.spec.node_selector or {}).items() if node.metadata.labels.get(k) != v]
-    for key in filter(node_selector.__contains__, unmatched):
-        patch = PodPatch((remove_op("spec", "nodeSelector", key),))
-        yield FixStep("selector-drop", f"Remove nodeSelector {key}={node_selector[key]}", (patch,))
+    unmatched_keys = [
+        k for k, v in (context.spec.node_selector or {}).items() if node.metadata.labels.get(k) != v
+    ]
+    for label_key in filter(node_selector.__contains__, unmatched_keys):
+        patch = PodPatch((remove_op("spec", "nodeSelector", label_key),))
+        yield FixStep(
+            "selector-drop", f"Remove nodeSelector {label_key}={node_selector[label_key]}", (patch,)
+        )
 
 
 def _term_fixes(
-    required: NodeSelector, term_index: int, term: NodeSelectorTerm, node: Node
+    required_affinity: NodeSelector, term_index: int, term: NodeSelectorTerm, node: Node
 ) -> Iterator[FixSteps]:
     """Remove or relax the unmatched expressions of one term."""
-    groups = ("matchExpressions", term.match_expressions), ("matchFields", term.match_fields)
-    unmatched = [
-        (group, i, requirement)
-        for group, entries in groups
-        for i, requirement in enumerate(entries)
-        if not _accepts(requirement, node, is_field=group == "matchFields")
+    term_fields = ("matchExpressions", term.match_expressions), ("matchFields", term.match_fields)
+    unmatched_requirements = [
+        (term_field, requirement_index, requirement)
+        for term_field, requirements in term_fields
+        for requirement_index, requirement in enumerate(requirements)
+        if not _requirement_accepts_node(requirement, node, is_field=term_field == "matchFields")
     ]
-    count = len(term.match_expressions) + len(term.match_fields)
-    if unmatched and len(unmatched) < count:
+    requirement_count = len(term.match_expressions) + len(term.match_fields)
+    if unmatched_requirements and len(unmatched_requirements) < requirement_count:
         yield tuple(
             FixStep(
                 "selector-drop",
                 f"Remove node affinity {_requirement_text(requirement)}",
-                (PodPatch((remove_op("spec", *_TERMS_PATH, term_index, group, i),)),),
+                (PodPatch((remove_op("spec", *_TERMS_PATH, term_index, term_field, requirement_index),)),),
             )
-            for group, i, requirement in reversed(unmatched)
+            for term_field, requirement_index, requirement in reversed(unmatched_requirements)
         )
-    elif len(required.node_selector_terms) == 1:
+    elif len(required_affinity.node_selector_terms) == 1:
         patch = PodPatch((remove_op("spec", *_TERMS_PATH[:3]),))
         yield (
             FixStep(
                 "selector-drop",
                 f"Remove {_affinity_text(term)}",
                 (patch,),
-                cost_factor=max(1, len(unmatched)),
+                cost_factor=max(1, len(unmatched_requirements)),
             ),
         )
-    relaxed = tuple(
+    relaxed_steps = tuple(
         filter(
             None,
             (
-                _relax_requirement(term_index, group, i, requirement, node)
-                for group, i, requirement in unmatched
+                _relax_requirement(term_index, term_field, requirement_index, requirement, node)
+                for term_field, requirement_index, requirement in unmatched_requirements
             ),
         )
     )
-    if relaxed and len(relaxed) == len(unmatched):
-        yield relaxed
+    if relaxed_steps and len(relaxed_steps) == len(unmatched_requirements):
+        yield relaxed_steps
 
 
 def _relax_requirement(
-    term_index: int, group: str, i: int, requirement: NodeSelectorRequirement, node: Node
+    term_index: int, term_field: str, requirement_index: int, requirement: NodeSelectorRequirement, node: Node
 ) -> FixStep | None:
     """Widen an expression to admit the node's value."""
-    value = node.metadata.labels.get(requirement.key)
-    if group != "matchExpressions" or value is None:
+    label_value = node.metadata.labels.get(requirement.key)
+    if term_field != "matchExpressions" or label_value is None:
         return None
-    path = ("spec", *_TERMS_PATH, term_index, group, i, "values")
+    path = ("spec", *_TERMS_PATH, term_index, term_field, requirement_index, "values")
     if requirement.operator in _BOUND_OFFSETS:
-        bound = _nearest_bound(requirement, value)
+        bound = _nearest_bound(requirement, label_value)
         if bound is None:
             return None
-        text = f"Change node affinity to {requirement.key} {requirement.operator} {bound}"
+        fix_text = f"Change node affinity to {requirement.key} {requirement.operator} {bound}"
         operation = replace_op([str(bound)], *path)
         if _FRACTION.fullmatch(requirement.values[0]) and abs(float(requirement.values[0]) - bound) < 1:
             return FixStep(
                 "typo",
-                text,
+                fix_text,
                 (PodPatch((operation,)),),
                 note="the rule starts to match nodes, as Gt and Lt only accept integers",
             )
     elif requirement.operator == "In":
-        text, operation = f"Allow {requirement.key}={value} in the node affinity", add_op(value, *path, "-")
-    elif requirement.operator == "NotIn" and value in requirement.values and len(requirement.values) > 1:
-        text = f"Stop excluding {requirement.key}={value} in the node affinity"
-        operation = remove_op(*path, requirement.values.index(value))
+        fix_text, operation = (
+            f"Allow {requirement.key}={label_value} in the node affinity",
+            add_op(label_value, *path, "-"),
+        )
+    elif (
+        requirement.operator == "NotIn" and label_value in requirement.values and len(requirement.values) > 1
+    ):
+        fix_text = f"Stop excluding {requirement.key}={label_value} in the node affinity"
+        operation = remove_op(*path, requirement.values.index(label_value))
     else:
         return None
-    return FixStep("selector-relax", text, (PodPatch((operation,)),))
+    return FixStep("selector-relax", fix_text, (PodPatch((operation,)),))
 
 
-def _nearest_bound(requirement: NodeSelectorRequirement, value: str) -> int | None:
+def _nearest_bound(requirement: NodeSelectorRequirement, label_value: str) -> int | None:
     """Return the nearest Gt or Lt bound that admits a value, if any."""
-    if len(requirement.values) != 1 or not _INTEGER.fullmatch(value):
+    if len(requirement.values) != 1 or not _INTEGER.fullmatch(label_value):
         return None
-    nearest = int(value) + _BOUND_OFFSETS[requirement.operator]
+    nearest_bound = int(label_value) + _BOUND_OFFSETS[requirement.operator]
     if not _FRACTION.fullmatch(requirement.values[0]):
-        return nearest
+        return nearest_bound
     # A fractional bound matches nothing, so use the adjacent integer.
     bound = float(requirement.values[0])
-    return min(math.floor(bound), nearest) if requirement.operator == "Gt" else max(math.ceil(bound), nearest)
+    return (
+        min(math.floor(bound), nearest_bound)
+        if requirement.operator == "Gt"
+        else max(math.ceil(bound), nearest_bound)
+    )
 
 
 def _affinity_text(term: NodeSelectorTerm) -> str:
-    entries = (*term.match_expressions, *term.match_fields)
-    if not entries:
+    requirements = (*term.match_expressions, *term.match_fields)
+    if not requirements:
         return "required node affinity (its empty term matches nothing)"
-    return f"node affinity {' and '.join(map(_requirement_text, entries))}"
+    return f"node affinity {' and '.join(map(_requirement_text, requirements))}"
 
 
 def _requirement_text(requirement: NodeSelectorRequirement) -> str:
-    values = f" [{', '.join(requirement.values)}]" if requirement.values else ""
-    return f"{requirement.key} {requirement.operator}{values}"
+    values_text = f" [{', '.join(requirement.values)}]" if requirement.values else ""
+    return f"{requirement.key} {requirement.operator}{values_text}"
 
 
-def _matches(required: NodeSelector, node: Node) -> bool:
-    return any(term.matches(node.metadata.labels, node.name) for term in lenient_node_terms(required))
+def _affinity_matches_node(required_affinity: NodeSelector, node: Node) -> bool:
+    return any(
+        term.matches(node.metadata.labels, node.name) for term in lenient_node_terms(required_affinity)
+    )
 
 
-def _accepts(requirement: NodeSelectorRequirement, node: Node, *, is_field: bool) -> bool:
-    value = node.name if is_field else node.metadata.labels.get(requirement.key)
+def _requirement_accepts_node(requirement: NodeSelectorRequirement, node: Node, *, is_field: bool) -> bool:
+    label_value = node.name if is_field else node.metadata.labels.get(requirement.key)
     if requirement.operator in ("Gt", "Lt") and len(requirement.values) != 1:
         return False
-    return Requirement(requirement.key, requirement.operator, requirement.values).accepts(value)
+    return Requirement(requirement.key, requirement.operator, requirement.values).accepts(label_value)
 
 
 def _missing_labels(spec: PodSpec, node: Node) -> dict[str, str]:
     """Return the labels that would make a node match, or none if labels are not enough."""
-    missing = {k: v for k, v in (spec.node_selector or {}).items() if node.metadata.labels.get(k) != v}
-    if (required := _required_affinity(spec)) is None or _matches(required, node):
-        return missing
-    for term in required.node_selector_terms:
-        if not all(_accepts(field, node, is_field=True) for field in term.match_fields):
+    missing_labels = {k: v for k, v in (spec.node_selector or {}).items() if node.metadata.labels.get(k) != v}
+    if (required_affinity := _required_affinity(spec)) is None or _affinity_matches_node(
+        required_affinity, node
+    ):
+        return missing_labels
+    for term in required_affinity.node_selector_terms:
+        if not all(
+            _requirement_accepts_node(field_requirement, node, is_field=True)
+            for field_requirement in term.match_fields
+        ):
             continue
-        unmatched = [e for e in term.match_expressions if not _accepts(e, node, is_field=False)]
+        unmatched_requirements = [
+            expression
+            for expression in term.match_expressions
+            if not _requirement_accepts_node(expression, node, is_field=False)
+        ]
         labels = {
-            e.key: e.values[0] if e.operator == "In" else "true"
-            for e in unmatched
-            if e.operator in ("In", "Exists")
+            expression.key: expression.values[0] if expression.operator == "In" else "true"
+            for expression in unmatched_requirements
+            if expression.operator in ("In", "Exists")
         }
-        if unmatched and len(labels) == len(unmatched) and all(labels.values()):
-            return missing | labels
+        if unmatched_requirements and len(labels) == len(unmatched_requirements) and all(labels.values()):
+            return missing_labels | labels
     return {}
 
 
@@ -283,16 +322,16 @@ def _required_affinity(spec: PodSpec) -> NodeSelector | None:
     return spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
 
 
-def label_node_step(node: Node, row: int | None, labels: dict[str, str]) -> FixStep:
+def label_node_step(node: Node, node_row: int | None, labels: dict[str, str]) -> FixStep:
     """Set labels on a node. Overwriting a value is disruptive."""
-    pairs = [f"{key}={value}" for key, value in labels.items()]
-    overwrite_flag = ["--overwrite"] if any(key in node.metadata.labels for key in labels) else []
+    label_pairs = [f"{label_key}={label_value}" for label_key, label_value in labels.items()]
+    overwrite_flag = ["--overwrite"] if any(label_key in node.metadata.labels for label_key in labels) else []
     return FixStep(
         "label-node",
-        f"Label {node.name} with {' and '.join(pairs)}",
+        f"Label {node.name} with {' and '.join(label_pairs)}",
         (ObjectPatch(Reference("Node", "", node.name), add_labels(node, labels)),),
         cost_factor=len(labels),
-        node_row=row,
-        command=kubectl.kubectl("label", "nodes", node.name, *pairs, *overwrite_flag),
+        node_row=node_row,
+        command=kubectl.kubectl("label", "nodes", node.name, *label_pairs, *overwrite_flag),
         risk=Risk.DISRUPTIVE if overwrite_flag else None,
     )

@@ -22,12 +22,12 @@ _KINDS: Final = (("podAffinity", "pod affinity"), ("podAntiAffinity", "pod anti-
 _MAX_COMBINATIONS: Final = 12
 
 
-def pod_affinity_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
+def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Make required terms preferred or change their topology key, fewest terms first."""
     term_fixes = list(_fixes_per_term(context))
-    for count in range(1, len(term_fixes) + 1):
-        for chosen in combinations(term_fixes, count):
-            yield from islice(cheapest_first(chosen, COSTS), _MAX_COMBINATIONS)
+    for term_count in range(1, len(term_fixes) + 1):
+        for chosen_term_fixes in combinations(term_fixes, term_count):
+            yield from islice(cheapest_first(chosen_term_fixes, COSTS), _MAX_COMBINATIONS)
 
 
 def _fixes_per_term(context: FixContext) -> Iterator[list[FixSteps]]:
@@ -35,34 +35,40 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[FixSteps]]:
     affinity = context.spec.affinity
     if affinity is None:
         return
-    for (key, rule_name), rules in zip(
+    for (affinity_field, rule_name), affinity_rules in zip(
         _KINDS, (affinity.pod_affinity, affinity.pod_anti_affinity), strict=True
     ):
-        for index, term in enumerate(rules.required if rules else ()):
-            path = ("spec", "affinity", key, _REQUIRED, index)
+        for term_index, term in enumerate(affinity_rules.required if affinity_rules else ()):
+            term_path = ("spec", "affinity", affinity_field, _REQUIRED, term_index)
             rule_text, current_key = f"{rule_name} {_selector_phrase(term)}", term.topology_key
-            text = f"Make the {rule_text} over {current_key} preferred"
+            fix_text = f"Make the {rule_text} over {current_key} preferred"
             preferred_term = {
                 "weight": 100,
-                "podAffinityTerm": context.document["spec"]["affinity"][key][_REQUIRED][index],
+                "podAffinityTerm": context.document["spec"]["affinity"][affinity_field][_REQUIRED][
+                    term_index
+                ],
             }
-            add_preferred = add_with_parents(context.document, preferred_term, *path[:3], _PREFERRED, "-")
-            make_preferred = FixStep("affinity-drop", text, (PodPatch((remove_op(*path), add_preferred)),))
+            add_preferred = add_with_parents(
+                context.document, preferred_term, *term_path[:3], _PREFERRED, "-"
+            )
+            make_preferred = FixStep(
+                "affinity-drop", fix_text, (PodPatch((remove_op(*term_path), add_preferred)),)
+            )
             term_fixes: list[FixSteps] = [(make_preferred,)]
-            for other_key in _other_topology_keys(term.topology_key, wider=key == "podAffinity"):
-                patch = PodPatch((add_op(other_key, *path, "topologyKey"),))
-                text = f"Change the {rule_text} from {current_key} to {other_key}"
-                term_fixes.append((FixStep("affinity-relax", text, (patch,)),))
+            for other_key in _other_topology_keys(term.topology_key, wider=affinity_field == "podAffinity"):
+                patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))
+                fix_text = f"Change the {rule_text} from {current_key} to {other_key}"
+                term_fixes.append((FixStep("affinity-relax", fix_text, (patch,)),))
             yield term_fixes
 
 
-def _other_topology_keys(key: str, *, wider: bool) -> tuple[str, ...]:
+def _other_topology_keys(topology_key: str, *, wider: bool) -> tuple[str, ...]:
     """Return wider topology keys for affinity, or narrower ones for anti-affinity."""
-    order = (HOSTNAME, ZONE, REGION)
-    if key not in order:
+    narrow_to_wide_keys = (HOSTNAME, ZONE, REGION)
+    if topology_key not in narrow_to_wide_keys:
         return ()
-    index = order.index(key)
-    return order[index + 1 :] if wider else order[:index][::-1]
+    index = narrow_to_wide_keys.index(topology_key)
+    return narrow_to_wide_keys[index + 1 :] if wider else narrow_to_wide_keys[:index][::-1]
 
 
 def _selector_phrase(term: PodAffinityTerm) -> str:

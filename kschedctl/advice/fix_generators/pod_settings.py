@@ -23,46 +23,50 @@ _MAX_USER_PRIORITY = 1_000_000_000
 
 def priority_fixes(context: FixContext) -> Iterator[FixStep]:
     """Use a higher PriorityClass, lowest first. System classes are never suggested."""
-    floor = (
+    priority_floor = (
         context.record.priority - 1
         if context.record.pod.preemption_policy == "Never"
         else context.record.priority
     )
-    classes = context.cluster.objects.all(PriorityClass).values()
-    higher = [c for c in classes if floor < c.value <= _MAX_USER_PRIORITY and c.preemption_policy != "Never"]
-    for priority_class in sorted(higher, key=lambda c: (c.value, c.name))[:_MAX_CLASSES]:
+    priority_classes = context.cluster.objects.all(PriorityClass).values()
+    higher_classes = [
+        c
+        for c in priority_classes
+        if priority_floor < c.value <= _MAX_USER_PRIORITY and c.preemption_policy != "Never"
+    ]
+    for priority_class in sorted(higher_classes, key=lambda c: (c.value, c.name))[:_MAX_CLASSES]:
         operations = [add_with_parents(context.document, priority_class.name, "spec", "priorityClassName")]
         operations += [
-            remove_op("spec", key)
-            for key in ("priority", "preemptionPolicy")
-            if key in context.document["spec"]
+            remove_op("spec", spec_field)
+            for spec_field in ("priority", "preemptionPolicy")
+            if spec_field in context.document["spec"]
         ]
-        text = f"Use PriorityClass {priority_class.name} ({priority_class.value})"
-        yield FixStep("priority", text, (PodPatch(tuple(operations)),), dedup_key="class")
+        fix_text = f"Use PriorityClass {priority_class.name} ({priority_class.value})"
+        yield FixStep("priority", fix_text, (PodPatch(tuple(operations)),), dedup_key="class")
 
 
 def profile_fixes(context: FixContext) -> Iterator[FixStep]:
     """Use another profile of the same scheduler."""
-    for name in context.session.scheduler.frameworks:
-        if name != context.record.pod.spec.scheduler_name:
-            operation = add_with_parents(context.document, name, "spec", "schedulerName")
-            yield FixStep("profile", f"Set schedulerName: {name}", (PodPatch((operation,)),))
+    for scheduler_name in context.session.scheduler.frameworks:
+        if scheduler_name != context.record.pod.spec.scheduler_name:
+            operation = add_with_parents(context.document, scheduler_name, "spec", "schedulerName")
+            yield FixStep("profile", f"Set schedulerName: {scheduler_name}", (PodPatch((operation,)),))
 
 
 def scheduling_gate_fixes(context: FixContext) -> Iterator[FixStep]:
     """Remove the pod's scheduling gates."""
     scheduling_gates = context.spec.scheduling_gates
     if scheduling_gates:
-        text = (
+        fix_text = (
             "Wait for a controller to remove scheduling gate "
             f"{' and '.join(gate.name for gate in scheduling_gates)}"
         )
-        domains = " and ".join(dict.fromkeys(gate.name.partition("/")[0] for gate in scheduling_gates))
+        gate_domains = " and ".join(dict.fromkeys(gate.name.partition("/")[0] for gate in scheduling_gates))
         note = (
             "this is normal for a queued pod, and it then fits. If it stays gated, check the logs of the "
-            f"controller for {domains}; do not remove the gate by hand"
+            f"controller for {gate_domains}; do not remove the gate by hand"
         )
-        yield FixStep("gate", text, (PodPatch((remove_op("spec", "schedulingGates"),)),), note=note)
+        yield FixStep("gate", fix_text, (PodPatch((remove_op("spec", "schedulingGates"),)),), note=note)
 
 
 def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node]) -> Iterator[FixSteps]:
@@ -78,35 +82,37 @@ def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node])
     if hostname is not None:
         term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [hostname]}]}
         operation = add_with_parents(document, {"weight": 100, "preference": term}, *preferred_path)
-        text = f"Add a preferred node affinity for {node.name} (weight 100)"
+        fix_text = f"Add a preferred node affinity for {node.name} (weight 100)"
         edits = (PodPatch((operation,)),)
-        yield (FixStep("affinity-relax", text, edits, note="favors one node by name", risk=Risk.TRADE_OFF),)
+        yield (
+            FixStep("affinity-relax", fix_text, edits, note="favors one node by name", risk=Risk.TRADE_OFF),
+        )
     if competing_nodes:
         yield tuple(
             FixStep(
                 "cordon",
-                f"Cordon {competitor.name}",
+                f"Cordon {competing_node.name}",
                 (
                     ObjectPatch(
-                        Reference("Node", "", competitor.name), (add_op(True, "spec", "unschedulable"),)
+                        Reference("Node", "", competing_node.name), (add_op(True, "spec", "unschedulable"),)
                     ),
                 ),
-                command=kubectl.kubectl("cordon", competitor.name),
+                command=kubectl.kubectl("cordon", competing_node.name),
             )
-            for competitor in competing_nodes
+            for competing_node in competing_nodes
         )
 
 
 def class_typo_fixes(pod: Pod, cluster: ClusterState) -> Iterator[FixStep]:
     """Correct a misspelled PriorityClass or RuntimeClass, for which the API server rejects a pod."""
-    for field, name, classes in (
+    for class_field, class_name, existing_classes in (
         ("priorityClassName", pod.spec.priority_class_name, cluster.objects.all(PriorityClass)),
         ("runtimeClassName", pod.spec.runtime_class_name, cluster.objects.all(RuntimeClass)),
     ):
-        class_names = [c.name for c in classes.values() if not c.name.startswith("system-")]
-        if name and (corrected := closest_name(name, class_names)):
+        class_names = [c.name for c in existing_classes.values() if not c.name.startswith("system-")]
+        if class_name and (corrected_name := closest_name(class_name, class_names)):
             yield FixStep(
                 "typo",
-                f"Change {field} from {name} to {corrected}",
-                (PodPatch((add_op(corrected, "spec", field),)),),
+                f"Change {class_field} from {class_name} to {corrected_name}",
+                (PodPatch((add_op(corrected_name, "spec", class_field),)),),
             )

@@ -28,14 +28,16 @@ from kschedctl.simulation.store import Store
 _MAX_CLASSES: Final = 3
 
 
-def provisioning_classes(catalog: StorageCatalog, preferred: str = "") -> list[StorageClass]:
-    """List dynamic StorageClasses, preferring WaitForFirstConsumer, then `preferred`, then the default."""
-    classes = [c for c in catalog.classes.values() if c.provisioner and c.provisioner != NO_PROVISIONER]
+def provisioning_classes(catalog: StorageCatalog, preferred_class: str = "") -> list[StorageClass]:
+    """List dynamic StorageClasses, preferring WaitForFirstConsumer, then `preferred_class`, then the default."""
+    storage_classes = [
+        c for c in catalog.classes.values() if c.provisioner and c.provisioner != NO_PROVISIONER
+    ]
     return sorted(
-        classes,
+        storage_classes,
         key=lambda c: (
             c.volume_binding_mode != WAIT_FOR_FIRST_CONSUMER,
-            c.name != preferred,
+            c.name != preferred_class,
             c.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) != "true",
             c.name,
         ),
@@ -50,7 +52,7 @@ def volume_index(context: FixContext, claim_use: ClaimUse) -> int:
 
 
 def new_claim(
-    namespace: str, name: str, class_name: str, source_claim: PersistentVolumeClaim | None
+    namespace: str, claim_name: str, class_name: str, source_claim: PersistentVolumeClaim | None
 ) -> PersistentVolumeClaim:
     """Build an unbound PVC from `source_claim`, or else a 1Gi ReadWriteOnce one."""
     spec = (
@@ -60,11 +62,13 @@ def new_claim(
             access_modes=("ReadWriteOnce",), resources=VolumeResourceRequirements(requests={"storage": "1Gi"})
         )
     )
-    owners = source_claim.metadata.owner_references if source_claim and source_claim.name == name else ()
+    owner_references = (
+        source_claim.metadata.owner_references if source_claim and source_claim.name == claim_name else ()
+    )
     return PersistentVolumeClaim(
         api_version="v1",
         kind="PersistentVolumeClaim",
-        metadata=ObjectMeta(name=name, namespace=namespace, owner_references=owners),
+        metadata=ObjectMeta(name=claim_name, namespace=namespace, owner_references=owner_references),
         spec=replace(spec, volume_name="", selector=None, storage_class_name=class_name),
         status=PersistentVolumeClaimStatus(phase="Pending"),
     )
@@ -72,8 +76,8 @@ def new_claim(
 
 def delete_claim_command(claim: PersistentVolumeClaim) -> str:
     """Return the command that saves a PVC's manifest and deletes the PVC."""
-    target = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
-    return kubectl.after_backup(target, kubectl.kubectl("delete", target))
+    claim_reference = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
+    return kubectl.after_backup(claim_reference, kubectl.kubectl("delete", claim_reference))
 
 
 def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> PodPatch:
@@ -97,20 +101,20 @@ def create_claim_command(claim: PersistentVolumeClaim) -> str:
     return kubectl.with_stdin(apply_patch(to_document(claim), [remove_op("status")]), "create")
 
 
-def create_storage_class_step(name: str, catalog: StorageCatalog) -> FixStep:
+def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> FixStep:
     """Create a StorageClass. Only the user knows its provisioner, so there is no command."""
     provisioner = next((c.provisioner for c in provisioning_classes(catalog)), "csi.example.com")
     storage_class = StorageClass(
         api_version="storage.k8s.io/v1",
         kind="StorageClass",
-        metadata=ObjectMeta(name=name),
+        metadata=ObjectMeta(name=class_name),
         provisioner=provisioner,
         volume_binding_mode=WAIT_FOR_FIRST_CONSUMER,
     )
     note = "assumes a working provisioner and WaitForFirstConsumer"
     return FixStep(
         "new-volume",
-        f"Create StorageClass {name}",
+        f"Create StorageClass {class_name}",
         (ObjectCreation((storage_class,)),),
         cost_factor=0.5,
         note=note,
@@ -122,5 +126,5 @@ def provisioning_effects(
 ) -> tuple[ControllerEffect, ...]:
     """Return the volume and binding that a new PVC gets at once if its class has volumeBindingMode Immediate."""
     claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
-    bound, volume = sync_unbound_claim(Store([storage_class]), claim)
-    return () if volume is None else (ControllerEffect(ObjectCreation((bound, volume))),)
+    bound_claim, volume = sync_unbound_claim(Store([storage_class]), claim)
+    return () if volume is None else (ControllerEffect(ObjectCreation((bound_claim, volume))),)

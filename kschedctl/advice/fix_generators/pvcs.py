@@ -30,16 +30,16 @@ _MAX_SETS: Final = 4
 _PLUGINS: Final = frozenset({"VolumeBinding", "VolumeZone", "VolumeRestrictions"})
 
 
-def pvc_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
+def pvc_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Fix every unusable PVC, and then those that rule out some nodes."""
     unusable_fixes, other_fixes = dict[ClaimUse, list[FixSteps]](), dict[ClaimUse, list[FixSteps]]()
     for claim_use in claim_uses(context.pod):
-        is_broken, steps = _fixes_for(context, claim_use, rows)
+        is_broken, steps = _fixes_for(context, claim_use, node_rows)
         (unusable_fixes if is_broken else other_fixes)[claim_use] = [(step,) for step in steps]
     for required_steps in islice(cheapest_first(list(unusable_fixes.values()), COSTS), _MAX_COMBINATIONS):
         if required_steps:
             yield required_steps
-        for blocking_set in _blocking_sets(context, list(other_fixes), rows):
+        for blocking_set in _blocking_sets(context, list(other_fixes), node_rows):
             for extra_steps in islice(
                 cheapest_first([other_fixes[claim_use] for claim_use in blocking_set], COSTS),
                 _MAX_COMBINATIONS,
@@ -48,19 +48,19 @@ def pvc_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
 
 
 def _blocking_sets(
-    context: FixContext, claim_uses: Sequence[ClaimUse], rows: Ints
+    context: FixContext, claim_uses: Sequence[ClaimUse], node_rows: Ints
 ) -> list[tuple[ClaimUse, ...]]:
     """Return the sets of PVCs that rule out a node, smallest first."""
     single_sets: list[tuple[ClaimUse, ...]] = [(claim_use,) for claim_use in claim_uses]
     if len(claim_uses) < 2:
         return single_sets
-    masks = [_rejected_nodes(context, claim_use)[rows] for claim_use in claim_uses]
+    rejected_masks = [_rejected_nodes(context, claim_use)[node_rows] for claim_use in claim_uses]
     distinct_sets = dict.fromkeys(
-        tuple(claim_use for claim_use, mask in zip(claim_uses, masks, strict=True) if mask[index])
-        for index in range(len(rows))
+        tuple(claim_use for claim_use, mask in zip(claim_uses, rejected_masks, strict=True) if mask[index])
+        for index in range(len(node_rows))
     )
-    smallest = sorted(filter(None, distinct_sets), key=len)[:_MAX_SETS]
-    return list(dict.fromkeys([*smallest, *(single_sets if () in distinct_sets else ())]))
+    smallest_sets = sorted(filter(None, distinct_sets), key=len)[:_MAX_SETS]
+    return list(dict.fromkeys([*smallest_sets, *(single_sets if () in distinct_sets else ())]))
 
 
 def _rejected_nodes(context: FixContext, claim_use: ClaimUse) -> Mask:
@@ -68,13 +68,13 @@ def _rejected_nodes(context: FixContext, claim_use: ClaimUse) -> Mask:
     pod, session = context.pod, context.session
     with session.cluster.fork():
         volumes = tuple(volume for volume in pod.spec.volumes if volume.name == claim_use.volume)
-        record = session.add_candidate(replace(pod, spec=replace(pod.spec, volumes=volumes)))
-        if isinstance(record, AdmissionRejection):
+        pod_record = session.add_candidate(replace(pod, spec=replace(pod.spec, volumes=volumes)))
+        if isinstance(pod_record, AdmissionRejection):
             return np.ones(context.cluster.nodes.count, bool)
-        return context.rejected_nodes(record, _PLUGINS)
+        return context.rejected_nodes(pod_record, _PLUGINS)
 
 
-def _fixes_for(context: FixContext, claim_use: ClaimUse, rows: Ints) -> tuple[bool, Iterator[FixStep]]:
+def _fixes_for(context: FixContext, claim_use: ClaimUse, node_rows: Ints) -> tuple[bool, Iterator[FixStep]]:
     """Return whether a PVC is unusable on every node, and its candidate fixes."""
     catalog = ClusterStorage.of(context.cluster).catalog
     claim = catalog.claims.get(claim_use.key)
@@ -95,4 +95,4 @@ def _fixes_for(context: FixContext, claim_use: ClaimUse, rows: Ints) -> tuple[bo
         return True, recreate_claim(
             context, claim_use, claim, catalog, f"PersistentVolume {volume} was not found"
         )
-    return is_unbound, valid_claim_fixes(context, claim_use, claim, rows, catalog)
+    return is_unbound, valid_claim_fixes(context, claim_use, claim, node_rows, catalog)

@@ -22,194 +22,267 @@ _UNITS = ((2**30, "Gi"), (2**20, "Mi"), (2**10, "Ki"))
 _HUGEPAGES_PREFIXES = ("hugepages-",)
 
 
-def resource_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
+def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Change node settings, or lower each set of insufficient requests to fit the closest node."""
-    yield from _node_setting_fixes(context, rows)
-    for insufficient, row in _best_rows(context, rows):
-        limits = {name: int(_max_suggested_request(context, name)[row]) for name in insufficient}
-        steps = [lower_request_step(context, name, limit) for name, limit in limits.items()]
+    yield from _node_setting_fixes(context, node_rows)
+    for short_resources, node_row in _best_rows(context, node_rows):
+        max_request_by_resource = {
+            resource_name: int(_max_suggested_request(context, resource_name)[node_row])
+            for resource_name in short_resources
+        }
+        steps = [
+            lower_request_step(context, resource_name, max_request)
+            for resource_name, max_request in max_request_by_resource.items()
+        ]
         valid_steps = tuple(step for step in steps if step is not None)
         if valid_steps and len(valid_steps) == len(steps):
             yield tuple(
                 replace(step, note=f"{step.note}; leaves 10% of the node for system pods")
-                if limit < context.free(name)[row]
+                if max_request < context.free(resource_name)[node_row]
                 else step
-                for step, (name, limit) in zip(valid_steps, limits.items(), strict=True)
+                for step, (resource_name, max_request) in zip(
+                    valid_steps, max_request_by_resource.items(), strict=True
+                )
             )
 
 
-def _max_suggested_request(context: FixContext, name: str) -> Ints:
+def _max_suggested_request(context: FixContext, resource_name: str) -> Ints:
     """Return the largest request to suggest for each node. One pod must leave 10% of it to system pods."""
-    total = context.allocatable(name)
-    return context.free(name).clip(0, total if _request_must_equal_limit(name) else total + total // -10)
+    allocatable_amounts = context.allocatable(resource_name)
+    return context.free(resource_name).clip(
+        0,
+        allocatable_amounts
+        if _request_must_equal_limit(resource_name)
+        else allocatable_amounts + allocatable_amounts // -10,
+    )
 
 
-def lower_request_step(context: FixContext, name: str, limit: int) -> FixStep | None:
-    """Lower a request to at most `limit`. Return None if that is impossible or would remove a request."""
-    if name in ("memory", "ephemeral-storage"):
-        limit -= limit % 2**20
-    spec, request = context.spec, context.requests[name]
-    new_spec = (_with_lower_request(spec, name, limit) if limit else None) or spec
-    operations = tuple(_resource_patch_operations(spec, new_spec, context.document, name))
+def lower_request_step(context: FixContext, resource_name: str, max_request: int) -> FixStep | None:
+    """Lower a request to at most `max_request`. Return None if that is impossible or would remove a request."""
+    if resource_name in ("memory", "ephemeral-storage"):
+        max_request -= max_request % 2**20
+    spec, request = context.spec, context.requests[resource_name]
+    new_spec = (_with_lower_request(spec, resource_name, max_request) if max_request else None) or spec
+    operations = tuple(_resource_patch_operations(spec, new_spec, context.document, resource_name))
     if not operations or any(operation["value"] == "0" for operation in operations):
         return None
-    pairs = zip(
+    container_pairs = zip(
         (*spec.containers, *spec.init_containers),
         (*new_spec.containers, *new_spec.init_containers),
         strict=True,
     )
-    cuts = [
-        (old.name, _requested_amount(name, old.resources), _requested_amount(name, new.resources))
-        for old, new in pairs
+    request_cuts = [
+        (
+            old.name,
+            _requested_amount(resource_name, old.resources),
+            _requested_amount(resource_name, new.resources),
+        )
+        for old, new in container_pairs
         if old != new
     ]
     if spec.resources and new_spec.resources and spec.resources != new_spec.resources:
-        cuts.insert(
+        request_cuts.insert(
             0,
-            ("the pod", _requested_amount(name, spec.resources), _requested_amount(name, new_spec.resources)),
+            (
+                "the pod",
+                _requested_amount(resource_name, spec.resources),
+                _requested_amount(resource_name, new_spec.resources),
+            ),
         )
-    name_containers = len(cuts) > 1 or len(spec.containers) + len(spec.init_containers) > 1
-    values = " and ".join(
-        quantity_text(name, new) + (f" for {owner}" if name_containers else "") for owner, _, new in cuts
+    name_containers = len(request_cuts) > 1 or len(spec.containers) + len(spec.init_containers) > 1
+    new_requests_text = " and ".join(
+        quantity_text(resource_name, new) + (f" for {owner}" if name_containers else "")
+        for owner, _, new in request_cuts
     )
-    _, old_amount, new_amount = min(cuts, key=lambda cut: cut[2] / cut[1])
-    percent = max(1, round(100 * (1 - new_amount / old_amount)))
+    _, old_amount, new_amount = min(request_cuts, key=lambda cut: cut[2] / cut[1])
+    reduction_percent = max(1, round(100 * (1 - new_amount / old_amount)))
     return FixStep(
         "request",
-        f"Lower the {name} request to {values}",
+        f"Lower the {resource_name} request to {new_requests_text}",
         (PodPatch(operations),),
-        cost_factor=round(0.5 + 1.5 * (1 - limit / request), 2),
-        note=f"{percent}% less than {quantity_text(name, old_amount)}, so check actual usage",
-        dedup_key=name,
+        cost_factor=round(0.5 + 1.5 * (1 - max_request / request), 2),
+        note=f"{reduction_percent}% less than {quantity_text(resource_name, old_amount)}, so check actual usage",
+        dedup_key=resource_name,
         risk=Risk.DISRUPTIVE
-        if _request_must_equal_limit(name)
+        if _request_must_equal_limit(resource_name)
         else risk_of_reduction(old_amount, new_amount),
     )
 
 
-def _node_setting_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
+def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Suggest a higher pod limit, or the device plugin for a resource that no node advertises."""
     nodes = context.cluster.nodes
 
-    def allocatable(row: int, name: str, amount: int) -> tuple[ObjectPatch]:
+    def allocatable(node_row: int, resource_name: str, amount: int) -> tuple[ObjectPatch]:
         return (
             ObjectPatch(
-                Reference("Node", "", nodes.names[row]), (add_op(str(amount), "status", "allocatable", name),)
+                Reference("Node", "", nodes.names[node_row]),
+                (add_op(str(amount), "status", "allocatable", resource_name),),
             ),
         )
 
-    full = rows[context.rows.pod_count[rows] >= nodes.allowed_pods[rows]]
-    for row in context.closest_rows(full[nodes.allowed_pods[full] > 0], 1).tolist():
-        count = int(context.rows.pod_count[row]) + 1
-        text = f"Raise the kubelet's maxPods on {nodes.names[row]} to at least {count}"
-        yield (FixStep("pod-limit", text, allocatable(row, "pods", count), node_row=row),)
-    for name, request in context.requests.items():
-        if "/" in name and not context.allocatable(name).any():
-            row = int(rows[context.free("cpu")[rows].argmax()])
-            text = f"Install or repair the device plugin for {name}"
-            yield (FixStep("device-plugin", text, allocatable(row, name, request), node_row=row),)
+    full_node_rows = node_rows[context.rows.pod_count[node_rows] >= nodes.allowed_pods[node_rows]]
+    for node_row in context.closest_rows(full_node_rows[nodes.allowed_pods[full_node_rows] > 0], 1).tolist():
+        needed_max_pods = int(context.rows.pod_count[node_row]) + 1
+        fix_text = f"Raise the kubelet's maxPods on {nodes.names[node_row]} to at least {needed_max_pods}"
+        yield (
+            FixStep("pod-limit", fix_text, allocatable(node_row, "pods", needed_max_pods), node_row=node_row),
+        )
+    for resource_name, request in context.requests.items():
+        if "/" in resource_name and not context.allocatable(resource_name).any():
+            node_row = int(node_rows[context.free("cpu")[node_rows].argmax()])
+            fix_text = f"Install or repair the device plugin for {resource_name}"
+            yield (
+                FixStep(
+                    "device-plugin",
+                    fix_text,
+                    allocatable(node_row, resource_name, request),
+                    node_row=node_row,
+                ),
+            )
 
 
-def _best_rows(context: FixContext, rows: Ints) -> Iterator[tuple[tuple[str, ...], int]]:
+def _best_rows(context: FixContext, node_rows: Ints) -> Iterator[tuple[tuple[str, ...], int]]:
     """Yield each set of insufficient resources and the node that needs the smallest cut."""
     cluster = context.cluster
-    has_pod_slot = context.rows.pod_count[rows] < cluster.nodes.allowed_pods[rows]
-    rows = rows[has_pod_slot]
-    names = list(context.requests)
-    is_short = np.array([context.free(name)[rows] < context.requests[name] for name in names], bool)
+    has_pod_slot = context.rows.pod_count[node_rows] < cluster.nodes.allowed_pods[node_rows]
+    node_rows = node_rows[has_pod_slot]
+    resource_names = list(context.requests)
+    is_short = np.array(
+        [
+            context.free(resource_name)[node_rows] < context.requests[resource_name]
+            for resource_name in resource_names
+        ],
+        bool,
+    )
     missing_fractions = [
-        1 - _max_suggested_request(context, name)[rows] / context.requests[name] for name in names
+        1 - _max_suggested_request(context, resource_name)[node_rows] / context.requests[resource_name]
+        for resource_name in resource_names
     ]
     shortfall = (np.array(missing_fractions) * is_short).sum(axis=0)
-    best: dict[tuple[str, ...], int] = {}
-    for index in range(len(rows)):
-        insufficient = tuple(name for name, mask in zip(names, is_short, strict=True) if mask[index])
-        if insufficient and shortfall[index] < shortfall[best.setdefault(insufficient, index)]:
-            best[insufficient] = index
-    for insufficient, index in sorted(best.items(), key=lambda item: (len(item[0]), shortfall[item[1]])):
-        yield insufficient, int(rows[index])
+    best_index_by_shortage: dict[tuple[str, ...], int] = {}
+    for index in range(len(node_rows)):
+        short_resources = tuple(
+            resource_name for resource_name, mask in zip(resource_names, is_short, strict=True) if mask[index]
+        )
+        if (
+            short_resources
+            and shortfall[index] < shortfall[best_index_by_shortage.setdefault(short_resources, index)]
+        ):
+            best_index_by_shortage[short_resources] = index
+    for short_resources, index in sorted(
+        best_index_by_shortage.items(), key=lambda item: (len(item[0]), shortfall[item[1]])
+    ):
+        yield short_resources, int(node_rows[index])
 
 
-def _with_lower_request(spec: PodSpec, name: str, limit: int) -> PodSpec | None:
+def _with_lower_request(spec: PodSpec, resource_name: str, max_request: int) -> PodSpec | None:
     """Lower a request by cutting the largest of the containers that run together."""
-    if spec.resources is not None and name in spec.resources.requests and is_pod_level_resource(name):
-        remaining = _requested_amount(name, spec.resources) - (_pod_request(name, spec) - limit)
+    if (
+        spec.resources is not None
+        and resource_name in spec.resources.requests
+        and is_pod_level_resource(resource_name)
+    ):
+        remaining_request = _requested_amount(resource_name, spec.resources) - (
+            _pod_request(resource_name, spec) - max_request
+        )
         containers_spec = (
-            _with_lower_request(replace(spec, resources=None, overhead={}), name, remaining)
-            if remaining >= 0
+            _with_lower_request(replace(spec, resources=None, overhead={}), resource_name, remaining_request)
+            if remaining_request >= 0
             else None
         )
         return containers_spec and replace(
-            containers_spec, resources=_with_request(spec.resources, name, remaining), overhead=spec.overhead
+            containers_spec,
+            resources=_with_request(spec.resources, resource_name, remaining_request),
+            overhead=spec.overhead,
         )
-    containers, count = [*spec.init_containers, *spec.containers], len(spec.init_containers)
+    containers, init_container_count = [*spec.init_containers, *spec.containers], len(spec.init_containers)
 
     def with_only(indexes: Collection[int]) -> PodSpec:
-        init = tuple(containers[i] for i in range(count) if i in indexes)
+        init_containers = tuple(containers[i] for i in range(init_container_count) if i in indexes)
         return replace(
-            spec, init_containers=init, containers=tuple(containers[i] for i in indexes if i >= count)
+            spec,
+            init_containers=init_containers,
+            containers=tuple(containers[i] for i in indexes if i >= init_container_count),
         )
 
     # Each init container runs with the sidecars before it, and the app containers run with all sidecars.
-    sidecars = [i for i in range(count) if containers[i].is_sidecar]
-    phases = [[i, *(s for s in sidecars if s < i)] for i in range(count) if i not in sidecars]
-    for running in (*phases, [*range(count, len(containers)), *sidecars]):
-        while (excess := _pod_request(name, with_only(running)) - limit) > 0:
-            largest = max(running, key=lambda i: _requested_amount(name, containers[i].resources))
-            if (amount := _requested_amount(name, containers[largest].resources)) <= 0:
+    sidecar_indexes = [i for i in range(init_container_count) if containers[i].is_sidecar]
+    init_phases = [
+        [i, *(s for s in sidecar_indexes if s < i)]
+        for i in range(init_container_count)
+        if i not in sidecar_indexes
+    ]
+    for running_indexes in (*init_phases, [*range(init_container_count, len(containers)), *sidecar_indexes]):
+        while (excess_amount := _pod_request(resource_name, with_only(running_indexes)) - max_request) > 0:
+            largest_index = max(
+                running_indexes, key=lambda i: _requested_amount(resource_name, containers[i].resources)
+            )
+            if (amount := _requested_amount(resource_name, containers[largest_index].resources)) <= 0:
                 return None
-            resources = _with_request(containers[largest].resources, name, max(amount - excess, 0))
-            containers[largest] = replace(containers[largest], resources=resources)
+            resources = _with_request(
+                containers[largest_index].resources, resource_name, max(amount - excess_amount, 0)
+            )
+            containers[largest_index] = replace(containers[largest_index], resources=resources)
     return with_only(range(len(containers)))
 
 
-def _pod_request(name: str, spec: PodSpec) -> int:
-    return to_resource_units(name, pod_requests(spec).get(name, ZERO))
+def _pod_request(resource_name: str, spec: PodSpec) -> int:
+    return to_resource_units(resource_name, pod_requests(spec).get(resource_name, ZERO))
 
 
-def _requested_amount(name: str, resources: ResourceRequirements) -> int:
-    return to_resource_units(name, parse_quantity(resources.requests.get(name, 0)))
+def _requested_amount(resource_name: str, resources: ResourceRequirements) -> int:
+    return to_resource_units(resource_name, parse_quantity(resources.requests.get(resource_name, 0)))
 
 
-def _with_request(resources: ResourceRequirements, name: str, amount: int) -> ResourceRequirements:
-    text = quantity_text(name, amount)
-    changed = replace(resources, requests={**resources.requests, name: text})
-    if name in resources.limits and _request_must_equal_limit(name):
-        changed = replace(changed, limits={**resources.limits, name: text})
-    return changed
+def _with_request(resources: ResourceRequirements, resource_name: str, amount: int) -> ResourceRequirements:
+    amount_text = quantity_text(resource_name, amount)
+    updated_resources = replace(resources, requests={**resources.requests, resource_name: amount_text})
+    if resource_name in resources.limits and _request_must_equal_limit(resource_name):
+        updated_resources = replace(
+            updated_resources, limits={**resources.limits, resource_name: amount_text}
+        )
+    return updated_resources
 
 
-def _request_must_equal_limit(name: str) -> bool:
+def _request_must_equal_limit(resource_name: str) -> bool:
     """Return whether the resource's request must equal its limit."""
-    return "/" in name or name.startswith(_HUGEPAGES_PREFIXES)
+    return "/" in resource_name or resource_name.startswith(_HUGEPAGES_PREFIXES)
 
 
-def quantity_text(name: str, amount: int) -> str:
+def quantity_text(resource_name: str, amount: int) -> str:
     """Format an exact quantity, such as `3100m` or `1536Mi`."""
-    if name == "cpu":
+    if resource_name == "cpu":
         return str(amount // 1000) if amount % 1000 == 0 else f"{amount}m"
-    if name in ("memory", "ephemeral-storage") or name.startswith(_HUGEPAGES_PREFIXES):
-        for size, suffix in _UNITS:
-            if amount and amount % size == 0:
-                return f"{amount // size}{suffix}"
+    if resource_name in ("memory", "ephemeral-storage") or resource_name.startswith(_HUGEPAGES_PREFIXES):
+        for unit_bytes, suffix in _UNITS:
+            if amount and amount % unit_bytes == 0:
+                return f"{amount // unit_bytes}{suffix}"
     return str(amount)
 
 
 def _resource_patch_operations(
-    before: PodSpec, after: PodSpec, document: dict[str, Any], name: str
+    old_spec: PodSpec, new_spec: PodSpec, document: dict[str, Any], resource_name: str
 ) -> Iterator[Operation]:
     """Yield the patch operations for one resource's changed requests and limits."""
-    if before.resources != after.resources and after.resources is not None:
+    if old_spec.resources != new_spec.resources and new_spec.resources is not None:
         yield add_with_parents(
-            document, after.resources.requests[name], "spec", "resources", "requests", name
+            document,
+            new_spec.resources.requests[resource_name],
+            "spec",
+            "resources",
+            "requests",
+            resource_name,
         )
-    for group, key in (("containers", "containers"), ("init_containers", "initContainers")):
-        pairs = zip(getattr(before, group), getattr(after, group), strict=True)
-        for index, (old, new) in enumerate(pairs):
-            path = ("spec", key, index, "resources")
-            for part in ("requests", "limits"):
-                amount = getattr(new.resources, part).get(name)
-                if amount != getattr(old.resources, part).get(name):
-                    operation = add_with_parents(document, amount, *path, part, name)
+    for spec_attribute, json_field in (("containers", "containers"), ("init_containers", "initContainers")):
+        container_pairs = zip(
+            getattr(old_spec, spec_attribute), getattr(new_spec, spec_attribute), strict=True
+        )
+        for index, (old_container, new_container) in enumerate(container_pairs):
+            path = ("spec", json_field, index, "resources")
+            for resources_field in ("requests", "limits"):
+                amount = getattr(new_container.resources, resources_field).get(resource_name)
+                if amount != getattr(old_container.resources, resources_field).get(resource_name):
+                    operation = add_with_parents(document, amount, *path, resources_field, resource_name)
                     document = apply_patch(document, [operation])
                     yield operation

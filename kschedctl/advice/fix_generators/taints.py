@@ -48,37 +48,39 @@ _NODE_REMOVAL_TAINTS: Final = (
 _SYSTEM_TAINTS: Final = CONTROL_PLANE_ROLES | {"CriticalAddonsOnly"}
 
 
-def node_name_fixes(context: FixContext, rows: Ints) -> Iterator[FixStep]:
+def node_name_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
     """Remove `spec.nodeName`."""
-    name = context.document["spec"].get("nodeName")
-    if name:
+    node_name = context.document["spec"].get("nodeName")
+    if node_name:
         patch = PodPatch((remove_op("spec", "nodeName"),))
-        yield FixStep("selector-drop", f"Remove nodeName: {name}", (patch,), risk=Risk.TRADE_OFF)
+        yield FixStep("selector-drop", f"Remove nodeName: {node_name}", (patch,), risk=Risk.TRADE_OFF)
 
 
-def uncordon_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
+def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Uncordon one of the closest nodes."""
-    for row in context.closest_rows(rows, _MAX_NODES).tolist():
-        node = context.cluster.nodes.objects[row]
+    for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
+        node = context.cluster.nodes.objects[node_row]
         operations = (remove_op("spec", "unschedulable"), *_taint_removals(node, CORDON_TAINT))
         edit, command = ObjectPatch(_node_reference(node), operations), kubectl.kubectl("uncordon", node.name)
-        yield (FixStep("uncordon", f"Uncordon {node.name}", (edit,), node_row=row, command=command),)
+        yield (FixStep("uncordon", f"Uncordon {node.name}", (edit,), node_row=node_row, command=command),)
 
 
-def taint_fixes(context: FixContext, rows: Ints) -> Iterator[FixSteps]:
+def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Tolerate or remove taints, or repair the faults that they signal."""
-    by_taints: dict[tuple[Taint, ...], list[int]] = {}
-    for row in rows.tolist():
-        blocking = untolerated_taints(context, context.cluster.nodes.objects[row])
-        if not any(taint.key.startswith(_NODE_REMOVAL_TAINTS) for taint in blocking):
-            by_taints.setdefault(blocking, []).append(row)
-    for blocking, group in sorted(by_taints.items(), key=lambda item: (len(item[0]), -len(item[1])))[
-        :_MAX_TAINTS
-    ]:
-        if not any(taint.key in _FAULT_REPAIRS for taint in blocking):
-            yield tuple(_toleration_steps(context, blocking))
-        for row in context.closest_rows(np.array(group, np.int64), 2).tolist():
-            yield tuple(_taint_removal_steps(context.cluster.nodes.objects[row], blocking, row))
+    rows_by_taints: dict[tuple[Taint, ...], list[int]] = {}
+    for node_row in node_rows.tolist():
+        blocking_taints = untolerated_taints(context, context.cluster.nodes.objects[node_row])
+        if not any(taint.key.startswith(_NODE_REMOVAL_TAINTS) for taint in blocking_taints):
+            rows_by_taints.setdefault(blocking_taints, []).append(node_row)
+    for blocking_taints, tainted_rows in sorted(
+        rows_by_taints.items(), key=lambda item: (len(item[0]), -len(item[1]))
+    )[:_MAX_TAINTS]:
+        if not any(taint.key in _FAULT_REPAIRS for taint in blocking_taints):
+            yield tuple(_toleration_steps(context, blocking_taints))
+        for node_row in context.closest_rows(np.array(tainted_rows, np.int64), 2).tolist():
+            yield tuple(
+                _taint_removal_steps(context.cluster.nodes.objects[node_row], blocking_taints, node_row)
+            )
 
 
 def untolerated_taints(context: FixContext, node: Node) -> tuple[Taint, ...]:
@@ -93,8 +95,8 @@ def untolerated_taints(context: FixContext, node: Node) -> tuple[Taint, ...]:
     )
 
 
-def _toleration_steps(context: FixContext, blocking: tuple[Taint, ...]) -> Iterator[FixStep]:
-    for taint in blocking:
+def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -> Iterator[FixStep]:
+    for taint in blocking_taints:
         toleration = Toleration(
             key=taint.key,
             operator="Equal" if taint.value else "Exists",
@@ -117,40 +119,49 @@ def _is_own_pool(context: FixContext, taint: Taint) -> bool:
     is_device = any(taint.key in node.status.allocatable for node in context.cluster.nodes.objects)
     if taint.key in _SYSTEM_TAINTS or (is_device and taint.key not in context.requests):
         return False
-    cluster, devices = context.cluster, [name for name in context.requests if "/" in name]
+    cluster, device_resources = (
+        context.cluster,
+        [node_name for node_name in context.requests if "/" in node_name],
+    )
     selected_mask = cluster.present.mask.copy()
     if selects_pool(context.spec):
         selected_mask &= required_node_mask(context.spec, cluster)
-    for name in devices:
-        selected_mask &= context.allocatable(name) > 0
-    tainted = (
-        str(taint) in map(str, cluster.nodes.objects[row].spec.taints)
-        for row in np.flatnonzero(selected_mask)
+    for node_name in device_resources:
+        selected_mask &= context.allocatable(node_name) > 0
+    has_taint_per_node = (
+        str(taint) in map(str, cluster.nodes.objects[node_row].spec.taints)
+        for node_row in np.flatnonzero(selected_mask)
     )
-    return taint.key in devices or (bool(selected_mask.any()) and all(tainted))
+    return taint.key in device_resources or (bool(selected_mask.any()) and all(has_taint_per_node))
 
 
-def _taint_removal_steps(node: Node, blocking: tuple[Taint, ...], row: int) -> Iterator[FixStep]:
-    for key in dict.fromkeys(taint.key for taint in blocking if taint.key in _FAULT_REPAIRS):
+def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_row: int) -> Iterator[FixStep]:
+    for taint_key in dict.fromkeys(taint.key for taint in blocking_taints if taint.key in _FAULT_REPAIRS):
         # A fault usually sets a NoSchedule and a NoExecute taint, and one repair removes both.
-        edit = ObjectPatch(_node_reference(node), _taint_removals(node, key))
+        edit = ObjectPatch(_node_reference(node), _taint_removals(node, taint_key))
         yield FixStep(
-            "node-repair", f"{_FAULT_REPAIRS[key]} {node.name}", (edit,), node_row=row, dedup_key=key
+            "node-repair",
+            f"{_FAULT_REPAIRS[taint_key]} {node.name}",
+            (edit,),
+            node_row=node_row,
+            dedup_key=taint_key,
         )
-    for index, taint in reversed(list(enumerate(node.spec.taints))):
-        if taint not in blocking or taint.key in _FAULT_REPAIRS:
+    for taint_index, taint in reversed(list(enumerate(node.spec.taints))):
+        if taint not in blocking_taints or taint.key in _FAULT_REPAIRS:
             continue
-        edit = ObjectPatch(_node_reference(node), (remove_op("spec", "taints", index),))
+        edit = ObjectPatch(_node_reference(node), (remove_op("spec", "taints", taint_index),))
         command = kubectl.kubectl("taint", "nodes", node.name, f"{taint}-")
         yield FixStep(
-            "taint", f"Remove taint {taint} from {node.name}", (edit,), node_row=row, command=command
+            "taint", f"Remove taint {taint} from {node.name}", (edit,), node_row=node_row, command=command
         )
 
 
-def _taint_removals(node: Node, key: str) -> tuple[Operation, ...]:
+def _taint_removals(node: Node, taint_key: str) -> tuple[Operation, ...]:
     """Remove all taints with a key, last first, so that the indexes stay valid."""
-    indexes = [index for index, taint in enumerate(node.spec.taints) if taint.key == key]
-    return tuple(remove_op("spec", "taints", index) for index in reversed(indexes))
+    taint_indexes = [
+        taint_index for taint_index, taint in enumerate(node.spec.taints) if taint.key == taint_key
+    ]
+    return tuple(remove_op("spec", "taints", taint_index) for taint_index in reversed(taint_indexes))
 
 
 def _node_reference(node: Node) -> Reference:

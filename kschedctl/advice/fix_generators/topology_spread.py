@@ -20,126 +20,158 @@ from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHE
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME, HardConstraintCounts
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
-_FIELD: Final = "topologySpreadConstraints"
+_CONSTRAINTS_FIELD: Final = "topologySpreadConstraints"
 
 
-def spread_fixes(context: FixContext, rows: Ints) -> Iterator[FixStep]:
+def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
     """Relax each DoNotSchedule constraint that rejects some of the nodes."""
-    state: tuple[HardConstraintCounts, ...] | None = context.pre_filter_phase.states.get(PLUGIN_NAME)
-    if not state:
+    hard_constraint_counts: tuple[HardConstraintCounts, ...] | None = context.pre_filter_phase.states.get(
+        PLUGIN_NAME
+    )
+    if not hard_constraint_counts:
         return
     constraints = context.spec.topology_spread_constraints
     if not constraints:
         yield from _override_defaults(context)
         return
-    indexes = [
-        index
-        for index, constraint in enumerate(constraints)
+    constraint_indexes = [
+        constraint_index
+        for constraint_index, constraint in enumerate(constraints)
         if constraint.when_unsatisfiable == DO_NOT_SCHEDULE
     ]
-    rejecting = [
-        (index, counts)
-        for index, counts in zip(indexes, state, strict=True)
-        if _rejects(counts, context, rows)
+    rejecting_constraints = [
+        (constraint_index, constraint_counts)
+        for constraint_index, constraint_counts in zip(
+            constraint_indexes, hard_constraint_counts, strict=True
+        )
+        if _constraint_rejects_any(constraint_counts, context, node_rows)
     ]
-    for index, counts in rejecting:
-        yield from _relax_constraint(context, constraints[index], index, counts, rows)
-    if len(rejecting) > 1:
-        yield _schedule_anyway(context, [index for index, _ in rejecting])
-    yield from _label_fixes(context, [counts for _, counts in rejecting], rows)
+    for constraint_index, constraint_counts in rejecting_constraints:
+        yield from _relax_constraint(
+            context, constraints[constraint_index], constraint_index, constraint_counts, node_rows
+        )
+    if len(rejecting_constraints) > 1:
+        yield _schedule_anyway(context, [constraint_index for constraint_index, _ in rejecting_constraints])
+    yield from _label_fixes(
+        context, [constraint_counts for _, constraint_counts in rejecting_constraints], node_rows
+    )
 
 
-def _rejects(counts: HardConstraintCounts, context: FixContext, rows: Ints) -> bool:
-    codes = counts.constraint.column.codes[rows]
-    skew = counts.skew(context.rows, None)[rows]
-    return bool(((codes < 0) | (skew > counts.constraint.max_skew)).any())
+def _constraint_rejects_any(
+    constraint_counts: HardConstraintCounts, context: FixContext, node_rows: Ints
+) -> bool:
+    domain_codes = constraint_counts.constraint.column.codes[node_rows]
+    skew = constraint_counts.skew(context.rows, None)[node_rows]
+    return bool(((domain_codes < 0) | (skew > constraint_counts.constraint.max_skew)).any())
 
 
 def _relax_constraint(
     context: FixContext,
     constraint: TopologySpreadConstraint,
-    index: int,
-    counts: HardConstraintCounts,
-    rows: Ints,
+    constraint_index: int,
+    constraint_counts: HardConstraintCounts,
+    node_rows: Ints,
 ) -> Iterator[FixStep]:
-    subject = f"the spread over {constraint.topology_key}"
-    path = ("spec", _FIELD, index)
-    codes = counts.constraint.column.codes[rows]
-    skews = counts.skew(context.rows, None)[rows][codes >= 0]
+    spread_description = f"the spread over {constraint.topology_key}"
+    constraint_path = ("spec", _CONSTRAINTS_FIELD, constraint_index)
+    domain_codes = constraint_counts.constraint.column.codes[node_rows]
+    skews = constraint_counts.skew(context.rows, None)[node_rows][domain_codes >= 0]
     excess_skews = skews[skews > constraint.max_skew]
     for skew in np.unique(excess_skews)[:2].tolist():
-        text = f"Raise maxSkew to {skew} for {subject}"
-        size = 1 + 0.1 * (skew - constraint.max_skew)
+        fix_text = f"Raise maxSkew to {skew} for {spread_description}"
+        cost_factor = 1 + 0.1 * (skew - constraint.max_skew)
         yield FixStep(
             "spread-relax",
-            text,
-            (PodPatch((add_op(skew, *path, "maxSkew"),)),),
-            cost_factor=round(size, 2),
-            dedup_key=subject,
+            fix_text,
+            (PodPatch((add_op(skew, *constraint_path, "maxSkew"),)),),
+            cost_factor=round(cost_factor, 2),
+            dedup_key=spread_description,
         )
-    domains = int(counts.eligible_domains.sum())
-    if constraint.min_domains and constraint.min_domains > max(domains, 1):
-        text = f"Lower minDomains to {max(domains, 1)} for {subject}"
+    domain_count = int(constraint_counts.eligible_domains.sum())
+    if constraint.min_domains and constraint.min_domains > max(domain_count, 1):
+        fix_text = f"Lower minDomains to {max(domain_count, 1)} for {spread_description}"
         note = f"replicas may run in fewer than {constraint.min_domains} domains; to keep that rule, add a domain"
-        patch = PodPatch((add_op(max(domains, 1), *path, "minDomains"),))
-        yield FixStep("spread-relax", text, (patch,), note=note)
-    for field, value in (
+        patch = PodPatch((add_op(max(domain_count, 1), *constraint_path, "minDomains"),))
+        yield FixStep("spread-relax", fix_text, (patch,), note=note)
+    for policy_field, current_policy in (
         ("nodeTaintsPolicy", constraint.node_taints_policy),
         ("nodeAffinityPolicy", constraint.node_affinity_policy or "Honor"),
     ):
-        if value != "Honor":
-            text = f"Set {field}: Honor for {subject}"
-            yield FixStep("spread-relax", text, (PodPatch((add_op("Honor", *path, field),)),))
+        if current_policy != "Honor":
+            fix_text = f"Set {policy_field}: Honor for {spread_description}"
+            yield FixStep(
+                "spread-relax", fix_text, (PodPatch((add_op("Honor", *constraint_path, policy_field),)),)
+            )
     needs_hash_key = HASH_LABEL in context.record.pod.labels and HASH_LABEL not in constraint.match_label_keys
     if needs_hash_key:
-        text = f"Set matchLabelKeys: [{HASH_LABEL}] for {subject}"
-        op = add_with_parents(context.document, HASH_LABEL, *path, "matchLabelKeys", "-")
-        yield FixStep("spread-relax", text, (PodPatch((op,)),))
-    yield _schedule_anyway(context, [index])
+        fix_text = f"Set matchLabelKeys: [{HASH_LABEL}] for {spread_description}"
+        operation = add_with_parents(context.document, HASH_LABEL, *constraint_path, "matchLabelKeys", "-")
+        yield FixStep("spread-relax", fix_text, (PodPatch((operation,)),))
+    yield _schedule_anyway(context, [constraint_index])
 
 
-def _schedule_anyway(context: FixContext, indexes: list[int]) -> FixStep:
+def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> FixStep:
     constraints = context.spec.topology_spread_constraints
-    ops: list[Operation] = []
-    for index in indexes:
-        if constraints[index].min_domains is not None:
-            ops.append(remove_op("spec", _FIELD, index, "minDomains"))
-        ops.append(add_op(SCHEDULE_ANYWAY, "spec", _FIELD, index, "whenUnsatisfiable"))
-    keys = " and over ".join(constraints[index].topology_key for index in indexes)
-    text = f"Set whenUnsatisfiable: {SCHEDULE_ANYWAY} for the spread over {keys}"
-    return FixStep("spread-drop", text, (PodPatch(tuple(ops)),), cost_factor=len(indexes))
+    operations: list[Operation] = []
+    for constraint_index in constraint_indexes:
+        if constraints[constraint_index].min_domains is not None:
+            operations.append(remove_op("spec", _CONSTRAINTS_FIELD, constraint_index, "minDomains"))
+        operations.append(
+            add_op(SCHEDULE_ANYWAY, "spec", _CONSTRAINTS_FIELD, constraint_index, "whenUnsatisfiable")
+        )
+    topology_keys_text = " and over ".join(
+        constraints[constraint_index].topology_key for constraint_index in constraint_indexes
+    )
+    fix_text = f"Set whenUnsatisfiable: {SCHEDULE_ANYWAY} for the spread over {topology_keys_text}"
+    return FixStep(
+        "spread-drop", fix_text, (PodPatch(tuple(operations)),), cost_factor=len(constraint_indexes)
+    )
 
 
 def _override_defaults(context: FixContext) -> Iterator[FixStep]:
     """Override the scheduler's default constraints, which apply only to pods that have none."""
-    defaults = getattr(context.framework.profile.args(PLUGIN_NAME), "default_constraints", ())
+    default_constraints = getattr(context.framework.profile.args(PLUGIN_NAME), "default_constraints", ())
     selector = LabelSelector(match_labels=dict(context.record.pod.labels))
     constraints = [
         msgspec.to_builtins(replace(c, when_unsatisfiable=SCHEDULE_ANYWAY, label_selector=selector))
-        for c in defaults
+        for c in default_constraints
     ]
     if constraints:
-        op = add_with_parents(context.document, constraints, "spec", _FIELD)
-        text = "Override the scheduler's default spread constraints with ScheduleAnyway"
-        yield FixStep("spread-drop", text, (PodPatch((op,)),))
+        operation = add_with_parents(context.document, constraints, "spec", _CONSTRAINTS_FIELD)
+        fix_text = "Override the scheduler's default spread constraints with ScheduleAnyway"
+        yield FixStep("spread-drop", fix_text, (PodPatch((operation,)),))
 
 
-def _label_fixes(context: FixContext, rejecting: list[HardConstraintCounts], rows: Ints) -> Iterator[FixStep]:
+def _label_fixes(
+    context: FixContext, rejecting_constraints: list[HardConstraintCounts], node_rows: Ints
+) -> Iterator[FixStep]:
     """Label a node that lacks the topology key."""
-    for counts in rejecting:
-        constraint = counts.constraint
+    for constraint_counts in rejecting_constraints:
+        constraint = constraint_counts.constraint
         if is_managed_label(constraint.topology_key):
             continue
-        unlabeled_rows = rows[constraint.column.codes[rows] < 0]
+        unlabeled_rows = node_rows[constraint.column.codes[node_rows] < 0]
         for row in context.closest_rows(unlabeled_rows, 2).tolist():
             node = context.cluster.nodes.objects[row]
-            values = constraint.column.values
-            value = values[int(counts.counts.argmin())] if len(values) else node.name
+            domain_values = constraint.column.values
+            domain_value = (
+                domain_values[int(constraint_counts.counts.argmin())] if len(domain_values) else node.name
+            )
             # Only the user knows the node's real domain, so there is no command.
-            others = ", and the other unlabeled nodes with theirs" if len(unlabeled_rows) > 1 else ""
-            text = f"If {constraint.topology_key} is the right key, label {node.name} with its value{others}"
-            note = f"simulated with {value}" if len(values) else f"simulated for {node.name} only"
+            other_nodes_text = (
+                ", and the other unlabeled nodes with theirs" if len(unlabeled_rows) > 1 else ""
+            )
+            fix_text = (
+                f"If {constraint.topology_key} is the right key, label "
+                f"{node.name} with its value{other_nodes_text}"
+            )
+            note = (
+                f"simulated with {domain_value}" if len(domain_values) else f"simulated for {node.name} only"
+            )
             note = f"spreading will rely on these labels; {note}"
             yield replace(
-                label_node_step(node, row, {constraint.topology_key: value}), text=text, command="", note=note
+                label_node_step(node, row, {constraint.topology_key: domain_value}),
+                text=fix_text,
+                command="",
+                note=note,
             )

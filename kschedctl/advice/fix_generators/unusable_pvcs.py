@@ -54,19 +54,19 @@ def missing_claim_fixes(
             create_storage_class_step("standard", catalog),
             new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None),
         )
-        text = f"If the cluster has no PVC {claim.name}, create it and a StorageClass for it"
+        fix_text = f"If the cluster has no PVC {claim.name}, create it and a StorageClass for it"
         edits, note = (
             (*step.edits, ObjectCreation((claim,))),
             "the volume starts empty",
         )
-        yield replace(step, text=text, edits=edits, note=note, risk=Risk.TRADE_OFF)
-    names = [key.name for key in catalog.claims if key.namespace == claim_use.key.namespace]
-    corrected = None if is_from_stateful_set else closest_name(claim_use.key.name, names)
-    if corrected:
+        yield replace(step, text=fix_text, edits=edits, note=note, risk=Risk.TRADE_OFF)
+    claim_names = [key.name for key in catalog.claims if key.namespace == claim_use.key.namespace]
+    corrected_name = None if is_from_stateful_set else closest_name(claim_use.key.name, claim_names)
+    if corrected_name:
         yield FixStep(
             "typo",
-            f"Change claimName from {claim_use.key.name} to {corrected}",
-            (claim_name_patch(context, claim_use, corrected),),
+            f"Change claimName from {claim_use.key.name} to {corrected_name}",
+            (claim_name_patch(context, claim_use, corrected_name),),
         )
 
 
@@ -87,22 +87,22 @@ def missing_ephemeral_fixes(
             PodPatch((add_op(storage_class.name, *path),)),
             ControllerEffect(ObjectCreation((edited_claim,))),
         )
-        text = f"Use StorageClass {storage_class.name} for volume {claim_use.volume}"
-        yield FixStep("storage-class", text, edits, dedup_key=f"class of {claim_use.volume}")
+        fix_text = f"Use StorageClass {storage_class.name} for volume {claim_use.volume}"
+        yield FixStep("storage-class", fix_text, edits, dedup_key=f"class of {claim_use.volume}")
 
 
-def _wait_for_claim(claim: PersistentVolumeClaim, controller: str) -> FixStep:
-    note, topic = f"the {controller} controller creates it", f"claim {claim.name}"
+def _wait_for_claim(claim: PersistentVolumeClaim, controller_name: str) -> FixStep:
+    note, dedup_key = f"the {controller_name} controller creates it", f"claim {claim.name}"
     return FixStep(
-        "wait", f"Wait for PVC {claim.name}", (ObjectCreation((claim,)),), note=note, dedup_key=topic
+        "wait", f"Wait for PVC {claim.name}", (ObjectCreation((claim,)),), note=note, dedup_key=dedup_key
     )
 
 
 def _claim_from_template(context: FixContext, claim_use: ClaimUse) -> PersistentVolumeClaim | None:
-    source = context.pod.spec.volumes[volume_index(context, claim_use)].ephemeral
-    assert source is not None
+    ephemeral_source = context.pod.spec.volumes[volume_index(context, claim_use)].ephemeral
+    assert ephemeral_source is not None
     try:
-        return ephemeral_claim(context.pod, claim_use.volume, source.volume_claim_template)
+        return ephemeral_claim(context.pod, claim_use.volume, ephemeral_source.volume_claim_template)
     except InputError:
         return None
 
@@ -111,14 +111,14 @@ def delete_conflicting_claim(
     context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, reason: str
 ) -> Iterator[FixStep]:
     """Delete a PVC whose name conflicts with the pod's ephemeral volume."""
-    replacement = _claim_from_template(context, claim_use)
-    if replacement is not None:
-        edits = ObjectReplacement(replacement)
+    replacement_claim = _claim_from_template(context, claim_use)
+    if replacement_claim is not None:
+        edits = ObjectReplacement(replacement_claim)
         note = f"{reason}, and its data is lost; renaming the pod or the volume avoids that"
-        text = f"Delete the conflicting PVC {claim.name}"
+        fix_text = f"Delete the conflicting PVC {claim.name}"
         yield FixStep(
             "claim",
-            text,
+            fix_text,
             (edits,),
             command=f"{delete_claim_command(claim)} --wait=false",
             note=note,
@@ -138,14 +138,14 @@ def recreate_claim(
     for storage_class in provisioning_classes(catalog, claim_class_name(claim)):
         if claim_use.ephemeral and storage_class.name != claim_class_name(claim):
             continue
-        replacement = new_claim(claim.namespace, claim.name, storage_class.name, claim)
+        replacement_claim = new_claim(claim.namespace, claim.name, storage_class.name, claim)
         yield FixStep(
             "claim",
             f"Recreate PVC {claim.name} with StorageClass {storage_class.name}",
-            (ObjectReplacement(replacement),),
+            (ObjectReplacement(replacement_claim),),
             command=f"{delete_claim_command(claim)} --wait=false"
             if claim_use.ephemeral
-            else f"{delete_claim_command(claim)} && {create_claim_command(replacement)}",
+            else f"{delete_claim_command(claim)} && {create_claim_command(replacement_claim)}",
             note=f"{reason}, and the new volume starts empty",
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",

@@ -42,34 +42,37 @@ def valid_claim_fixes(
     context: FixContext,
     claim_use: ClaimUse,
     claim: PersistentVolumeClaim,
-    rows: Ints,
+    node_rows: Ints,
     catalog: StorageCatalog,
 ) -> Iterator[FixStep]:
     """Change a PVC's class or size, provide a volume for it, or replace it."""
     claim_source = volume_claim_source(context, claim_use, claim)
     if not claim.spec.volume_name:
-        name = claim_class_name(claim)
-        if corrected := closest_name(name, catalog.classes):
-            yield replace(_change_class(claim, claim_source, catalog.classes[corrected]), kind="typo")
-        elif name and name not in catalog.classes:
-            yield create_storage_class_step(name, catalog)
-        yield from volume_match_fixes(context, claim, claim_source, rows)
+        class_name = claim_class_name(claim)
+        if corrected_name := closest_name(class_name, catalog.classes):
+            yield replace(_change_class(claim, claim_source, catalog.classes[corrected_name]), kind="typo")
+        elif class_name and class_name not in catalog.classes:
+            yield create_storage_class_step(class_name, catalog)
+        yield from volume_match_fixes(context, claim, claim_source, node_rows)
         for storage_class in provisioning_classes(catalog):
-            if storage_class.name != name:
+            if storage_class.name != class_name:
                 yield _change_class(claim, claim_source, storage_class)
     elif claim_source.template is None and not is_stateful_set_claim(context, claim.name):
         for storage_class in provisioning_classes(catalog):
             empty_claim = new_claim(claim.namespace, f"{claim.name}-new", storage_class.name, claim)
-            text = f"Replace PVC {claim.name} with an empty one of StorageClass {storage_class.name}"
+            fix_text = f"Replace PVC {claim.name} with an empty one of StorageClass {storage_class.name}"
             edits = ObjectCreation((empty_claim,)), claim_name_patch(context, claim_use, empty_claim.name)
-            yield FixStep("new-claim", text, edits, command=create_claim_command(empty_claim))
+            yield FixStep("new-claim", fix_text, edits, command=create_claim_command(empty_claim))
     elif claim_source.template is None and not _is_used_by_other_pods(context, claim_use):
         yield delete_claim_and_data(context, claim)
 
 
 def _is_used_by_other_pods(context: FixContext, claim_use: ClaimUse) -> bool:
-    users = ClusterStorage.of(context.cluster).volume_users.pods_using(claim_use.key)
-    return any(context.cluster.pods.records[user].full_name != context.record.full_name for user in users)
+    claim_user_ids = ClusterStorage.of(context.cluster).volume_users.pods_using(claim_use.key)
+    return any(
+        context.cluster.pods.records[user_pod_id].full_name != context.record.full_name
+        for user_pod_id in claim_user_ids
+    )
 
 
 def _change_class(
@@ -88,7 +91,7 @@ def _change_class(
 def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> FixStep:
     """Delete a bound PVC and its pending pod, so that the StatefulSet recreates both."""
     pod = Reference("Pod", claim.namespace, context.pod.name)
-    recreated = claim_from_stateful_set(context, claim.name) or replace(
+    recreated_claim = claim_from_stateful_set(context, claim.name) or replace(
         claim,
         metadata=ObjectMeta(name=claim.name, namespace=claim.namespace, labels=claim.metadata.labels),
         spec=replace(claim.spec, volume_name=""),
@@ -97,7 +100,7 @@ def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> 
     return FixStep(
         "data-loss",
         f"Delete PVC {claim.name} and its data",
-        (ObjectReplacement(recreated),),
+        (ObjectReplacement(recreated_claim),),
         command=f"{delete_claim_command(claim)} --wait=false && {kubectl.delete_pending(pod)}",
         note=f"the replica starts empty, and {claim.spec.volume_name} is deleted unless its reclaim policy is Retain",
         dedup_key=f"claim {claim.name}",

@@ -49,35 +49,52 @@ def headroom(groups: Iterable[GroupSize]) -> int:
     return sum(max(group.maximum - group.size, 0) for group in groups)
 
 
-def balance_scale_up(count: int, groups: Sequence[GroupSize]) -> list[int]:
+def balance_scale_up(new_node_count: int, groups: Sequence[GroupSize]) -> list[int]:
     """Give each node to the smallest group below its maximum, and return the groups' indexes in that order."""
-    sizes, group_indexes = [group.size for group in groups], []
-    for _ in range(min(count, headroom(groups))):
-        index = min((i for i, group in enumerate(groups) if sizes[i] < group.maximum), key=sizes.__getitem__)
-        sizes[index] += 1
-        group_indexes.append(index)
+    group_sizes, group_indexes = [group.size for group in groups], []
+    for _ in range(min(new_node_count, headroom(groups))):
+        smallest_group_index = min(
+            (i for i, group in enumerate(groups) if group_sizes[i] < group.maximum),
+            key=group_sizes.__getitem__,
+        )
+        group_sizes[smallest_group_index] += 1
+        group_indexes.append(smallest_group_index)
     return group_indexes
 
 
-def are_nodes_similar(first: TemplateNodeInfo, second: TemplateNodeInfo, flags: AutoscalerFlags) -> bool:
+def are_nodes_similar(
+    first_template: TemplateNodeInfo, second_template: TemplateNodeInfo, flags: AutoscalerFlags
+) -> bool:
     """Return whether two groups are balanced against each other (upstream IsCloudProviderNodeInfoSimilar)."""
-    a, b = first.node, second.node
-    differing_keys = {key for key, _ in a.metadata.labels.items() ^ b.metadata.labels.items()}
-    equal_keys = a.metadata.labels.keys() - differing_keys
+    first_node, second_node = first_template.node, second_template.node
+    differing_keys = {
+        key for key, _ in first_node.metadata.labels.items() ^ second_node.metadata.labels.items()
+    }
+    equal_keys = first_node.metadata.labels.keys() - differing_keys
     if flags.balancing_label:
         return equal_keys.issuperset(flags.balancing_label)
     if not equal_keys.isdisjoint(AKS_POOL):
         return True
     return (
         differing_keys <= _IGNORED_LABELS.union(flags.balancing_ignore_label)
-        and node_capacity(a) | {"memory": 0} == node_capacity(b) | {"memory": 0}
-        and _within_tolerance(node_capacity(a), node_capacity(b), flags.memory_difference_ratio)
+        and node_capacity(first_node) | {"memory": 0} == node_capacity(second_node) | {"memory": 0}
         and _within_tolerance(
-            node_allocatable(a), node_allocatable(b), flags.max_allocatable_difference_ratio
+            node_capacity(first_node), node_capacity(second_node), flags.memory_difference_ratio
         )
-        and _within_tolerance(first.free, second.free, flags.max_free_difference_ratio)
+        and _within_tolerance(
+            node_allocatable(first_node),
+            node_allocatable(second_node),
+            flags.max_allocatable_difference_ratio,
+        )
+        and _within_tolerance(first_template.free, second_template.free, flags.max_free_difference_ratio)
     )
 
 
-def _within_tolerance(a: Mapping[str, int], b: Mapping[str, int], ratio: float) -> bool:
-    return a.keys() == b.keys() and all(abs(a[key] - b[key]) <= max(a[key], b[key]) * ratio for key in a)
+def _within_tolerance(
+    first_amounts: Mapping[str, int], second_amounts: Mapping[str, int], max_difference_ratio: float
+) -> bool:
+    return first_amounts.keys() == second_amounts.keys() and all(
+        abs(first_amounts[resource_name] - second_amounts[resource_name])
+        <= max(first_amounts[resource_name], second_amounts[resource_name]) * max_difference_ratio
+        for resource_name in first_amounts
+    )

@@ -62,7 +62,10 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         """The zone that accepts the most classes, and among those the one with the fewest nodes."""
         return min(
             self.zone_fits,
-            key=lambda fit: (-len(fit.schedulable_classes), self.nodes_per_zone[fit.template.zone]),
+            key=lambda template_fit: (
+                -len(template_fit.schedulable_classes),
+                self.nodes_per_zone[template_fit.template.zone],
+            ),
         )
 
     @property
@@ -72,9 +75,13 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
 
     def filter_reasons(self, pod_class: int) -> list[str]:
         """Return the filter messages for a class that fits in none of the zones."""
-        statuses = [status for fit in self.zone_fits if (status := fit.rejections[pod_class]) is not None]
-        reasons = dict.fromkeys(reason for status in statuses for reason in status.reasons)
-        return list(reasons) if len(statuses) == len(self.zone_fits) else []
+        rejection_statuses = [
+            status
+            for template_fit in self.zone_fits
+            if (status := template_fit.rejections[pod_class]) is not None
+        ]
+        reasons = dict.fromkeys(reason for status in rejection_statuses for reason in status.reasons)
+        return list(reasons) if len(rejection_statuses) == len(self.zone_fits) else []
 
     def no_scale_up_reason(self, pod_class: int) -> NoScaleUpReason:
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
@@ -93,21 +100,29 @@ def no_scale_up_reason(group: str, code: NoScaleUpCode, message: str, *limits: P
 
 def no_scale_up_reasons(candidates: Sequence[GroupCandidate], pod_class: int) -> tuple[NoScaleUpReason, ...]:
     """Return why each group adds no node for a class, with the event if all reasons are known."""
-    skipped = [candidate.skip_reason for candidate in candidates if candidate.skip_reason]
-    if any(reason.message == _MAX_NODES_MESSAGE for reason in skipped):
-        event = _NOT_TRIGGERED_PREFIX + _MAX_NODES_MESSAGE
+    skip_reasons = [candidate.skip_reason for candidate in candidates if candidate.skip_reason]
+    if any(reason.message == _MAX_NODES_MESSAGE for reason in skip_reasons):
+        event_message = _NOT_TRIGGERED_PREFIX + _MAX_NODES_MESSAGE
     elif all(candidate.zone_fits for candidate in candidates):
-        rejected = [c.filter_reasons(pod_class) for c in candidates if not c.skip_reason]
-        event = not_triggered_message([*rejected, *([reason.message] for reason in skipped)])
+        filter_reason_lists = [
+            candidate.filter_reasons(pod_class) for candidate in candidates if not candidate.skip_reason
+        ]
+        event_message = not_triggered_message(
+            [*filter_reason_lists, *([reason.message] for reason in skip_reasons)]
+        )
     else:
-        event = ""
-    return tuple(replace(candidate.no_scale_up_reason(pod_class), event=event) for candidate in candidates)
+        event_message = ""
+    return tuple(
+        replace(candidate.no_scale_up_reason(pod_class), event=event_message) for candidate in candidates
+    )
 
 
 def not_triggered_message(reasons_by_group: Iterable[Sequence[str]]) -> str:
     """Return the message of the NotTriggerScaleUp event, whose numbers count groups."""
-    counts = Counter(reason for reasons in reasons_by_group for reason in reasons)
-    return _NOT_TRIGGERED_PREFIX + ", ".join(f"{n} {text}" for text, n in sorted(counts.items()))
+    reason_counts = Counter(reason for reasons in reasons_by_group for reason in reasons)
+    return _NOT_TRIGGERED_PREFIX + ", ".join(
+        f"{group_count} {reason_text}" for reason_text, group_count in sorted(reason_counts.items())
+    )
 
 
 def group_candidates(
@@ -126,23 +141,31 @@ def group_candidates(
         if not settings.is_in_failed_domain(template.node.metadata.labels)
     ]
     # An empty node affects another only by adding a spread domain, so those in the same domains are tried together.
-    keys = sorted({key for pod in sample_pods for key in spread_keys(pod)} - {HOSTNAME})
-    batches: dict[tuple[str | None, ...], list[NewNode]] = {}
+    topology_keys = sorted({key for pod in sample_pods for key in spread_keys(pod)} - {HOSTNAME})
+    templates_by_domain: dict[tuple[str | None, ...], list[NewNode]] = {}
     for template in templates:
-        batches.setdefault(tuple(map(template.node.metadata.labels.get, keys)), []).append(template)
-    fits = [fit for batch in batches.values() for fit in _template_fits(snapshot, batch, sample_pods)]
+        templates_by_domain.setdefault(
+            tuple(map(template.node.metadata.labels.get, topology_keys)), []
+        ).append(template)
+    template_fits = [
+        template_fit
+        for template_batch in templates_by_domain.values()
+        for template_fit in _template_fits(snapshot, template_batch, sample_pods)
+    ]
     candidates = []
     for name, group in autoscaler.groups.items():
-        size = GroupSize(
+        group_size = GroupSize(
             len(nodes_by_group[name]) + group.instances_without_node,
             settings.max_sizes.get(name, group.max_size),
         )
-        group_fits = [fit for fit in fits if fit.template.pool == name]
-        unhealthy = NOT_READY if too_many_unready(autoscaler.flags, nodes_by_group[name]) else ""
-        skip_reason = _skip_reason(group, size, group_fits, limits, group.unavailable_reason or unhealthy)
+        group_fits = [template_fit for template_fit in template_fits if template_fit.template.pool == name]
+        unhealthy_reason = NOT_READY if too_many_unready(autoscaler.flags, nodes_by_group[name]) else ""
+        skip_reason = _skip_reason(
+            group, group_size, group_fits, limits, group.unavailable_reason or unhealthy_reason
+        )
         candidates.append(
             GroupCandidate(
-                group, size, Counter(map(node_zone, nodes_by_group[name])), group_fits, skip_reason
+                group, group_size, Counter(map(node_zone, nodes_by_group[name])), group_fits, skip_reason
             )
         )
     return candidates
@@ -152,32 +175,34 @@ def _template_fits(
     snapshot: ClusterSnapshot, templates: Sequence[NewNode], sample_pods: Sequence[PodRecord]
 ) -> list[TemplateFit]:
     with snapshot.fork():
-        names = snapshot.add_nodes(templates)
-        by_node = zip(*(snapshot.filter_statuses(pod, names) for pod in sample_pods), strict=True)
+        node_names = snapshot.add_nodes(templates)
+        rejections_by_node = zip(
+            *(snapshot.filter_statuses(pod, node_names) for pod in sample_pods), strict=True
+        )
         return [
             TemplateFit(template, TemplateNodeInfo(template.node, snapshot.free_resources(name)), rejections)
-            for template, name, rejections in zip(templates, names, by_node, strict=True)
+            for template, name, rejections in zip(templates, node_names, rejections_by_node, strict=True)
         ]
 
 
 def _skip_reason(
     group: AutoscaledGroup,
-    size: GroupSize,
-    fits: Sequence[TemplateFit],
+    group_size: GroupSize,
+    template_fits: Sequence[TemplateFit],
     limits: Sequence[ClusterLimit],
-    unavailable: str,
+    unavailable_reason: str,
 ) -> NoScaleUpReason | None:
-    if group.templates and not fits:
+    if group.templates and not template_fits:
         return no_scale_up_reason(
             group.name, NoScaleUpCode.UNAVAILABLE, "its nodes would be in a failed zone or domain"
         )
-    if unavailable:
-        return no_scale_up_reason(group.name, NoScaleUpCode.UNAVAILABLE, unavailable)
-    if size.size >= size.maximum:
-        code = NoScaleUpCode.LIMIT if fits else NoScaleUpCode.UNAVAILABLE
-        size_limit = PoolLimit("nodes", str(size.maximum), str(size.size))
+    if unavailable_reason:
+        return no_scale_up_reason(group.name, NoScaleUpCode.UNAVAILABLE, unavailable_reason)
+    if group_size.size >= group_size.maximum:
+        code = NoScaleUpCode.LIMIT if template_fits else NoScaleUpCode.UNAVAILABLE
+        size_limit = PoolLimit("nodes", str(group_size.maximum), str(group_size.size))
         return no_scale_up_reason(group.name, code, "max node group size reached", size_limit)
-    if not fits:
+    if not template_fits:
         return no_scale_up_reason(
             group.name, NoScaleUpCode.UNKNOWN, "no node to copy; describe one with --node-groups"
         )
@@ -189,11 +214,11 @@ def _skip_reason(
             True,
         )
         for limit in limits
-        if not all(limit.cap_node_count(1, fit.template.node) for fit in fits)
+        if not all(limit.cap_node_count(1, template_fit.template.node) for template_fit in template_fits)
     ]
-    resources = [limit.resource for limit in reached_limits]
-    message = f'exceeded quota: "cluster-wide", resources: {", ".join(resources)}'
-    message = _MAX_NODES_MESSAGE if "nodes" in resources else message
+    limited_resources = [limit.resource for limit in reached_limits]
+    message = f'exceeded quota: "cluster-wide", resources: {", ".join(limited_resources)}'
+    message = _MAX_NODES_MESSAGE if "nodes" in limited_resources else message
     return (
         no_scale_up_reason(group.name, NoScaleUpCode.LIMIT, message, *reached_limits)
         if reached_limits

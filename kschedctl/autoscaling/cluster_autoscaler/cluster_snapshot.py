@@ -31,63 +31,69 @@ _CACHE_AFTER_REPEATS: Final = 4
 class ClusterSnapshot:
     """Adds nodes and pods on trial. It never scores or preempts."""
 
-    def __init__(self, cluster: ClusterState, framework: Framework, launch: NodeLauncher) -> None:
-        self.cluster, self._framework, self._launch = cluster, framework, launch
-        self._cache, self._last_template, self._repeats = EvaluationCache(), -1, 0
+    def __init__(self, cluster: ClusterState, framework: Framework, launch_nodes: NodeLauncher) -> None:
+        self.cluster, self._framework, self._launch_nodes = cluster, framework, launch_nodes
+        self._evaluation_cache, self._last_template, self._template_repeats = EvaluationCache(), -1, 0
         self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
 
     @contextmanager
     def fork(self) -> Iterator[None]:
         """Undo the changes of the block."""
-        mark = self.cluster.mark()
+        undo_mark = self.cluster.mark()
         try:
             yield
         finally:
-            self.cluster.undo_to(mark)
+            self.cluster.undo_to(undo_mark)
 
     def add_nodes(self, templates: Sequence[NewNode]) -> list[str]:
         """Add nodes with their DaemonSet pods, and return their names."""
-        cluster, keys = self.cluster, [(template.pool, template.zone) for template in templates]
-        is_new = any(key not in self._daemon_pods for key in keys)
-        names, pending = self._launch(templates, is_new)
-        for pod in sorted(pending, key=lambda pod: -pod.priority):
+        cluster, pool_zone_keys = self.cluster, [(template.pool, template.zone) for template in templates]
+        has_new_template = any(pool_zone not in self._daemon_pods for pool_zone in pool_zone_keys)
+        node_names, pending_daemon_pods = self._launch_nodes(templates, has_new_template)
+        for pod in sorted(pending_daemon_pods, key=lambda pod: -pod.priority):
             self.place_anywhere(pod)
         # Admitting and filtering DaemonSet pods would dominate an estimate, so later nodes reuse the first one's.
-        for key, name in zip(keys, names, strict=True):
+        for pool_zone, name in zip(pool_zone_keys, node_names, strict=True):
             row = cluster.nodes.row_of[name]
-            if not is_new:
-                for admitted in self._daemon_pods[key]:
-                    cluster.assume(cluster.add_pod(admitted).id, row)
-            elif not any(pod.pod_class.has_own_claims for pod in pending):
-                self._daemon_pods[key] = [pod.pod for pod in pending if cluster.pods.node[pod.id] == row]
-        self._repeats = 0
-        return names
+            if not has_new_template:
+                for daemon_pod in self._daemon_pods[pool_zone]:
+                    cluster.assume(cluster.add_pod(daemon_pod).id, row)
+            elif not any(pod.pod_class.has_own_claims for pod in pending_daemon_pods):
+                self._daemon_pods[pool_zone] = [
+                    pod.pod for pod in pending_daemon_pods if cluster.pods.node[pod.id] == row
+                ]
+        self._template_repeats = 0
+        return node_names
 
     def evaluate(self, pod: PodRecord) -> Evaluation:
         """Run PreFilter and Filter on all nodes."""
-        self._repeats = self._repeats + 1 if pod.pod_class.template == self._last_template else 0
+        self._template_repeats = (
+            self._template_repeats + 1 if pod.pod_class.template == self._last_template else 0
+        )
         self._last_template = pod.pod_class.template
-        if self._repeats >= _CACHE_AFTER_REPEATS and (
-            cached := self._cache.evaluate(self._framework, pod, self.cluster)
+        if self._template_repeats >= _CACHE_AFTER_REPEATS and (
+            cached_evaluation := self._evaluation_cache.evaluate(self._framework, pod, self.cluster)
         ):
-            return cached
+            return cached_evaluation
         return evaluate_filters(self._framework, pod, self.cluster, None)
 
     def feasible_nodes(self, evaluation: Evaluation) -> Mask:
         """Return the nodes that passed and are not cordoned, bool (N,)."""
-        mask = np.zeros(self.cluster.nodes.count, bool)
-        mask[evaluation.search_order] = evaluation.feasible_mask[evaluation.search_order]
-        mask[self.cluster.nodes.unschedulable] = False
-        return mask
+        feasible_mask = np.zeros(self.cluster.nodes.count, bool)
+        feasible_mask[evaluation.search_order] = evaluation.feasible_mask[evaluation.search_order]
+        feasible_mask[self.cluster.nodes.unschedulable] = False
+        return feasible_mask
 
     def filter_statuses(self, pod: PodRecord, nodes: Sequence[str]) -> list[Status | None]:
         """Return the first failing filter's status for each node, or None if the pod fits."""
         evaluation = evaluate_filters(self._framework, pod, self.cluster, None)
-        if (filters := evaluation.filters) is None:
+        if (filter_results := evaluation.filters) is None:
             return [evaluation.phase.status] * len(nodes)
         rows = [self.cluster.nodes.row_of[name] for name in nodes]
         return [
-            filters.row_status(row) if filters.evaluated[row] else evaluation.absent_nodes_status
+            filter_results.row_status(row)
+            if filter_results.evaluated[row]
+            else evaluation.absent_nodes_status
             for row in rows
         ]
 
@@ -111,8 +117,8 @@ class ClusterSnapshot:
         """Return the resources that a node's pods leave free."""
         cluster = self.cluster
         row = cluster.nodes.row_of[node]
-        free = node_allocatable(cluster.nodes.objects[row])
+        free_amounts = node_allocatable(cluster.nodes.objects[row])
         for pod in cluster.usage.pods[row]:
             requests = cluster.pods.records[pod].pod_class.requests
-            free = {name: amount - requests.get(name, 0) for name, amount in free.items()}
-        return free
+            free_amounts = {name: amount - requests.get(name, 0) for name, amount in free_amounts.items()}
+        return free_amounts

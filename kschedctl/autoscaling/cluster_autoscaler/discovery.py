@@ -57,22 +57,27 @@ def discover(autoscaling: AutoscalingSettings, version: Version) -> ClusterAutos
     Raises:
         InputError: `--node-groups` does not fit the cluster.
     """
-    minor = int(version.minor.partition(".")[2])
-    return autoscaling.loaded.cached((ClusterAutoscaler, minor), lambda: _discover(autoscaling, minor))
+    minor_version = int(version.minor.partition(".")[2])
+    return autoscaling.loaded.cached(
+        (ClusterAutoscaler, minor_version), lambda: _discover(autoscaling, minor_version)
+    )
 
 
-def _discover(autoscaling: AutoscalingSettings, minor: int) -> ClusterAutoscaler:
-    objects, file = autoscaler_objects(autoscaling), autoscaling.node_groups or NodeGroupFile()
+def _discover(autoscaling: AutoscalingSettings, minor_version: int) -> ClusterAutoscaler:
+    objects, groups_file = autoscaler_objects(autoscaling), autoscaling.node_groups or NodeGroupFile()
     nodes = [obj for obj in autoscaling.loaded.objects if type(obj) is Node]
     command = next(iter(objects.commands), AutoscalerCommand())
-    version_rules = AutoscalerBehavior.for_minor(command.minor or minor)
-    defaults = _default_flags(version_rules, () if objects.commands else nodes)
-    flags, invalid = defaults.with_flags([*command.flags, *file.flags])
-    groups, membership = _GroupFinder(objects, file, nodes, flags).find()
-    unmodeled = [f"Cluster Autoscaler's --{name} could not be read; assuming its default" for name in invalid]
-    unmodeled += _unmodeled_features(objects, flags, groups, nodes)
-    assumes_flags = not (objects.commands or file.flags)
-    return ClusterAutoscaler(groups, membership, flags, version_rules, tuple(unmodeled), assumes_flags)
+    version_rules = AutoscalerBehavior.for_minor(command.minor or minor_version)
+    default_flags = _default_flags(version_rules, () if objects.commands else nodes)
+    flags, invalid_flag_names = default_flags.with_flags([*command.flags, *groups_file.flags])
+    groups, membership = _GroupFinder(objects, groups_file, nodes, flags).find()
+    unmodeled_notes = [
+        f"Cluster Autoscaler's --{name} could not be read; assuming its default"
+        for name in invalid_flag_names
+    ]
+    unmodeled_notes += _unmodeled_features(objects, flags, groups, nodes)
+    assumes_flags = not (objects.commands or groups_file.flags)
+    return ClusterAutoscaler(groups, membership, flags, version_rules, tuple(unmodeled_notes), assumes_flags)
 
 
 def _default_flags(version_rules: AutoscalerBehavior, managed_nodes: Sequence[Node]) -> AutoscalerFlags:
@@ -91,11 +96,13 @@ def _unmodeled_features(
     groups: Mapping[str, AutoscaledGroup],
     nodes: Sequence[Node],
 ) -> Iterator[str]:
-    names = [name for name in _UNMODELED_FLAGS if getattr(flags, FLAG_FIELDS[name])]
-    names += [f"expander={name}" for name in ("price", "grpc") if name in flags.expander]
+    unmodeled_flags = [flag_name for flag_name in _UNMODELED_FLAGS if getattr(flags, FLAG_FIELDS[flag_name])]
+    unmodeled_flags += [
+        f"expander={flag_name}" for flag_name in ("price", "grpc") if flag_name in flags.expander
+    ]
     if flags.enforce_node_group_min_size and any(g.loaded_size < g.min_size for g in groups.values()):
-        names.append("enforce-node-group-min-size")
-    yield from (f"Cluster Autoscaler's --{name} is not simulated" for name in names)
+        unmodeled_flags.append("enforce-node-group-min-size")
+    yield from (f"Cluster Autoscaler's --{flag_name} is not simulated" for flag_name in unmodeled_flags)
     if len(objects.commands) > 1:
         yield f"the cluster runs {len(objects.commands)} Cluster Autoscalers; using the flags of the first"
     if any(
@@ -110,103 +117,157 @@ class _GroupFinder:
     """Merges `--nodes` flags, the status ConfigMap and `--node-groups`. Later ones take precedence."""
 
     def __init__(
-        self, objects: AutoscalerObjects, file: NodeGroupFile, nodes: Sequence[Node], flags: AutoscalerFlags
+        self,
+        objects: AutoscalerObjects,
+        groups_file: NodeGroupFile,
+        nodes: Sequence[Node],
+        flags: AutoscalerFlags,
     ) -> None:
-        self._objects, self._file, self._nodes, self._flags = objects, file, nodes, flags
-        self._labels = ClusterLabels(nodes)
-        sources = [config_map.kschedctl_status for config_map in objects.config_maps]
-        self._statuses = {
+        self._autoscaler_objects, self._groups_file, self._nodes, self._flags = (
+            objects,
+            groups_file,
+            nodes,
+            flags,
+        )
+        self._cluster_labels = ClusterLabels(nodes)
+        autoscaler_statuses = [config_map.kschedctl_status for config_map in objects.config_maps]
+        self._status_by_group = {
             short_group_name(group.name): group
-            for source in (*objects.commands, *sources)
-            for group in (source.node_groups if source else ())
+            for group_source in (*objects.commands, *autoscaler_statuses)
+            for group in (group_source.node_groups if group_source else ())
         }
-        self._matcher = GroupMatcher(self._statuses)
-        self._entries: dict[str, GroupEntry] = {}
-        for entry in file.groups:
-            name = self._matcher.group_by_name(entry.name) or short_group_name(entry.name)
-            if self._entries.setdefault(name, entry) is not entry:
-                raise file.error(
-                    entry, f"{entry.name} and {self._entries[name].name} are the same node group"
+        self._group_matcher = GroupMatcher(self._status_by_group)
+        self._entry_by_group: dict[str, GroupEntry] = {}
+        for group_entry in groups_file.groups:
+            name = self._group_matcher.group_by_name(group_entry.name) or short_group_name(group_entry.name)
+            if self._entry_by_group.setdefault(name, group_entry) is not group_entry:
+                raise groups_file.error(
+                    group_entry,
+                    f"{group_entry.name} and {self._entry_by_group[name].name} are the same node group",
                 )
 
     def find(self) -> tuple[dict[str, AutoscaledGroup], GroupMembership]:
-        selectors = {name: s for name in self._entries if (s := self._node_selector(name)) is not None}
-        membership = GroupMembership(tuple(sorted({*self._statuses, *self._entries})), selectors)
-        members = membership.nodes_by_group(self._nodes)
+        selectors = {name: s for name in self._entry_by_group if (s := self._node_selector(name)) is not None}
+        membership = GroupMembership(
+            tuple(sorted({*self._status_by_group, *self._entry_by_group})), selectors
+        )
+        nodes_by_group = membership.nodes_by_group(self._nodes)
         # A group in the file replaces the discovered groups whose nodes it takes over.
-        taken_over = {self._matcher.group_for_node(node) for name in selectors for node in members[name]}
-        names = [name for name in members if members[name] or name in self._entries or name not in taken_over]
-        priorities = self._priorities(names)
-        groups = {name: self._build_group(name, members[name], priorities.get(name)) for name in names}
-        return groups, GroupMembership(tuple(names), selectors)
+        taken_over_groups = {
+            self._group_matcher.group_for_node(node) for name in selectors for node in nodes_by_group[name]
+        }
+        group_names = [
+            name
+            for name in nodes_by_group
+            if nodes_by_group[name] or name in self._entry_by_group or name not in taken_over_groups
+        ]
+        priorities = self._priorities(group_names)
+        groups = {
+            name: self._build_group(name, nodes_by_group[name], priorities.get(name)) for name in group_names
+        }
+        return groups, GroupMembership(tuple(group_names), selectors)
 
     def _node_selector(self, name: str) -> Mapping[str, str] | None:
-        if self._entries[name].node_selector is not None or name in self._statuses:
-            return self._entries[name].node_selector
-        keys = (key for key in POOL_LABELS for node in self._nodes if node.metadata.labels.get(key) == name)
-        return next(({key: name} for key in keys), None)
+        if self._entry_by_group[name].node_selector is not None or name in self._status_by_group:
+            return self._entry_by_group[name].node_selector
+        pool_label_keys = (
+            key for key in POOL_LABELS for node in self._nodes if node.metadata.labels.get(key) == name
+        )
+        return next(({key: name} for key in pool_label_keys), None)
 
-    def _priorities(self, names: Sequence[str]) -> dict[str, int]:
+    def _priorities(self, group_names: Sequence[str]) -> dict[str, int]:
         if "priority" not in self._flags.expander:
             return {}
-        ids = {self._statuses[name].name if name in self._statuses else name: name for name in names}
-        rules = [rule for config in self._objects.config_maps for rule in config.kschedctl_priorities or ()]
-        ascending = sorted(resolve_priorities(rules, list(ids)), key=lambda rule: rule.priority)
-        return {ids[group]: rule.priority for rule in ascending for group in rule.groups}
+        name_by_group_id = {
+            self._status_by_group[name].name if name in self._status_by_group else name: name
+            for name in group_names
+        }
+        priority_rules = [
+            rule
+            for config_map in self._autoscaler_objects.config_maps
+            for rule in config_map.kschedctl_priorities or ()
+        ]
+        ascending_rules = sorted(
+            resolve_priorities(priority_rules, list(name_by_group_id)), key=lambda rule: rule.priority
+        )
+        return {name_by_group_id[group]: rule.priority for rule in ascending_rules for group in rule.groups}
 
-    def _build_group(self, name: str, members: Sequence[Node], priority: int | None) -> AutoscaledGroup:
-        entry, status = self._entries.get(name, GroupEntry(name)), self._statuses.get(name, NodeGroupStatus())
-        sample_nodes = [node for node in self._nodes if node.name == entry.like] if entry.like else members
-        templates = group_templates(replace(entry, name=name), sample_nodes, self._flags, self._labels)
+    def _build_group(self, name: str, member_nodes: Sequence[Node], priority: int | None) -> AutoscaledGroup:
+        group_entry, status = (
+            self._entry_by_group.get(name, GroupEntry(name)),
+            self._status_by_group.get(name, NodeGroupStatus()),
+        )
+        sample_nodes = (
+            [node for node in self._nodes if node.name == group_entry.like]
+            if group_entry.like
+            else member_nodes
+        )
+        templates = group_templates(
+            replace(group_entry, name=name), sample_nodes, self._flags, self._cluster_labels
+        )
         self._validate_entry(
-            entry,
-            is_discovered=name in self._statuses,
+            group_entry,
+            is_discovered=name in self._status_by_group,
             has_sample_nodes=bool(sample_nodes),
             has_templates=bool(templates),
         )
-        target = max(status.target or 0, len(members))
-        registered = target if status.registered is None else max(status.registered, len(members))
-        upcoming = max(target - registered - status.long_unregistered, 0)
+        target_size = max(status.target or 0, len(member_nodes))
+        registered_count = (
+            target_size if status.registered is None else max(status.registered, len(member_nodes))
+        )
+        upcoming_count = max(target_size - registered_count - status.long_unregistered, 0)
         return AutoscaledGroup(
             name=name,
-            min_size=status.min_size if entry.min_size is None else entry.min_size,
-            max_size=status.max_size if entry.max_size is None else entry.max_size,
+            min_size=status.min_size if group_entry.min_size is None else group_entry.min_size,
+            max_size=status.max_size if group_entry.max_size is None else group_entry.max_size,
             templates=templates,
-            loaded_size=target - upcoming,
-            instances_without_node=target - upcoming - len(members),
-            upcoming_nodes=upcoming,
+            loaded_size=target_size - upcoming_count,
+            instances_without_node=target_size - upcoming_count - len(member_nodes),
+            upcoming_nodes=upcoming_count,
             unavailable_reason=NOT_READY if status.unhealthy else _BACKOFF if status.backoff else "",
-            priority=priority if entry.priority is None else entry.priority,
+            priority=priority if group_entry.priority is None else group_entry.priority,
             assumptions=tuple(
-                _group_assumptions(name, status, members, () if entry.template.allocatable else sample_nodes)
+                _group_assumptions(
+                    name, status, member_nodes, () if group_entry.template.allocatable else sample_nodes
+                )
             ),
         )
 
     def _validate_entry(
-        self, entry: GroupEntry, *, is_discovered: bool, has_sample_nodes: bool, has_templates: bool
+        self, group_entry: GroupEntry, *, is_discovered: bool, has_sample_nodes: bool, has_templates: bool
     ) -> None:
         groups_hint = (
-            f" The cluster's groups: {format_names(sorted(self._statuses))}." if self._statuses else ""
+            f" The cluster's groups: {format_names(sorted(self._status_by_group))}."
+            if self._status_by_group
+            else ""
         )
-        if entry.like and not has_sample_nodes:
-            raise self._file.error(entry, f"like: node {entry.like!r} not found")
-        if not has_templates and (not is_discovered or entry.template != GroupEntry("").template):
+        if group_entry.like and not has_sample_nodes:
+            raise self._groups_file.error(group_entry, f"like: node {group_entry.like!r} not found")
+        if not has_templates and (not is_discovered or group_entry.template != GroupEntry("").template):
             hint = f"Set nodeSelector, like, or cpu and memory in template.allocatable.{groups_hint}"
-            raise self._file.error(entry, f"node group {entry.name!r} has no node to copy", hint)
-        if entry.max_size is None and not is_discovered:
-            message = f"maxSize is required, because the autoscaler's status does not list {entry.name!r}"
-            raise self._file.error(entry, message, groups_hint.strip() or None)
+            raise self._groups_file.error(
+                group_entry, f"node group {group_entry.name!r} has no node to copy", hint
+            )
+        if group_entry.max_size is None and not is_discovered:
+            message = (
+                f"maxSize is required, because the autoscaler's status does not list {group_entry.name!r}"
+            )
+            raise self._groups_file.error(group_entry, message, groups_hint.strip() or None)
 
 
 def _group_assumptions(
-    name: str, status: NodeGroupStatus, members: Sequence[Node], sample_nodes: Sequence[Node]
+    name: str, status: NodeGroupStatus, member_nodes: Sequence[Node], sample_nodes: Sequence[Node]
 ) -> Iterator[str]:
-    if status.registered not in (None, len(members)):
+    if status.registered not in (None, len(member_nodes)):
         yield (
             f"node group {name} has {plural(status.registered or 0, 'node')} in the autoscaler's status "
-            f"but {len(members)} in the input; its size may be wrong"
+            f"but {len(member_nodes)} in the input; its size may be wrong"
         )
     capacities = [node_capacity(node) for node in sample_nodes]
-    amounts = ([capacity.get(resource, 0) for capacity in capacities] for resource in ("cpu", "memory"))
-    if sample_nodes and any(min(values) < 0.9 * max(values) for values in amounts):
+    amounts_by_resource = (
+        [capacity.get(resource, 0) for capacity in capacities] for resource in ("cpu", "memory")
+    )
+    if sample_nodes and any(
+        min(node_amounts) < 0.9 * max(node_amounts) for node_amounts in amounts_by_resource
+    ):
         yield f"node group {name} has nodes of different sizes; assuming the smallest in each zone"

@@ -28,20 +28,28 @@ def estimate_nodes(
 
     def pod_score(pods: Sequence[PodRecord]) -> float:
         requests = pods[0].pod_class.requests
-        return sum(requests.get(r, 0) / allocatable[r] for r in ("cpu", "memory") if allocatable.get(r))
+        return sum(
+            requests.get(resource, 0) / allocatable[resource]
+            for resource in ("cpu", "memory")
+            if allocatable.get(resource)
+        )
 
     in_batches = not any(HOSTNAME in spread_keys(pods[0]) for pods in pod_groups)
-    packer = _BinPacker(snapshot, template, max_nodes, version_rules, in_batches=in_batches)
+    bin_packer = _BinPacker(snapshot, template, max_nodes, version_rules, in_batches=in_batches)
     with snapshot.fork():
         for pods in sorted(pod_groups, key=pod_score, reverse=True):
-            packer.pack(pods)
-    return list(packer.pods_by_node.values())
+            bin_packer.pack(pods)
+    return list(bin_packer.pods_by_node.values())
 
 
 def spread_keys(pod: PodRecord) -> list[str]:
     """Return the topology keys of a pod's hard spread constraints, to which even empty nodes matter."""
     constraints = pod.pod.spec.topology_spread_constraints
-    return [c.topology_key for c in constraints if c.when_unsatisfiable == "DoNotSchedule"]
+    return [
+        constraint.topology_key
+        for constraint in constraints
+        if constraint.when_unsatisfiable == "DoNotSchedule"
+    ]
 
 
 class _BinPacker:
@@ -66,18 +74,24 @@ class _BinPacker:
         self._is_exhausted = False
 
     def pack(self, pods: Sequence[PodRecord]) -> None:
-        remaining = deque(pods)
-        while remaining and self._opened_count and self._place(remaining[0], slice(self._opened_count)):
-            remaining.popleft()
-        while remaining and not self._is_exhausted and self._place_on_new_node(remaining[0]):
-            remaining.popleft()
+        unplaced_pods = deque(pods)
+        while (
+            unplaced_pods
+            and self._opened_count
+            and self._place_pod(unplaced_pods[0], slice(self._opened_count))
+        ):
+            unplaced_pods.popleft()
+        while unplaced_pods and not self._is_exhausted and self._place_on_new_node(unplaced_pods[0]):
+            unplaced_pods.popleft()
 
     def _place_on_new_node(self, pod: PodRecord) -> bool:
         if self._opened_count:
-            last = self._node_names[self._opened_count - 1]
-            if self._place_on_last(pod) or (self._exceeds_skew(pod, last) and self._place(pod, None)):
+            last_node_name = self._node_names[self._opened_count - 1]
+            if self._place_on_last(pod) or (
+                self._exceeds_skew(pod, last_node_name) and self._place_pod(pod, None)
+            ):
                 return True
-            if last not in self.pods_by_node:
+            if last_node_name not in self.pods_by_node:
                 return False
         if self._opened_count >= self._max_nodes:
             self._is_exhausted = True
@@ -96,21 +110,21 @@ class _BinPacker:
 
     def _open_node(self) -> None:
         if self._opened_count == len(self._node_names):
-            count = (
+            batch_size = (
                 min(self._opened_count // 2 + 2, self._max_nodes - self._opened_count)
                 if self._in_batches
                 else 1
             )
-            self._node_names += self._snapshot.add_nodes([self._template] * count)
+            self._node_names += self._snapshot.add_nodes([self._template] * batch_size)
             self._node_rows = np.array(
                 [self._snapshot.cluster.nodes.row_of[name] for name in self._node_names]
             )
         self._opened_count += 1
 
     def _place_on_last(self, pod: PodRecord) -> bool:
-        return self._place(pod, slice(self._opened_count - 1, self._opened_count), resume=False)
+        return self._place_pod(pod, slice(self._opened_count - 1, self._opened_count), advances_cursor=False)
 
-    def _place(self, pod: PodRecord, new_nodes: slice | None, *, resume: bool = True) -> bool:
+    def _place_pod(self, pod: PodRecord, new_nodes: slice | None, *, advances_cursor: bool = True) -> bool:
         """Search some of the new nodes, or all nodes, circularly from the last match."""
         snapshot, evaluation = self._snapshot, self._snapshot.evaluate(pod)
         rows = snapshot.cluster.nodes.rows if new_nodes is None else self._node_rows[new_nodes]
@@ -118,7 +132,7 @@ class _BinPacker:
         if not len(rows):
             return False
         row = int(rows[np.searchsorted(rows, self._next_row) % len(rows)])
-        if resume:
+        if advances_cursor:
             self._next_row = row + 1
         snapshot.place(pod, row, evaluation)
         self.pods_by_node.setdefault(snapshot.cluster.nodes.names[row], []).append(pod)

@@ -21,35 +21,41 @@ class ExpansionOption(Struct, frozen=True, eq=False):
     nodes: Sequence[Sequence[PodRecord]]
 
 
-def wasted_fraction(option: ExpansionOption) -> float:
+def wasted_fraction(expansion_option: ExpansionOption) -> float:
     """Return the unrequested fraction of the new nodes' cpu, plus that of their memory."""
-    capacity, total = node_capacity(option.template), 0.0
+    capacity, total_waste = node_capacity(expansion_option.template), 0.0
     for resource in ("cpu", "memory"):
-        if available := len(option.nodes) * capacity.get(resource, 0):
-            requested = sum(pod.pod_class.requests.get(resource, 0) for pods in option.nodes for pod in pods)
-            total += (available - requested) / available
-    return total
+        if total_capacity := len(expansion_option.nodes) * capacity.get(resource, 0):
+            total_requested = sum(
+                pod.pod_class.requests.get(resource, 0) for pods in expansion_option.nodes for pod in pods
+            )
+            total_waste += (total_capacity - total_requested) / total_capacity
+    return total_waste
 
 
-def _priority_cost(option: ExpansionOption) -> float:
-    priority = option.group.priority
+def _priority_cost(expansion_option: ExpansionOption) -> float:
+    priority = expansion_option.group.priority
     # Upstream starts its search for the highest priority at -1, so lower ones never match.
     return inf if priority is None or priority < -1 else -priority
 
 
 _COST_BY_EXPANDER: Final[Mapping[str, Callable[[ExpansionOption], float]]] = {
     "least-waste": wasted_fraction,
-    "most-pods": lambda option: -sum(map(len, option.nodes)),
-    "least-nodes": lambda option: len(option.nodes),
+    "most-pods": lambda expansion_option: -sum(map(len, expansion_option.nodes)),
+    "least-nodes": lambda expansion_option: len(expansion_option.nodes),
     "priority": _priority_cost,
 }
 
 
-def best_options(options: Sequence[ExpansionOption], expanders: str) -> list[ExpansionOption]:
+def best_options(expansion_options: Sequence[ExpansionOption], expanders: str) -> list[ExpansionOption]:
     """Return every option that a chain of expanders may choose, the least wasteful first."""
-    for name in expanders.split(","):
-        if name not in _COST_BY_EXPANDER:  # its choice is random, or depends on an outside service
+    for expander_name in expanders.split(","):
+        if expander_name not in _COST_BY_EXPANDER:  # its choice is random, or depends on an outside service
             break
-        costs = list(map(_COST_BY_EXPANDER[name], options))
-        options = [option for option, cost in zip(options, costs, strict=True) if cost == min(costs)]
-    return sorted(options, key=wasted_fraction)
+        option_costs = list(map(_COST_BY_EXPANDER[expander_name], expansion_options))
+        expansion_options = [
+            expansion_option
+            for expansion_option, cost in zip(expansion_options, option_costs, strict=True)
+            if cost == min(option_costs)
+        ]
+    return sorted(expansion_options, key=wasted_fraction)

@@ -24,10 +24,14 @@ class ClusterLimit(Struct, frozen=True):
         """Return how much of the resource a node counts for."""
         return 1 if self.resource == "nodes" else node_capacity(node).get(self.resource, 0)
 
-    def cap_node_count(self, count: int, template: Node) -> int:
+    def cap_node_count(self, node_count: int, template: Node) -> int:
         """Reduce a number of new nodes to what the limit allows."""
-        amount = self.node_amount(template)
-        return min(count, max(self.maximum - self.used, 0) // amount) if amount > 0 else count
+        amount_per_node = self.node_amount(template)
+        return (
+            min(node_count, max(self.maximum - self.used, 0) // amount_per_node)
+            if amount_per_node > 0
+            else node_count
+        )
 
 
 def cluster_limits(flags: AutoscalerFlags, nodes: Sequence[Node]) -> list[ClusterLimit]:
@@ -35,19 +39,21 @@ def cluster_limits(flags: AutoscalerFlags, nodes: Sequence[Node]) -> list[Cluste
     capacities, limits = [node_capacity(node) for node in nodes], []
     if flags.max_nodes_total > 0:
         limits.append(ClusterLimit("--max-nodes-total", "nodes", 0, flags.max_nodes_total, len(nodes)))
-    for flag, resource, bounds, unit in (
+    for flag, resource, bounds_text, unit_size in (
         ("--cores-total", "cpu", flags.cores_total, 1000),
         ("--memory-total", "memory", flags.memory_total, 2**30),
     ):
-        minimum, maximum = (int(bound) * unit for bound in bounds.split(":"))
+        minimum, maximum = (int(bound) * unit_size for bound in bounds_text.split(":"))
         limits.append(
-            ClusterLimit(flag, resource, minimum, maximum, sum(c.get(resource, 0) for c in capacities))
+            ClusterLimit(
+                flag, resource, minimum, maximum, sum(capacity.get(resource, 0) for capacity in capacities)
+            )
         )
     return limits
 
 
 def too_many_unready(flags: AutoscalerFlags, nodes: Sequence[Node]) -> int:
     """Return the number of unready nodes if they make the cluster or a group unhealthy, and otherwise 0."""
-    unready = sum(map(is_unready, nodes))
-    tolerated = max(flags.ok_total_unready_count, flags.max_total_unready_percentage * len(nodes) / 100)
-    return unready if unready > tolerated else 0
+    unready_count = sum(map(is_unready, nodes))
+    max_unready = max(flags.ok_total_unready_count, flags.max_total_unready_percentage * len(nodes) / 100)
+    return unready_count if unready_count > max_unready else 0

@@ -64,19 +64,19 @@ class GroupMembership(Struct, frozen=True, dict=True):
 
     def group_for_node(self, node: Node) -> str | None:
         """Return the name of a node's group, if any."""
-        if (annotated := node.metadata.annotations.get(NODE_GROUP_ANNOTATION)) in self.selectors:
-            return annotated
+        if (annotated_group := node.metadata.annotations.get(NODE_GROUP_ANNOTATION)) in self.selectors:
+            return annotated_group
         labels = node.metadata.labels.items()
-        selected = (name for name, selector in self.selectors.items() if selector.items() <= labels)
-        return next(selected, None) or self._matcher.group_for_node(node)
+        selecting_groups = (name for name, selector in self.selectors.items() if selector.items() <= labels)
+        return next(selecting_groups, None) or self._matcher.group_for_node(node)
 
     def nodes_by_group(self, nodes: Iterable[Node]) -> dict[str, list[Node]]:
         """Return the nodes of each group."""
-        members: dict[str, list[Node]] = {name: [] for name in self.names}
+        members_by_group: dict[str, list[Node]] = {name: [] for name in self.names}
         for node in nodes:
             if (group := self.group_for_node(node)) is not None:
-                members[group].append(node)
-        return members
+                members_by_group[group].append(node)
+        return members_by_group
 
 
 class ClusterAutoscaler(Struct, frozen=True):

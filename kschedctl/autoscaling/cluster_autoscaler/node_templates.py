@@ -48,67 +48,80 @@ _MAX_NAME_LENGTH: Final = 50
 
 
 def group_templates(
-    entry: GroupEntry, sample_nodes: Sequence[Node], flags: AutoscalerFlags, labels: ClusterLabels
+    group_entry: GroupEntry, sample_nodes: Sequence[Node], flags: AutoscalerFlags, labels: ClusterLabels
 ) -> tuple[NewNode, ...]:
     """Return a new node for each zone of a group, or none if there are no `sample_nodes` to copy and no resources."""
-    if not sample_nodes and not {"cpu", "memory"} <= {*entry.template.allocatable, *entry.template.capacity}:
+    if not sample_nodes and not {"cpu", "memory"} <= {
+        *group_entry.template.allocatable,
+        *group_entry.template.capacity,
+    }:
         return ()
-    by_zone: dict[str, Node] = {}
+    sample_by_zone: dict[str, Node] = {}
     for node in sorted(
         [n for n in sample_nodes if not is_unready(n)] or sample_nodes or [_DEFAULT_NODE],
         key=_sample_sort_key,
     ):
-        by_zone.setdefault(node_zone(node), node)
-    templates = {}
-    for zone in entry.zones or sorted(by_zone):
-        sample = by_zone.get(zone) or next(iter(by_zone.values()))
+        sample_by_zone.setdefault(node_zone(node), node)
+    template_by_zone = {}
+    for zone in group_entry.zones or sorted(sample_by_zone):
+        sample_node = sample_by_zone.get(zone) or next(iter(sample_by_zone.values()))
         zone_labels = (
-            sample.metadata.labels if zone in by_zone else labels.labels_in_zone(sample.metadata.labels, zone)
+            sample_node.metadata.labels
+            if zone in sample_by_zone
+            else labels.labels_in_zone(sample_node.metadata.labels, zone)
         )
-        node = _new_node(entry, sample, zone_labels | entry.template.labels, flags)
+        node = _new_node(group_entry, sample_node, zone_labels | group_entry.template.labels, flags)
         label_items = node.metadata.labels.items()
-        templates[node_zone(node)] = NewNode(
+        template_by_zone[node_zone(node)] = NewNode(
             autoscaler=AutoscalerName.CLUSTER_AUTOSCALER,
-            pool=entry.name,
+            pool=group_entry.name,
             node=node,
             pods=(),
             instance_type=node.metadata.labels.get("node.kubernetes.io/instance-type", ""),
             zone=node_zone(node),
             capacity_type=next((name for label, name in _CAPACITY_TYPES.items() if label in label_items), ""),
-            price=entry.price_per_hour,
-            like_node=sample.name,
+            price=group_entry.price_per_hour,
+            like_node=sample_node.name,
         )
-    return tuple(templates.values())
+    return tuple(template_by_zone.values())
 
 
 def _sample_sort_key(node: Node) -> tuple[int, int, int, int, int, str]:
     """Upstream copies an arbitrary member. Prefer a small one without manually added taints or labels."""
     allocatable, spec = node_allocatable(node), node.spec
-    size = allocatable.get("cpu", 0), round(allocatable.get("memory", 0) / 2**30)
-    return spec.unschedulable, len(spec.taints), *size, len(node.metadata.labels), node.name
+    cpu_and_memory = allocatable.get("cpu", 0), round(allocatable.get("memory", 0) / 2**30)
+    return spec.unschedulable, len(spec.taints), *cpu_and_memory, len(node.metadata.labels), node.name
 
 
-def _new_node(entry: GroupEntry, sample: Node, labels: dict[str, str], flags: AutoscalerFlags) -> Node:
-    pool = next((labels[key] for key in POOL_LABELS if key in labels and not entry.like), entry.name)
+def _new_node(
+    group_entry: GroupEntry, sample_node: Node, labels: dict[str, str], flags: AutoscalerFlags
+) -> Node:
+    pool = next(
+        (labels[key] for key in POOL_LABELS if key in labels and not group_entry.like), group_entry.name
+    )
     name = re.sub("[^a-z0-9]+", "-", pool.rpartition("/")[2].lower())[:_MAX_NAME_LENGTH].strip("-") or "node"
-    taints = sample.spec.taints if entry.template.taints is None else entry.template.taints
+    taints = sample_node.spec.taints if group_entry.template.taints is None else group_entry.template.taints
     return Node(
         api_version="v1",
         kind="Node",
         metadata=ObjectMeta(
-            name=name, labels=labels | {HOSTNAME: name}, annotations={NODE_GROUP_ANNOTATION: entry.name}
+            name=name, labels=labels | {HOSTNAME: name}, annotations={NODE_GROUP_ANNOTATION: group_entry.name}
         ),
         spec=NodeSpec(taints=tuple(taint for taint in taints if not _is_transient(taint, flags))),
-        status=_template_status(sample.status, entry.template),
+        status=_template_status(sample_node.status, group_entry.template),
     )
 
 
-def _template_status(sample: NodeStatus, template: GroupTemplate) -> NodeStatus:
-    allocatable = (sample.allocatable or sample.capacity) | template.capacity | template.allocatable
-    capacity = sample.allocatable | sample.capacity | template.allocatable | template.capacity
-    return replace(sample, allocatable=allocatable, capacity=capacity, images=(), conditions=())
+def _template_status(sample_status: NodeStatus, template: GroupTemplate) -> NodeStatus:
+    allocatable = (
+        (sample_status.allocatable or sample_status.capacity) | template.capacity | template.allocatable
+    )
+    capacity = sample_status.allocatable | sample_status.capacity | template.allocatable | template.capacity
+    return replace(sample_status, allocatable=allocatable, capacity=capacity, images=(), conditions=())
 
 
 def _is_transient(taint: Taint, flags: AutoscalerFlags) -> bool:
-    keys = _TRANSIENT_TAINTS + flags.startup_taint + flags.status_taint + flags.ignore_taint
-    return taint.key in keys or taint.key.startswith(_TRANSIENT_PREFIXES + flags.startup_taint_prefix)
+    transient_keys = _TRANSIENT_TAINTS + flags.startup_taint + flags.status_taint + flags.ignore_taint
+    return taint.key in transient_keys or taint.key.startswith(
+        _TRANSIENT_PREFIXES + flags.startup_taint_prefix
+    )

@@ -36,9 +36,9 @@ def remove_expendable_pods(snapshot: ClusterSnapshot, flags: AutoscalerFlags) ->
     """Free the resources of the running pods that are expendable."""
     pods = snapshot.cluster.pods
     is_below_cutoff = pods.classes.priority[pods.pod_class] < flags.expendable_pods_priority_cutoff
-    for index in np.flatnonzero(is_below_cutoff & (pods.node >= 0)).tolist():
-        if is_expendable(pods.records[index].pod, flags):
-            snapshot.cluster.remove(index)
+    for pod_id in np.flatnonzero(is_below_cutoff & (pods.node >= 0)).tolist():
+        if is_expendable(pods.records[pod_id].pod, flags):
+            snapshot.cluster.remove(pod_id)
 
 
 def select_unschedulable_pods(
@@ -46,19 +46,21 @@ def select_unschedulable_pods(
 ) -> PodSelection:
     """Put the pods that fit existing nodes into the trial, highest priority first, and group the others."""
     remove_expendable_pods(snapshot, flags)
-    classes: dict[tuple[int, int], list[PodRecord]] = {}
-    ignored, allowed_schedulers = [], flags.allowed_scheduler_names
+    pods_by_class: dict[tuple[int, int], list[PodRecord]] = {}
+    ignored_pods, allowed_schedulers = [], flags.allowed_scheduler_names
     for pod in sorted(pods, key=lambda pod: -pod.priority):
-        key = pod.pod_class.index, pod.id if pod.pod_class.has_own_claims else -1
+        class_key = pod.pod_class.index, pod.id if pod.pod_class.has_own_claims else -1
         if is_expendable(pod.pod, flags):
-            cutoff = flags.expendable_pods_priority_cutoff
-            ignored.append(
-                (pod, f"priority {pod.priority} is below --expendable-pods-priority-cutoff={cutoff}")
+            priority_cutoff = flags.expendable_pods_priority_cutoff
+            ignored_pods.append(
+                (pod, f"priority {pod.priority} is below --expendable-pods-priority-cutoff={priority_cutoff}")
             )
         elif allowed_schedulers and pod.pod.spec.scheduler_name not in allowed_schedulers:
-            ignored.append((pod, "its scheduler is not in --allowed-scheduler-names"))
-        elif snapshot.cluster.pods.node[pod.id] >= 0 or (key not in classes and snapshot.place_anywhere(pod)):
-            ignored.append((pod, _FITS_EXISTING_MESSAGE))
+            ignored_pods.append((pod, "its scheduler is not in --allowed-scheduler-names"))
+        elif snapshot.cluster.pods.node[pod.id] >= 0 or (
+            class_key not in pods_by_class and snapshot.place_anywhere(pod)
+        ):
+            ignored_pods.append((pod, _FITS_EXISTING_MESSAGE))
         else:
-            classes.setdefault(key, []).append(pod)
-    return PodSelection(list(classes.values()), ignored)
+            pods_by_class.setdefault(class_key, []).append(pod)
+    return PodSelection(list(pods_by_class.values()), ignored_pods)

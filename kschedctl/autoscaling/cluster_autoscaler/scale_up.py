@@ -36,28 +36,30 @@ def run_scale_up(
 ) -> ScaleUp:
     """Return the nodes that one round adds for unschedulable pods or, if it adds none, the reasons."""
     with snapshot.fork():
-        selection = select_unschedulable_pods(snapshot, pods, autoscaler.flags)
-        result = ScaleUp()
+        pod_selection = select_unschedulable_pods(snapshot, pods, autoscaler.flags)
+        scale_up = ScaleUp()
         if reason := _inactive_reason(autoscaler, snapshot):
-            result.reasons = {_pod_key(pod): (reason,) for pod in pods}
-        elif selection.equivalence_groups:
-            result = ScaleUpRound(autoscaler, settings, snapshot, selection.equivalence_groups).run()
-    for pod, message in selection.ignored:
-        result.reasons[_pod_key(pod)] = (no_scale_up_reason("", NoScaleUpCode.IGNORED, message),)
-    result.unmodeled += autoscaler.unmodeled
+            scale_up.reasons = {_pod_key(pod): (reason,) for pod in pods}
+        elif pod_selection.equivalence_groups:
+            scale_up = ScaleUpRound(autoscaler, settings, snapshot, pod_selection.equivalence_groups).run()
+    for pod, message in pod_selection.ignored:
+        scale_up.reasons[_pod_key(pod)] = (no_scale_up_reason("", NoScaleUpCode.IGNORED, message),)
+    scale_up.unmodeled += autoscaler.unmodeled
     if not autoscaler.flags.enable_dynamic_resource_allocation and any(
         p.pod.spec.resource_claims for p in pods
     ):
-        result.unmodeled.append(
+        scale_up.unmodeled.append(
             "assuming that Cluster Autoscaler handles ResourceClaims; it needs --enable-dynamic-resource-allocation"
         )
-    return result
+    return scale_up
 
 
 def _inactive_reason(autoscaler: ClusterAutoscaler, snapshot: ClusterSnapshot) -> NoScaleUpReason | None:
     nodes = snapshot.cluster.nodes_by_addition()
-    if unready := too_many_unready(autoscaler.flags, nodes):
-        message = f"stops while {unready} of {len(nodes)} nodes are unready (--max-total-unready-percentage)"
+    if unready_count := too_many_unready(autoscaler.flags, nodes):
+        message = (
+            f"stops while {unready_count} of {len(nodes)} nodes are unready (--max-total-unready-percentage)"
+        )
         return no_scale_up_reason("", NoScaleUpCode.UNAVAILABLE, message)
     if not autoscaler.groups:
         message = "node groups are unknown; add the cluster-autoscaler-status ConfigMap or use --node-groups"
@@ -77,13 +79,13 @@ class ScaleUpRound:
         autoscaler: ClusterAutoscaler,
         settings: AutoscalingSettings,
         snapshot: ClusterSnapshot,
-        classes: Sequence[Sequence[PodRecord]],
+        pod_groups: Sequence[Sequence[PodRecord]],
     ) -> None:
         self._flags, self._version_rules = autoscaler.flags, autoscaler.version_rules
-        self._snapshot, self._equivalence_groups = snapshot, classes
+        self._snapshot, self._equivalence_groups = snapshot, pod_groups
         self._limits = cluster_limits(self._flags, snapshot.cluster.nodes_by_addition())
         self._candidates = group_candidates(
-            autoscaler, settings, snapshot, [pods[0] for pods in classes], self._limits
+            autoscaler, settings, snapshot, [pods[0] for pods in pod_groups], self._limits
         )
         self._usable_candidates = {
             c.group.name: c
@@ -95,60 +97,68 @@ class ScaleUpRound:
         """Choose a group and return its new nodes."""
         options = self.expansion_options()
         if not options:
-            result = ScaleUp()
+            scale_up = ScaleUp()
             for index, pods in enumerate(self._equivalence_groups):
-                result.reasons |= dict.fromkeys(
+                scale_up.reasons |= dict.fromkeys(
                     map(_pod_key, pods), no_scale_up_reasons(self._candidates, index)
                 )
-            return result
+            return scale_up
         tied_options = best_options(options, self._flags.expander)
         nodes = self.new_nodes(tied_options[0])
-        result = ScaleUp(nodes, unmodeled=list(self._assumptions(nodes)))
-        chosen = self._usable_candidates[tied_options[0].group.name]
-        if chosen.upcoming_nodes:
-            count = plural(chosen.group.upcoming_nodes, "node")
-            result.notes.append(f"node group {chosen.group.name} had already requested {count}")
+        scale_up = ScaleUp(nodes, unmodeled=list(self._assumptions(nodes)))
+        chosen_candidate = self._usable_candidates[tied_options[0].group.name]
+        if chosen_candidate.upcoming_nodes:
+            node_count_text = plural(chosen_candidate.group.upcoming_nodes, "node")
+            scale_up.notes.append(
+                f"node group {chosen_candidate.group.name} had already requested {node_count_text}"
+            )
         competing_options = [
-            o
-            for o in tied_options
-            if self._usable_candidates[o.group.name].best_fit.schedulable_classes
-            & chosen.best_fit.schedulable_classes
+            tied_option
+            for tied_option in tied_options
+            if self._usable_candidates[tied_option.group.name].best_fit.schedulable_classes
+            & chosen_candidate.best_fit.schedulable_classes
         ]
-        if not {o.group for o in competing_options} <= {c.group for c in self._similar_groups(chosen)}:
-            names = join_with_or(sorted(option.group.name for option in competing_options))
-            text = f"Cluster Autoscaler may choose {names}; assuming the least wasteful"
-            (result.unmodeled if self._choice_matters(competing_options) else result.notes).append(text)
-        return result
+        if not {tied_option.group for tied_option in competing_options} <= {
+            c.group for c in self._similar_groups(chosen_candidate)
+        }:
+            group_names_text = join_with_or(sorted(option.group.name for option in competing_options))
+            choice_note = f"Cluster Autoscaler may choose {group_names_text}; assuming the least wasteful"
+            (scale_up.unmodeled if self._choice_matters(competing_options) else scale_up.notes).append(
+                choice_note
+            )
+        return scale_up
 
     def expansion_options(self) -> list[ExpansionOption]:
         """Estimate each group that can help. Nodes that were already requested are used before any others."""
-        options, usable = [], list(self._usable_candidates.values())
-        for candidate in [c for c in usable if c.upcoming_nodes][:1] or usable:
+        options, usable_candidates = [], list(self._usable_candidates.values())
+        for candidate in [c for c in usable_candidates if c.upcoming_nodes][:1] or usable_candidates:
             template = candidate.best_fit.template
-            classes = [
+            pod_groups = [
                 self._equivalence_groups[index] for index in sorted(candidate.best_fit.schedulable_classes)
             ]
             if nodes := estimate_nodes(
-                self._snapshot, template, classes, self._max_nodes(candidate), self._version_rules
+                self._snapshot, template, pod_groups, self._max_nodes(candidate), self._version_rules
             ):
                 options.append(ExpansionOption(candidate.group, template.node, nodes))
         return options
 
     def new_nodes(self, option: ExpansionOption) -> list[NewNode]:
         """Cap an option at the cluster's limits, and spread it over similar groups and their zones."""
-        groups = self._similar_groups(self._usable_candidates[option.group.name])
-        count = min(limit.cap_node_count(len(option.nodes), option.template) for limit in self._limits)
-        zones, nodes = [Counter(group.nodes_per_zone) for group in groups], []
-        for pods, index in zip(option.nodes, balance_scale_up(count, [g.size for g in groups]), strict=False):
-            templates = {
+        similar_groups = self._similar_groups(self._usable_candidates[option.group.name])
+        node_count = min(limit.cap_node_count(len(option.nodes), option.template) for limit in self._limits)
+        zone_counts, nodes = [Counter(group.nodes_per_zone) for group in similar_groups], []
+        for pods, group_index in zip(
+            option.nodes, balance_scale_up(node_count, [g.size for g in similar_groups]), strict=False
+        ):
+            template_by_zone = {
                 fit.template.zone: fit.template
-                for fit in groups[index].zone_fits
-                if fit.schedulable_classes >= groups[0].best_fit.schedulable_classes
+                for fit in similar_groups[group_index].zone_fits
+                if fit.schedulable_classes >= similar_groups[0].best_fit.schedulable_classes
             }
             # The cloud provider keeps the zones of a group even.
-            zone = min(templates, key=zones[index].__getitem__)
-            zones[index][zone] += 1
-            nodes.append(replace(templates[zone], pods=tuple(map(_pod_key, pods))))
+            zone = min(template_by_zone, key=zone_counts[group_index].__getitem__)
+            zone_counts[group_index][zone] += 1
+            nodes.append(replace(template_by_zone[zone], pods=tuple(map(_pod_key, pods))))
         return nodes
 
     def _similar_groups(self, candidate: GroupCandidate) -> list[GroupCandidate]:
@@ -156,58 +166,65 @@ class ScaleUpRound:
         if not self._flags.balance_similar_node_groups or candidate.upcoming_nodes:
             return [candidate]
         return [candidate] + [
-            other
-            for other in self._usable_candidates.values()
-            if other is not candidate
-            and other.best_fit.schedulable_classes >= candidate.best_fit.schedulable_classes
-            and are_nodes_similar(candidate.best_fit.node_info, other.best_fit.node_info, self._flags)
+            other_candidate
+            for other_candidate in self._usable_candidates.values()
+            if other_candidate is not candidate
+            and other_candidate.best_fit.schedulable_classes >= candidate.best_fit.schedulable_classes
+            and are_nodes_similar(
+                candidate.best_fit.node_info, other_candidate.best_fit.node_info, self._flags
+            )
         ]
 
     def _max_nodes(self, candidate: GroupCandidate) -> int:
-        bounds = (
+        node_count_bounds = (
             headroom(group.size for group in self._similar_groups(candidate)),
             self._flags.max_nodes_per_scaleup,
             self._flags.max_nodes_total - self._snapshot.cluster.present.count,
             candidate.upcoming_nodes,
         )
-        return min(bound for bound in bounds if bound > 0)
+        return min(bound for bound in node_count_bounds if bound > 0)
 
-    def _choice_matters(self, tied: Sequence[ExpansionOption]) -> bool:
+    def _choice_matters(self, tied_options: Sequence[ExpansionOption]) -> bool:
         """Return whether one choice could use up capacity that other pods depend on."""
         if any(
-            limit.cap_node_count(len(o.nodes) + 1, o.template) <= len(o.nodes)
-            for o in tied
+            limit.cap_node_count(len(tied_option.nodes) + 1, tied_option.template) <= len(tied_option.nodes)
+            for tied_option in tied_options
             for limit in self._limits
         ):
             return True
-        candidates = [self._usable_candidates[option.group.name] for option in tied]
+        candidates = [self._usable_candidates[option.group.name] for option in tied_options]
         return any(
-            a.best_fit.schedulable_classes != b.best_fit.schedulable_classes
-            for a, b in combinations(candidates, 2)
-        ) and any(len(option.nodes) >= self._max_nodes(c) for option, c in zip(tied, candidates, strict=True))
+            first_candidate.best_fit.schedulable_classes != second_candidate.best_fit.schedulable_classes
+            for first_candidate, second_candidate in combinations(candidates, 2)
+        ) and any(
+            len(option.nodes) >= self._max_nodes(c)
+            for option, c in zip(tied_options, candidates, strict=True)
+        )
 
     def _assumptions(self, nodes: Sequence[NewNode]) -> Iterator[str]:
-        added = Counter(new_node.pool for new_node in nodes)
-        for name in added:
-            candidate = self._usable_candidates[name]
+        added_by_group = Counter(new_node.pool for new_node in nodes)
+        for group_name in added_by_group:
+            candidate = self._usable_candidates[group_name]
             yield from candidate.group.assumptions
             if pool := _gke_pool(candidate):
-                yield from self._gke_total_limit_caveats(pool, added)
+                yield from self._gke_total_limit_caveats(pool, added_by_group)
             elif any(
                 fit.schedulable_classes != candidate.best_fit.schedulable_classes
                 for fit in candidate.zone_fits
             ):
                 yield (
-                    f"node group {name} spans zones, but some pods fit only certain zones; "
+                    f"node group {group_name} spans zones, but some pods fit only certain zones; "
                     "Cluster Autoscaler cannot choose the zone, so they may stay pending"
                 )
 
-    def _gke_total_limit_caveats(self, pool: str, added: Counter[str]) -> Iterator[str]:
+    def _gke_total_limit_caveats(self, pool: str, added_by_group: Counter[str]) -> Iterator[str]:
         """Under a total limit, each zone of a GKE pool shows the headroom of the whole pool."""
-        zones = [candidate for candidate in self._candidates if _gke_pool(candidate) == pool]
-        headrooms = {c.group.max_size - c.group.loaded_size for c in zones}
-        growth = sum(c.size.size + added[c.group.name] - c.group.loaded_size for c in zones)
-        if len(zones) > 1 and len(headrooms) == 1 and growth > min(headrooms):
+        zonal_candidates = [candidate for candidate in self._candidates if _gke_pool(candidate) == pool]
+        headrooms = {c.group.max_size - c.group.loaded_size for c in zonal_candidates}
+        pool_growth = sum(
+            c.size.size + added_by_group[c.group.name] - c.group.loaded_size for c in zonal_candidates
+        )
+        if len(zonal_candidates) > 1 and len(headrooms) == 1 and pool_growth > min(headrooms):
             yield (
                 f"assuming that the maximum of GKE node pool {pool} applies per zone; "
                 f"a total limit would allow only {plural(min(headrooms), 'more node')}"

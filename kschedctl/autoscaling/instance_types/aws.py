@@ -70,7 +70,7 @@ class AwsNodeClass(Struct, frozen=True):
 
 
 def aws_instance_type(
-    info: Ec2InstanceType, node_class: AwsNodeClass, memory: Quantity | None = None
+    ec2_type: Ec2InstanceType, node_class: AwsNodeClass, memory: Quantity | None = None
 ) -> InstanceType:
     """Return an instance type, offered without a price in every zone of the node class.
 
@@ -80,94 +80,96 @@ def aws_instance_type(
         InputError: A kubelet setting is neither a quantity nor a percentage.
     """
     labels = {
-        ARCH: info.arch,
+        ARCH: ec2_type.arch,
         OS: "windows" if node_class.is_windows else "linux",
-    } | aws_labels.labels_from_ec2_type(info)
-    if build := _WINDOWS_BUILDS.get(node_class.ami_family.lower()):
-        labels["node.kubernetes.io/windows-build"] = build
-    capacity = _capacity(info, node_class)
+    } | aws_labels.labels_from_ec2_type(ec2_type)
+    if windows_build := _WINDOWS_BUILDS.get(node_class.ami_family.lower()):
+        labels["node.kubernetes.io/windows-build"] = windows_build
+    capacity = _capacity(ec2_type, node_class)
     if memory is not None:
         capacity["memory"] = str(memory)
     try:
-        overhead = _overhead(info, node_class, capacity)
+        overhead = _overhead(ec2_type, node_class, capacity)
     except (ValueError, OverflowError) as error:
         raise InputError(
             f"invalid amount in spec.kubelet of an EC2NodeClass: {error}",
             hint="Use quantities or percentages. CEL expressions are not supported.",
         ) from error
     return InstanceType(
-        name=info.instance_type,
+        name=ec2_type.instance_type,
         labels=labels,
         requirements=(_TENANCY, *aws_labels.absent_label_requirements(labels)),
         capacity=capacity,
         overhead=overhead,
-        volume_limits=_volume_limits(info, node_class),
+        volume_limits=_volume_limits(ec2_type, node_class),
         offerings=tuple(
             Offering(zone, capacity_type)
             for zone in node_class.zones or ("",)
             for capacity_type in (ON_DEMAND, SPOT)
-            if capacity_type in info.supported_usage_classes
+            if capacity_type in ec2_type.supported_usage_classes
         ),
     )
 
 
-def _capacity(info: Ec2InstanceType, node_class: AwsNodeClass) -> ResourceList:
+def _capacity(ec2_type: Ec2InstanceType, node_class: AwsNodeClass) -> ResourceList:
     # The provider subtracts 64 MiB that Graviton instances reserve.
-    mib = info.memory_info.mib - (64 if info.arch == "arm64" else 0)
-    storage = node_class.root_volume_size or ("50Gi" if node_class.is_windows else "20Gi")
-    if node_class.raid0 and info.instance_storage_info.gb:
-        storage = f"{info.instance_storage_info.gb}G"
-    devices = Counter({"vpc.amazonaws.com/efa": info.network_info.efa_info.maximum_efa_interfaces})
-    for gpu in info.gpu_info.gpus:
+    memory_mib = ec2_type.memory_info.mib - (64 if ec2_type.arch == "arm64" else 0)
+    storage_size = node_class.root_volume_size or ("50Gi" if node_class.is_windows else "20Gi")
+    if node_class.raid0 and ec2_type.instance_storage_info.gb:
+        storage_size = f"{ec2_type.instance_storage_info.gb}G"
+    device_counts = Counter({"vpc.amazonaws.com/efa": ec2_type.network_info.efa_info.maximum_efa_interfaces})
+    for gpu in ec2_type.gpu_info.gpus:
         if gpu.manufacturer in _GPU_RESOURCES:
-            devices[_GPU_RESOURCES[gpu.manufacturer]] += gpu.count
-    for device in info.neuron_info.neuron_devices:
-        devices["aws.amazon.com/neuron"] += device.count
-        devices["aws.amazon.com/neuroncore"] += device.count * device.core_info.count
+            device_counts[_GPU_RESOURCES[gpu.manufacturer]] += gpu.count
+    for device in ec2_type.neuron_info.neuron_devices:
+        device_counts["aws.amazon.com/neuron"] += device.count
+        device_counts["aws.amazon.com/neuroncore"] += device.count * device.core_info.count
     return {
-        "cpu": str(info.v_cpu_info.default_v_cpus),
-        "memory": f"{mib - ceil(mib * _VM_MEMORY_OVERHEAD)}Mi",
-        "pods": str(_max_pods(info, node_class)),
-        _STORAGE: storage,
-        **{name: str(count) for name, count in devices.items() if count},
+        "cpu": str(ec2_type.v_cpu_info.default_v_cpus),
+        "memory": f"{memory_mib - ceil(memory_mib * _VM_MEMORY_OVERHEAD)}Mi",
+        "pods": str(_max_pods(ec2_type, node_class)),
+        _STORAGE: storage_size,
+        **{name: str(device_count) for name, device_count in device_counts.items() if device_count},
     }
 
 
-def _volume_limits(info: Ec2InstanceType, node_class: AwsNodeClass) -> dict[str, int]:
+def _volume_limits(ec2_type: Ec2InstanceType, node_class: AwsNodeClass) -> dict[str, int]:
     """Estimate the EBS attachments that remain for pods. Output of older AWS CLIs has no maximum."""
-    if not (maximum := info.ebs_info.maximum_ebs_attachments):
+    if not (max_attachments := ec2_type.ebs_info.maximum_ebs_attachments):
         return {}
-    disks = max(node_class.block_devices, 2 if node_class.is_bottlerocket else 1)
-    spare_interfaces = int(info.ebs_info.attachment_limit_type == "shared")  # the VPC CNI keeps one attached
-    return {"ebs.csi.aws.com": max(maximum - disks - spare_interfaces, 0)}
+    disk_count = max(node_class.block_devices, 2 if node_class.is_bottlerocket else 1)
+    spare_interfaces = int(
+        ec2_type.ebs_info.attachment_limit_type == "shared"
+    )  # the VPC CNI keeps one attached
+    return {"ebs.csi.aws.com": max(max_attachments - disk_count - spare_interfaces, 0)}
 
 
-def _eni_limit(info: Ec2InstanceType) -> int:
-    return info.network_info.interfaces * (info.network_info.ipv4_addresses_per_interface - 1) + 2
+def _eni_limit(ec2_type: Ec2InstanceType) -> int:
+    return ec2_type.network_info.interfaces * (ec2_type.network_info.ipv4_addresses_per_interface - 1) + 2
 
 
-def _max_pods(info: Ec2InstanceType, node_class: AwsNodeClass) -> int:
-    pods = node_class.max_pods
-    if pods is None:
-        pods = 110 if node_class.is_windows else _eni_limit(info)
+def _max_pods(ec2_type: Ec2InstanceType, node_class: AwsNodeClass) -> int:
+    pod_limit = node_class.max_pods
+    if pod_limit is None:
+        pod_limit = 110 if node_class.is_windows else _eni_limit(ec2_type)
     if node_class.pods_per_core and not node_class.is_bottlerocket:
-        return min(pods, node_class.pods_per_core * info.v_cpu_info.default_v_cpus)
-    return pods
+        return min(pod_limit, node_class.pods_per_core * ec2_type.v_cpu_info.default_v_cpus)
+    return pod_limit
 
 
-def _overhead(info: Ec2InstanceType, node_class: AwsNodeClass, capacity: ResourceList) -> ResourceList:
-    cpus = info.v_cpu_info.default_v_cpus
-    pods = (
-        _max_pods(info, node_class)
+def _overhead(ec2_type: Ec2InstanceType, node_class: AwsNodeClass, capacity: ResourceList) -> ResourceList:
+    vcpu_count = ec2_type.v_cpu_info.default_v_cpus
+    pod_limit = (
+        _max_pods(ec2_type, node_class)
         if node_class.is_windows or node_class.is_bottlerocket
-        else _eni_limit(info)
+        else _eni_limit(ec2_type)
     )
     kube_reserved: ResourceList = {
-        "cpu": f"{sum((60, 10, 5, 5)[:cpus]) + max(cpus - 4, 0) * 5 // 2}m",
-        "memory": f"{255 + 11 * pods}Mi",
+        "cpu": f"{sum((60, 10, 5, 5)[:vcpu_count]) + max(vcpu_count - 4, 0) * 5 // 2}m",
+        "memory": f"{255 + 11 * pod_limit}Mi",
         _STORAGE: "1Gi",
     }
-    eviction = {
+    eviction_thresholds = {
         "memory": _eviction_threshold(
             node_class.eviction_hard.get("memory.available", "100Mi"), capacity["memory"]
         ),
@@ -175,15 +177,21 @@ def _overhead(info: Ec2InstanceType, node_class: AwsNodeClass, capacity: Resourc
             node_class.eviction_hard.get("nodefs.available", "10%"), capacity[_STORAGE]
         ),
     }
-    parts = (kube_reserved | node_class.kube_reserved, node_class.system_reserved, eviction)
+    reservations = (kube_reserved | node_class.kube_reserved, node_class.system_reserved, eviction_thresholds)
     return {
-        name: str(sum((parse_quantity(part.get(name, 0)) for part in parts), parse_quantity(0)))
+        name: str(
+            sum((parse_quantity(reservation.get(name, 0)) for reservation in reservations), parse_quantity(0))
+        )
         for name in kube_reserved
     }
 
 
-def _eviction_threshold(signal: str, capacity: RawQuantity) -> RawQuantity:
+def _eviction_threshold(threshold_text: str, capacity: RawQuantity) -> RawQuantity:
     """Return an eviction threshold as an amount. `100%` disables it."""
-    if not signal.endswith("%"):
-        return signal
-    return 0 if signal == "100%" else ceil(parse_quantity(capacity).value() / 100 * float(signal[:-1]))
+    if not threshold_text.endswith("%"):
+        return threshold_text
+    return (
+        0
+        if threshold_text == "100%"
+        else ceil(parse_quantity(capacity).value() / 100 * float(threshold_text[:-1]))
+    )

@@ -56,37 +56,39 @@ def read_catalogue(document: Document, directory: Path) -> tuple[CatalogueEntry,
     node_types: Sequence[Mapping[str, Any]] = document.data["shapes"]
     has_prices = any("pricePerHour" in node_type for node_type in node_types)
     problems: list[KschedError] = []
-    entries: dict[str, CatalogueEntry] = {}
-    for index, node_type in enumerate(node_types):
-        if node_type["name"] in entries:
-            location = document.place("shapes", index, "name")
+    entry_by_name: dict[str, CatalogueEntry] = {}
+    for shape_index, node_type in enumerate(node_types):
+        if node_type["name"] in entry_by_name:
+            location = document.place("shapes", shape_index, "name")
             problems.append(InputError(f"duplicate shape name {node_type['name']}", place=location))
         if has_prices and "pricePerHour" not in node_type:
-            location = document.place("shapes", index, "pricePerHour")
+            location = document.place("shapes", shape_index, "pricePerHour")
             problems.append(InputError("required because other shapes have a price", place=location))
         try:
-            entries[node_type["name"]] = _parse_entry(document, index, node_type, directory)
+            entry_by_name[node_type["name"]] = _parse_entry(document, shape_index, node_type, directory)
         except KschedError as error:
             problems.append(error)
     raise_all(problems)
-    return tuple(entries.values())
+    return tuple(entry_by_name.values())
 
 
 def _parse_entry(
-    document: Document, index: int, node_type: Mapping[str, Any], directory: Path
+    document: Document, shape_index: int, node_type: Mapping[str, Any], directory: Path
 ) -> CatalogueEntry:
-    sources = [name for name in _NODE_SOURCE_FIELDS if name in node_type]
-    if len(sources) != 1:
-        raise InputError("expected exactly one of like, file or node", place=document.place("shapes", index))
-    path, template = ("shapes", index, sources[0]), None
+    source_fields = [name for name in _NODE_SOURCE_FIELDS if name in node_type]
+    if len(source_fields) != 1:
+        raise InputError(
+            "expected exactly one of like, file or node", place=document.place("shapes", shape_index)
+        )
+    source_path, template = ("shapes", shape_index, source_fields[0]), None
     if "like" not in node_type:
         nodes = (
             load_node_templates(str(directory / node_type["file"]))
             if "file" in node_type
-            else _inline_nodes(document, index, node_type)
+            else _inline_nodes(document, shape_index, node_type)
         )
         if len(nodes) != 1:
-            raise InputError(f"expected one Node, found {len(nodes)}", place=document.place(*path))
+            raise InputError(f"expected one Node, found {len(nodes)}", place=document.place(*source_path))
         metadata = nodes[0].metadata
         labels = metadata.labels | {
             INSTANCE_TYPE: metadata.first_label(INSTANCE_TYPE_LABELS) or node_type["name"]
@@ -100,14 +102,14 @@ def _parse_entry(
         limit=node_type.get("limit"),
         zones=tuple(dict.fromkeys(node_type.get("zones") or ())),
         # Finding lines parses the file again, and only `like_node` can still fail.
-        location=document.position.place(path, find_line="like" in node_type),
+        location=document.position.place(source_path, find_line="like" in node_type),
     )
 
 
-def _inline_nodes(document: Document, index: int, node_type: Mapping[str, Any]) -> list[Node]:
+def _inline_nodes(document: Document, shape_index: int, node_type: Mapping[str, Any]) -> list[Node]:
     node = node_type["node"]
-    if (unknown := unknown_field_text(node, Node)) is not None:
-        raise InputError(unknown, place=document.place("shapes", index, "node"))
+    if (unknown_field_message := unknown_field_text(node, Node)) is not None:
+        raise InputError(unknown_field_message, place=document.place("shapes", shape_index, "node"))
     metadata = node.get("metadata") or {}
     if isinstance(metadata, Mapping):
         metadata = {"name": node_type["name"], **metadata}
@@ -116,5 +118,5 @@ def _inline_nodes(document: Document, index: int, node_type: Mapping[str, Any]) 
         return [obj for obj in load(["-"], stdin=BytesIO(manifest.encode())).objects if isinstance(obj, Node)]
     except KschedError as error:
         raise InputError(
-            error.message, place=document.place("shapes", index, "node"), hint=error.hint
+            error.message, place=document.place("shapes", shape_index, "node"), hint=error.hint
         ) from error

@@ -55,8 +55,12 @@ class _Network(_Ec2Object, frozen=True):
     @property
     def interfaces(self) -> int:
         """The interfaces of the default network card, the only one that the VPC CNI uses."""
-        cards = (c for c in self.network_cards if c.network_card_index == self.default_network_card_index)
-        return next((card.maximum_network_interfaces for card in cards), self.maximum_network_interfaces)
+        default_cards = (
+            c for c in self.network_cards if c.network_card_index == self.default_network_card_index
+        )
+        return next(
+            (card.maximum_network_interfaces for card in default_cards), self.maximum_network_interfaces
+        )
 
 
 class _InstanceStore(_Ec2Object, frozen=True):
@@ -114,12 +118,12 @@ class Ec2InstanceType(_Ec2Object, frozen=True):
     @property
     def arch(self) -> str:
         """The value of `kubernetes.io/arch`, or "" if the type cannot be a node."""
-        names = (
+        architecture_names = (
             self.processor_info.supported_architectures
             if "hvm" in self.supported_virtualization_types
             else ()
         )
-        return next((_ARCHITECTURES[name] for name in names if name in _ARCHITECTURES), "")
+        return next((_ARCHITECTURES[name] for name in architecture_names if name in _ARCHITECTURES), "")
 
 
 class _Ec2Response(_Ec2Object, frozen=True):
@@ -133,31 +137,36 @@ def read_ec2_types(document: Document) -> tuple[Ec2InstanceType, ...]:
         InputError: The input has one problem.
         InputErrors: The input has several problems.
     """
-    entries: tuple[Ec2InstanceType, ...] = ()
+    ec2_types: tuple[Ec2InstanceType, ...] = ()
     try:
-        entries = decode(document.data, _Ec2Response).instance_types
+        ec2_types = decode(document.data, _Ec2Response).instance_types
     except SchemaMismatchError as error:
-        raise_all([InputError(m.message, place=document.place(*m.path)) for m in error.mismatches])
-    for index, entry in enumerate(entries):
-        required = {
-            "InstanceType": entry.instance_type,
-            "ProcessorInfo.SupportedArchitectures": entry.processor_info.supported_architectures,
-            "VCpuInfo.DefaultVCpus": entry.v_cpu_info.default_v_cpus,
-            "MemoryInfo.SizeInMiB": entry.memory_info.mib,
-            "NetworkInfo.MaximumNetworkInterfaces": entry.network_info.interfaces,
-            "NetworkInfo.Ipv4AddressesPerInterface": entry.network_info.ipv4_addresses_per_interface,
+        raise_all(
+            [
+                InputError(mismatch.message, place=document.place(*mismatch.path))
+                for mismatch in error.mismatches
+            ]
+        )
+    for index, ec2_type in enumerate(ec2_types):
+        required_fields = {
+            "InstanceType": ec2_type.instance_type,
+            "ProcessorInfo.SupportedArchitectures": ec2_type.processor_info.supported_architectures,
+            "VCpuInfo.DefaultVCpus": ec2_type.v_cpu_info.default_v_cpus,
+            "MemoryInfo.SizeInMiB": ec2_type.memory_info.mib,
+            "NetworkInfo.MaximumNetworkInterfaces": ec2_type.network_info.interfaces,
+            "NetworkInfo.Ipv4AddressesPerInterface": ec2_type.network_info.ipv4_addresses_per_interface,
         }
         problems: list[KschedError] = [
             InputError(
                 "missing or empty", place=document.place("InstanceTypes", index, *path.split(".")), hint=_HINT
             )
-            for path, value in required.items()
+            for path, value in required_fields.items()
             if not value
         ]
         raise_all(problems)
-    usable = {entry.instance_type: entry for entry in entries if entry.arch}
-    if not usable:
+    usable_types = {ec2_type.instance_type: ec2_type for ec2_type in ec2_types if ec2_type.arch}
+    if not usable_types:
         raise InputError(
             "no x86_64 or arm64 instance type", place=document.place("InstanceTypes"), hint=_HINT
         )
-    return tuple(usable[name] for name in sorted(usable))
+    return tuple(usable_types[name] for name in sorted(usable_types))

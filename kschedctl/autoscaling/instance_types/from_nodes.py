@@ -45,22 +45,38 @@ def instance_types_from_nodes(nodes: Iterable[Node], csi_nodes: Iterable[CsiNode
     """
     csi_nodes_by_name = {csi_node.name: csi_node for csi_node in csi_nodes}
     sample_nodes: dict[tuple[str, str], Node] = {}
-    offerings: dict[str, set[Offering]] = {}
+    offerings_by_type: dict[str, set[Offering]] = {}
     for node in nodes:
-        if (name := node.metadata.first_label(INSTANCE_TYPE_LABELS)) and _resource_count(node):
-            key = name, next((v for k, v in node.metadata.labels.items() if k.endswith("nodeclass")), "")
-            sample_nodes[key] = max(sample_nodes.get(key, node), node, key=_resource_count)
-            offerings.setdefault(name, set()).add(_offering(node))
-    types = (
+        if (type_name := node.metadata.first_label(INSTANCE_TYPE_LABELS)) and _resource_count(node):
+            type_and_class = (
+                type_name,
+                next(
+                    (
+                        label_value
+                        for label_key, label_value in node.metadata.labels.items()
+                        if label_key.endswith("nodeclass")
+                    ),
+                    "",
+                ),
+            )
+            sample_nodes[type_and_class] = max(
+                sample_nodes.get(type_and_class, node), node, key=_resource_count
+            )
+            offerings_by_type.setdefault(type_name, set()).add(_offering(node))
+    instance_types = (
         replace(
-            instance_type_from_node(name, node, csi_nodes_by_name.get(node.name)),
-            offerings=tuple(sorted(offerings[name], key=lambda o: (o.zone, o.capacity_type))),
+            instance_type_from_node(type_name, node, csi_nodes_by_name.get(node.name)),
+            offerings=tuple(
+                sorted(
+                    offerings_by_type[type_name], key=lambda offering: (offering.zone, offering.capacity_type)
+                )
+            ),
             node_class=node_class,
             like=node.name,
         )
-        for (name, node_class), node in sorted(sample_nodes.items())
+        for (type_name, node_class), node in sorted(sample_nodes.items())
     )
-    return InstanceTypes(tuple(types), partial=True)
+    return InstanceTypes(tuple(instance_types), partial=True)
 
 
 def instance_type_from_node(name: str, node: Node, csi_node: CsiNode | None = None) -> InstanceType:
@@ -91,27 +107,41 @@ def instance_type_from_node(name: str, node: Node, csi_node: CsiNode | None = No
 
 def _capacity_and_overhead(node: Node) -> tuple[ResourceList, ResourceList]:
     """Return the figures for which `InstanceType.allocatable` equals the node's."""
-    usable = {
-        name: parse_quantity(raw) for name, raw in (node.status.allocatable or node.status.capacity).items()
+    usable_amounts = {
+        name: parse_quantity(raw_quantity)
+        for name, raw_quantity in (node.status.allocatable or node.status.capacity).items()
     }
-    for name in usable:
-        if name.startswith("hugepages-") and "memory" in usable:
-            usable["memory"] += max(parse_quantity(node.status.capacity.get(name, 0)), usable[name])
-    capacity = {name: max(parse_quantity(node.status.capacity.get(name, 0)), usable[name]) for name in usable}
+    for name in usable_amounts:
+        if name.startswith("hugepages-") and "memory" in usable_amounts:
+            usable_amounts["memory"] += max(
+                parse_quantity(node.status.capacity.get(name, 0)), usable_amounts[name]
+            )
+    capacity = {
+        name: max(parse_quantity(node.status.capacity.get(name, 0)), usable_amounts[name])
+        for name in usable_amounts
+    }
     return (
         {name: str(amount) for name, amount in capacity.items()},
-        {name: str(amount - usable[name]) for name, amount in capacity.items() if amount != usable[name]},
+        {
+            name: str(amount - usable_amounts[name])
+            for name, amount in capacity.items()
+            if amount != usable_amounts[name]
+        },
     )
 
 
 def _offering(node: Node) -> Offering:
     labels = node.metadata.labels
     return Offering(
-        zone_from_labels(labels), SPOT if any(labels.get(k) == v for k, v in _SPOT_LABELS) else ON_DEMAND
+        zone_from_labels(labels),
+        SPOT
+        if any(labels.get(label_key) == label_value for label_key, label_value in _SPOT_LABELS)
+        else ON_DEMAND,
     )
 
 
 def _resource_count(node: Node) -> int:
     return sum(
-        not parse_quantity(raw).is_zero for raw in (node.status.allocatable or node.status.capacity).values()
+        not parse_quantity(raw_quantity).is_zero
+        for raw_quantity in (node.status.allocatable or node.status.capacity).values()
     )

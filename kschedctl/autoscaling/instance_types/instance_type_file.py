@@ -48,25 +48,25 @@ class InstanceTypeFile(Struct, frozen=True):
             InputErrors: Several nodes were not found.
         """
         node_class = node_class or AwsNodeClass()
-        types = (
+        instance_types = (
             self._resolve_ec2_types(nodes, node_class)
             if self.ec2_types
             else self._resolve_catalogue(nodes, csi_nodes, node_class.zones)
         )
-        return InstanceTypes(tuple(types), self.is_partial, self.path)
+        return InstanceTypes(tuple(instance_types), self.is_partial, self.path)
 
     def _resolve_ec2_types(self, nodes: Sequence[Node], node_class: AwsNodeClass) -> Iterator[InstanceType]:
         node_class = replace(node_class, zones=node_class.zones or ClusterLabels(nodes).zones)
-        memory: dict[str | None, list[Quantity]] = {}
+        memory_by_type: dict[str | None, list[Quantity]] = {}
         for node in nodes:
-            if raw := node.status.capacity.get("memory"):
-                memory.setdefault(node.metadata.first_label(INSTANCE_TYPE_LABELS), []).append(
-                    parse_quantity(raw)
+            if raw_memory := node.status.capacity.get("memory"):
+                memory_by_type.setdefault(node.metadata.first_label(INSTANCE_TYPE_LABELS), []).append(
+                    parse_quantity(raw_memory)
                 )
-        for info in self.ec2_types:
-            if info.arch == "amd64" or not node_class.is_windows:
+        for ec2_type in self.ec2_types:
+            if ec2_type.arch == "amd64" or not node_class.is_windows:
                 yield aws_instance_type(
-                    info, node_class, min(memory.get(info.instance_type, ()), default=None)
+                    ec2_type, node_class, min(memory_by_type.get(ec2_type.instance_type, ()), default=None)
                 )
 
     def _resolve_catalogue(
@@ -76,26 +76,30 @@ class InstanceTypeFile(Struct, frozen=True):
             ClusterLabels(nodes),
             {csi_node.name: csi_node for csi_node in csi_nodes},
         )
-        by_name = sorted(nodes, key=lambda node: node.name)
+        sorted_nodes = sorted(nodes, key=lambda node: node.name)
         problems: list[KschedError] = []
-        for entry in self.entries:
+        for catalogue_entry in self.entries:
             try:
-                node = entry.template or select_nodes(by_name, entry.like_node)[0]
+                node = catalogue_entry.template or select_nodes(sorted_nodes, catalogue_entry.like_node)[0]
             except KschedError as error:
-                problems.append(InputError(error.message, place=entry.location, hint=error.hint))
+                problems.append(InputError(error.message, place=catalogue_entry.location, hint=error.hint))
                 continue
-            like_node = node.name if entry.like_node else ""
-            instance_type = instance_type_from_node(entry.name, node, csi_nodes_by_name.get(like_node))
+            like_node = node.name if catalogue_entry.like_node else ""
+            instance_type = instance_type_from_node(
+                catalogue_entry.name, node, csi_nodes_by_name.get(like_node)
+            )
             (offering,) = instance_type.offerings
-            zones = entry.zones or (default_zones if default_zones and not offering.zone else [offering.zone])
+            zones = catalogue_entry.zones or (
+                default_zones if default_zones and not offering.zone else [offering.zone]
+            )
             kubelet_labels = cluster_labels.with_kubelet_labels(node.metadata.labels)
             yield replace(
                 instance_type,
                 labels=instance_type.labels | {OS: kubelet_labels[OS], ARCH: kubelet_labels[ARCH]},
-                offerings=tuple(replace(offering, zone=zone, price=entry.price) for zone in zones),
+                offerings=tuple(replace(offering, zone=zone, price=catalogue_entry.price) for zone in zones),
                 like=like_node,
                 template=node,
-                limit=entry.limit,
+                limit=catalogue_entry.limit,
             )
         raise_all(problems)
 

@@ -33,55 +33,64 @@ class ClusterLabels:
 
     def __init__(self, nodes: Iterable[Node]) -> None:
         self._values_by_zone: dict[str, dict[str, str]] = {}
-        self._not_zonal: set[str] = set()
-        architectures, zones, labeled = Counter[str](), Counter[str](), Counter[tuple[str, str]]()
+        self._non_zonal_keys: set[str] = set()
+        arch_counts, zone_counts, labeled_node_counts = (
+            Counter[str](),
+            Counter[str](),
+            Counter[tuple[str, str]](),
+        )
         for node in nodes:
             labels = node.metadata.labels
-            architectures[labels.get(ARCH, "amd64")] += 1
+            arch_counts[labels.get(ARCH, "amd64")] += 1
             if zone := zone_from_labels(labels):
-                zones[zone] += 1
-                for key in filter(_is_location_key, labels):
-                    labeled[key, zone] += 1
-                    if self._values_by_zone.setdefault(key, {}).setdefault(zone, labels[key]) != labels[key]:
-                        self._not_zonal.add(key)
+                zone_counts[zone] += 1
+                for label_key in filter(_is_location_key, labels):
+                    labeled_node_counts[label_key, zone] += 1
+                    if (
+                        self._values_by_zone.setdefault(label_key, {}).setdefault(zone, labels[label_key])
+                        != labels[label_key]
+                    ):
+                        self._non_zonal_keys.add(label_key)
         # A CSI driver may skip some nodes, but `security-zone: dmz` on some nodes describes a pool.
-        self._not_zonal.update(
-            key
-            for (key, zone), count in labeled.items()
-            if count < zones[zone]
-            and self._values_by_zone[key][zone] != zone
-            and not key.startswith(("topology.", "failure-domain."))
+        self._non_zonal_keys.update(
+            label_key
+            for (label_key, zone), labeled_count in labeled_node_counts.items()
+            if labeled_count < zone_counts[zone]
+            and self._values_by_zone[label_key][zone] != zone
+            and not label_key.startswith(("topology.", "failure-domain."))
         )
-        self.zones = tuple(sorted(zones))
-        self.architectures = tuple(sorted(architectures, key=lambda name: (-architectures[name], name)))
+        self.zones = tuple(sorted(zone_counts))
+        self.architectures = tuple(sorted(arch_counts, key=lambda name: (-arch_counts[name], name)))
 
     def labels_in_zone(self, labels: Mapping[str, str], zone: str) -> dict[str, str]:
         """Return a node's labels with all those of a zone. Drop labels that are unknown for that zone."""
         if not zone:
             return dict(labels)
         zone_labels, old_zone = dict(labels), zone_from_labels(labels)
-        for key in dict.fromkeys([*self._values_by_zone, *filter(_is_location_key, labels)]):
-            if key in self._not_zonal or (key in labels and old_zone in ("", zone)):
+        for label_key in dict.fromkeys([*self._values_by_zone, *filter(_is_location_key, labels)]):
+            if label_key in self._non_zonal_keys or (label_key in labels and old_zone in ("", zone)):
                 continue
-            by_zone = self._values_by_zone.get(key) or {old_zone: labels[key]}
-            if zone in by_zone:
-                zone_labels[key] = by_zone[zone]
-            elif all(name == value for name, value in by_zone.items()):
-                zone_labels[key] = zone
-            elif "region" in key and len(set(by_zone.values())) == 1:
-                zone_labels[key] = next(iter(by_zone.values()))
-            elif key in self._values_by_zone or key.startswith("topology."):
-                zone_labels.pop(key, None)
+            value_by_zone = self._values_by_zone.get(label_key) or {old_zone: labels[label_key]}
+            if zone in value_by_zone:
+                zone_labels[label_key] = value_by_zone[zone]
+            elif all(name == value for name, value in value_by_zone.items()):
+                zone_labels[label_key] = zone
+            elif "region" in label_key and len(set(value_by_zone.values())) == 1:
+                zone_labels[label_key] = next(iter(value_by_zone.values()))
+            elif label_key in self._values_by_zone or label_key.startswith("topology."):
+                zone_labels.pop(label_key, None)
         return zone_labels | {ZONE: zone}
 
     def with_kubelet_labels(self, labels: Mapping[str, str]) -> dict[str, str]:
         """Add the OS and architecture labels, defaulting to Linux on the cluster's most common architecture."""
-        defaults = {}
-        for key, default in ((OS, "linux"), (ARCH, next(iter(self.architectures), "amd64"))):
-            defaults[key] = defaults[f"beta.{key}"] = labels.get(key) or labels.get(f"beta.{key}", default)
-        return defaults | dict(labels)
+        default_labels = {}
+        for label_key, default in ((OS, "linux"), (ARCH, next(iter(self.architectures), "amd64"))):
+            default_labels[label_key] = default_labels[f"beta.{label_key}"] = labels.get(
+                label_key
+            ) or labels.get(f"beta.{label_key}", default)
+        return default_labels | dict(labels)
 
 
 @cache
-def _is_location_key(key: str) -> bool:
-    return _LOCATION_KEY.search(key) is not None
+def _is_location_key(label_key: str) -> bool:
+    return _LOCATION_KEY.search(label_key) is not None

@@ -65,14 +65,14 @@ class InstanceType(Struct, frozen=True, rename="camel"):
 
     def allocatable(self) -> ResourceList:
         """Return capacity minus overhead, with huge pages also taken from memory. No amount is negative."""
-        amounts = {
-            name: parse_quantity(raw) - parse_quantity(self.overhead.get(name, 0))
-            for name, raw in self.capacity.items()
+        allocatable_amounts = {
+            name: parse_quantity(raw_capacity) - parse_quantity(self.overhead.get(name, 0))
+            for name, raw_capacity in self.capacity.items()
         }
-        for name, raw in self.capacity.items():
-            if name.startswith("hugepages-") and "memory" in amounts:
-                amounts["memory"] -= parse_quantity(raw)
-        return {name: str(amount) if amount.nano > 0 else "0" for name, amount in amounts.items()}
+        for name, raw_capacity in self.capacity.items():
+            if name.startswith("hugepages-") and "memory" in allocatable_amounts:
+                allocatable_amounts["memory"] -= parse_quantity(raw_capacity)
+        return {name: str(amount) if amount.nano > 0 else "0" for name, amount in allocatable_amounts.items()}
 
 
 class InstanceTypes(Struct, frozen=True):
@@ -91,12 +91,14 @@ class InstanceTypes(Struct, frozen=True):
     @property
     def has_prices(self) -> bool:
         """Whether every offering has a price."""
-        return bool(self.types) and all(o.price is not None for t in self.types for o in t.offerings)
+        return bool(self.types) and all(
+            offering.price is not None for instance_type in self.types for offering in instance_type.offerings
+        )
 
     def for_node_class(self, node_class: str) -> tuple[InstanceType, ...]:
         """Return one type per name, preferring the figures observed with a node class."""
-        by_name: dict[str, InstanceType] = {}
+        type_by_name: dict[str, InstanceType] = {}
         for instance_type in self.types:
-            if instance_type.name not in by_name or instance_type.node_class == node_class:
-                by_name[instance_type.name] = instance_type
-        return tuple(by_name.values())
+            if instance_type.name not in type_by_name or instance_type.node_class == node_class:
+                type_by_name[instance_type.name] = instance_type
+        return tuple(type_by_name.values())

@@ -22,7 +22,7 @@ def node_name(type_name: str, zone: str) -> str:
 def build_node(
     instance_type: InstanceType,
     offering: Offering,
-    cluster: ClusterLabels,
+    cluster_labels: ClusterLabels,
     name: str = "",
     labels: Mapping[str, str] | None = None,
     taints: Sequence[Taint] = (),
@@ -32,7 +32,7 @@ def build_node(
     Args:
         instance_type: The machine.
         offering: Where it is launched.
-        cluster: The labels of the existing nodes.
+        cluster_labels: The labels of the existing nodes.
         name: The node's name. Defaults to the type and zone.
         labels: The labels of its node pool, including any for the capacity type. If None, the node keeps the
             labels and taints of the type's template.
@@ -44,17 +44,23 @@ def build_node(
             template, metadata=ObjectMeta(labels=dict(labels)), spec=NodeSpec(taints=tuple(taints))
         )
     name = name or node_name(instance_type.name, offering.zone)
-    merged = {
+    node_labels = {
         INSTANCE_TYPE: instance_type.name,
-        **{r.key: r.values[0] for r in instance_type.requirements if r.operator == "In" and r.values},
+        **{
+            requirement.key: requirement.values[0]
+            for requirement in instance_type.requirements
+            if requirement.operator == "In" and requirement.values
+        },
         **instance_type.labels,
         **template.metadata.labels,
         HOSTNAME: name,
     }
-    merged = cluster.labels_in_zone(cluster.with_kubelet_labels(merged), offering.zone)
+    node_labels = cluster_labels.labels_in_zone(
+        cluster_labels.with_kubelet_labels(node_labels), offering.zone
+    )
     return replace(
         template,
-        metadata=replace(template.metadata, name=name, labels=merged),
+        metadata=replace(template.metadata, name=name, labels=node_labels),
         status=replace(
             template.status, capacity=instance_type.capacity, allocatable=instance_type.allocatable()
         ),
@@ -64,8 +70,8 @@ def build_node(
 def build_csi_node(instance_type: InstanceType, name: str) -> CsiNode | None:
     """Return the CSINode of a new node, or None if its type states no volume limits."""
     drivers = tuple(
-        CsiNodeDriver(name=driver, node_id=name, allocatable=VolumeNodeResources(count=count))
-        for driver, count in instance_type.volume_limits.items()
+        CsiNodeDriver(name=driver, node_id=name, allocatable=VolumeNodeResources(count=max_volumes))
+        for driver, max_volumes in instance_type.volume_limits.items()
     )
     if not drivers:
         return None

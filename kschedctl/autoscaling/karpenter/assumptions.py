@@ -20,17 +20,20 @@ def cluster_caveats(api: ApiReader) -> Iterator[str]:
     for kind in (NodeOverlay, CapacityBuffer):
         if api.all(kind):
             yield f"{kind.__name__} objects are not simulated"
-    if any(not (c.status.provider_id or c.status.node_name or c.is_deleting) for c in api.all(NodeClaim)):
+    if any(
+        not (node_claim.status.provider_id or node_claim.status.node_name or node_claim.is_deleting)
+        for node_claim in api.all(NodeClaim)
+    ):
         yield "NodeClaims that have not launched yet are ignored; Karpenter waits for them"
     for pool in api.all(NodePool):
-        reference = pool.spec.template.spec.node_class_ref
+        node_class_ref = pool.spec.template.spec.node_class_ref
         if pool.spec.replicas:
             yield f"NodePool {pool.name} is static; its missing nodes are not replaced"
-        elif not reference.is_ec2:
-            yield f"{reference.kind}.{reference.group} is not read; assuming the rules of the AWS provider"
-        elif node_class := api.find(Ec2NodeClass, reference.name):
-            for setting in unmodeled_settings(node_class.spec):
-                yield f"EC2NodeClass {reference.name}: {setting} are not simulated"
+        elif not node_class_ref.is_ec2:
+            yield f"{node_class_ref.kind}.{node_class_ref.group} is not read; assuming the rules of the AWS provider"
+        elif node_class := api.find(Ec2NodeClass, node_class_ref.name):
+            for unmodeled_setting in unmodeled_settings(node_class.spec):
+                yield f"EC2NodeClass {node_class_ref.name}: {unmodeled_setting} are not simulated"
 
 
 def launch_caveats(
@@ -64,19 +67,19 @@ def launch_caveats(
     if class_types.assumes_defaults:
         yield f"node class {spec.node_class_ref.name} is not in the input; assuming default kubelet settings"
     daemon_specs = [
-        *(d.spec.template.spec for d in api.all(DaemonSet)),
+        *(daemon_set.spec.template.spec for daemon_set in api.all(DaemonSet)),
         *(pod.spec for pod in class_types.sample_daemon_pods),
     ]
     for taint in spec.startup_taints:
-        if all(first_untolerated_taint(agent.tolerations, [taint]) for agent in daemon_specs):
+        if all(first_untolerated_taint(daemon_spec.tolerations, [taint]) for daemon_spec in daemon_specs):
             yield f"NodePool {pool.name}: no DaemonSet tolerates startup taint {taint}; assuming it is removed"
 
 
 def _is_device_plugin(daemon_set: DaemonSet, new_node: NewNode) -> bool:
     """Ignore node selectors, because feature discovery adds the labels that device plugins select later."""
     spec = daemon_set.spec.template.spec
-    names = (daemon_set.name, *(container.image for container in spec.containers))
-    return any("device-plugin" in name for name in names) and not first_untolerated_taint(
+    name_and_images = (daemon_set.name, *(container.image for container in spec.containers))
+    return any("device-plugin" in name for name in name_and_images) and not first_untolerated_taint(
         spec.tolerations, new_node.node.spec.taints
     )
 

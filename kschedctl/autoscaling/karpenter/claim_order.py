@@ -21,38 +21,40 @@ class ClaimOrder(Generic[T]):
         self.items: list[T] = []
         self._pod_counts: list[int] = []
 
-    def append(self, item: T) -> None:
+    def append(self, claim: T) -> None:
         """Add an item that has one pod."""
-        target = bisect_right(self._pod_counts, 1)
-        self.items.append(item)
+        target_index = bisect_right(self._pod_counts, 1)
+        self.items.append(claim)
         self._pod_counts.append(1)
-        self._sort(len(self.items) - 1, target)
+        self._sort(len(self.items) - 1, target_index)
 
-    def increment(self, item: T) -> None:
+    def increment(self, claim: T) -> None:
         """Count another pod for an item."""
-        index = self.items.index(item)
+        index = self.items.index(claim)
         self._pod_counts[index] += 1
         self._sort(index, bisect_left(self._pod_counts, self._pod_counts[index], index + 1) - 1)
 
-    def _sort(self, index: int, target: int) -> None:
-        """Sort the list, given that a stable sort would move the entry at `index` to `target`."""
-        if index == target:
+    def _sort(self, index: int, target_index: int) -> None:
+        """Sort the list, given that a stable sort would move the entry at `index` to `target_index`."""
+        if index == target_index:
             return
-        items, counts = self.items, self._pod_counts
-        quarter = len(items) // 4
-        if len(items) <= INSERTION_LIMIT or (
-            len(items) >= _MIN_PARTIAL_INSERTION_LENGTH
-            and all(abs(index - quarter * n) > 1 for n in (1, 2, 3))
+        claims, pod_counts = self.items, self._pod_counts
+        quarter_length = len(claims) // 4
+        if len(claims) <= INSERTION_LIMIT or (
+            len(claims) >= _MIN_PARTIAL_INSERTION_LENGTH
+            and all(abs(index - quarter_length * n) > 1 for n in (1, 2, 3))
         ):
-            items.insert(target, items.pop(index))
+            claims.insert(target_index, claims.pop(index))
         else:
-            ranks = {count: rank for rank, count in enumerate(sorted(set(counts)))}
-            items[:] = map(items.__getitem__, _go_sort_permutation(tuple(map(ranks.__getitem__, counts))))
-        counts.insert(target, counts.pop(index))
+            ranks = {pod_count: rank for rank, pod_count in enumerate(sorted(set(pod_counts)))}
+            claims[:] = map(
+                claims.__getitem__, _go_sort_permutation(tuple(map(ranks.__getitem__, pod_counts)))
+            )
+        pod_counts.insert(target_index, pod_counts.pop(index))
 
 
 @lru_cache(maxsize=256)
 def _go_sort_permutation(ranks: tuple[int, ...]) -> tuple[int, ...]:
-    order = list(range(len(ranks)))
-    go_sort(order, lambda a, b: ranks[a] < ranks[b])
-    return tuple(order)
+    permutation = list(range(len(ranks)))
+    go_sort(permutation, lambda a, b: ranks[a] < ranks[b])
+    return tuple(permutation)

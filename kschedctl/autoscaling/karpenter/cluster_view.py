@@ -59,49 +59,67 @@ class StateNode:
     def __init__(self, node: Node | None, claim: NodeClaim | None) -> None:
         self.node, self.claim = node, claim
         labels = node.metadata.labels if node else {}
-        source = node if claim is None or labels.get(REGISTERED) == "true" else claim
-        assert source is not None
-        self.name, self.labels = source.name, source.metadata.labels
-        self.taints: tuple[Taint, ...] = source.spec.taints
+        node_or_claim = node if claim is None or labels.get(REGISTERED) == "true" else claim
+        assert node_or_claim is not None
+        self.name, self.labels = node_or_claim.name, node_or_claim.metadata.labels
+        self.taints: tuple[Taint, ...] = node_or_claim.spec.taints
         self.is_initialized = claim is None or labels.get(INITIALIZED) == "true"
-        self.is_deleting = claim.is_deleting if claim else source.metadata.deletion_timestamp is not None
+        self.is_deleting = (
+            claim.is_deleting if claim else node_or_claim.metadata.deletion_timestamp is not None
+        )
         self.requested: Amounts | None = None
         if claim and not self.is_initialized:
-            transient = _STARTING_TAINTS | {(t.key, t.effect) for t in claim.spec.startup_taints}
+            transient_taints = _STARTING_TAINTS | {
+                (taint.key, taint.effect) for taint in claim.spec.startup_taints
+            }
             self.taints = tuple(
-                t
-                for t in self.taints
-                if (t.key, t.effect) not in transient and not t.key.startswith("readiness.k8s.io/")
+                taint
+                for taint in self.taints
+                if (taint.key, taint.effect) not in transient_taints
+                and not taint.key.startswith("readiness.k8s.io/")
             )
 
     @cached_property
     def capacity(self) -> Amounts:
         """Its total resources."""
-        reported = (self.node.status.capacity or self.node.status.allocatable) if self.node else {}
-        return self._with_expected_resources(reported, self.claim.status.capacity if self.claim else {})
+        reported_resources = (self.node.status.capacity or self.node.status.allocatable) if self.node else {}
+        return self._with_expected_resources(
+            reported_resources, self.claim.status.capacity if self.claim else {}
+        )
 
     @cached_property
     def allocatable(self) -> Amounts:
         """The resources for its pods."""
-        reported = (self.node.status.allocatable or self.node.status.capacity) if self.node else {}
-        return self._with_expected_resources(reported, self.claim.status.allocatable if self.claim else {})
+        reported_resources = (self.node.status.allocatable or self.node.status.capacity) if self.node else {}
+        return self._with_expected_resources(
+            reported_resources, self.claim.status.allocatable if self.claim else {}
+        )
 
-    def _with_expected_resources(self, reported: ResourceList, estimated: ResourceList) -> Amounts:
+    def _with_expected_resources(
+        self, reported_resources: ResourceList, estimated_resources: ResourceList
+    ) -> Amounts:
         """Fill in resources that a starting node does not report yet, such as GPUs."""
-        amounts = parse_amounts(reported)
+        amounts = parse_amounts(reported_resources)
         if self.is_initialized:
             return amounts
         return amounts | {
-            name: amount for name, amount in parse_amounts(estimated).items() if not amounts.get(name)
+            name: amount
+            for name, amount in parse_amounts(estimated_resources).items()
+            if not amounts.get(name)
         }
 
 
 def state_nodes(nodes: Iterable[Node], claims: Sequence[NodeClaim]) -> list[StateNode]:
     """Pair Nodes with NodeClaims. NodeClaims that have not been launched are left out."""
-    by_id = {claim.status.provider_id: claim for claim in claims if claim.status.provider_id}
-    by_node = {claim.status.node_name: claim for claim in claims}
-    paired = [StateNode(node, by_id.get(node.spec.provider_id) or by_node.get(node.name)) for node in nodes]
-    paired_claim_names = {state.claim.name for state in paired if state.claim}
-    return paired + [
-        StateNode(None, claim) for claim in by_id.values() if claim.name not in paired_claim_names
+    claim_by_provider_id = {claim.status.provider_id: claim for claim in claims if claim.status.provider_id}
+    claim_by_node_name = {claim.status.node_name: claim for claim in claims}
+    paired_nodes = [
+        StateNode(node, claim_by_provider_id.get(node.spec.provider_id) or claim_by_node_name.get(node.name))
+        for node in nodes
+    ]
+    paired_claim_names = {state_node.claim.name for state_node in paired_nodes if state_node.claim}
+    return paired_nodes + [
+        StateNode(None, claim)
+        for claim in claim_by_provider_id.values()
+        if claim.name not in paired_claim_names
     ]

@@ -74,14 +74,23 @@ class PodConstraints(Struct, frozen=True):
 
     def active_terms(self) -> RequirementTerms:
         """Return the node requirements in force, including the heaviest preference."""
-        active = (*self.node_terms[:1], *self.preferred_node_terms[:1])
-        return build_terms(self.node_selector, (e for term in active for e in term.match_expressions))
+        active_node_terms = (*self.node_terms[:1], *self.preferred_node_terms[:1])
+        return build_terms(
+            self.node_selector,
+            (expression for term in active_node_terms for expression in term.match_expressions),
+        )
 
     def without_preferences(self) -> PodConstraints:
         """Return the constraints under `PREFERENCE_POLICY=Ignore`."""
-        spread = tuple(c for c in self.spread if c.when_unsatisfiable == "DoNotSchedule")
+        spread_constraints = tuple(
+            constraint for constraint in self.spread if constraint.when_unsatisfiable == "DoNotSchedule"
+        )
         return replace(
-            self, preferred_node_terms=(), preferred_affinity=(), preferred_anti_affinity=(), spread=spread
+            self,
+            preferred_node_terms=(),
+            preferred_affinity=(),
+            preferred_anti_affinity=(),
+            spread=spread_constraints,
         )
 
     def relaxed(self, *, soft_taints: bool) -> PodConstraints | None:
@@ -91,14 +100,14 @@ class PodConstraints(Struct, frozen=True):
         """
         if len(self.node_terms) > 1:
             return replace(self, node_terms=self.node_terms[1:])
-        for field in ("preferred_affinity", "preferred_anti_affinity", "preferred_node_terms"):
-            if terms := getattr(self, field):
-                return replace(self, **{field: terms[1:]})
+        for preference_field in ("preferred_affinity", "preferred_anti_affinity", "preferred_node_terms"):
+            if terms := getattr(self, preference_field):
+                return replace(self, **{preference_field: terms[1:]})
         for index, constraint in enumerate(self.spread):
             if constraint.when_unsatisfiable == "ScheduleAnyway":
-                spread = list(self.spread)
-                spread[index] = spread[-1]
-                return replace(self, spread=tuple(spread[:-1]))
+                spread_constraints = list(self.spread)
+                spread_constraints[index] = spread_constraints[-1]
+                return replace(self, spread=tuple(spread_constraints[:-1]))
         if soft_taints and PREFER_NO_SCHEDULE_TOLERATION not in self.tolerations:
             return replace(self, tolerations=(*self.tolerations, PREFER_NO_SCHEDULE_TOLERATION))
         return None

@@ -29,10 +29,14 @@ class ExpectedDaemonPod:
     def __init__(self, pod: Pod) -> None:
         self.requests, self.ports = pod_request_amounts(pod), host_ports(pod.spec)
         self._tolerations = pod.spec.tolerations
-        self._alternatives = PodConstraints.from_spec(pod.spec).node_term_alternatives()
+        self._node_term_alternatives = PodConstraints.from_spec(pod.spec).node_term_alternatives()
 
     def match_types(
-        self, taints: Iterable[Taint], requirements: Requirements, table: InstanceTypeTable, types: int
+        self,
+        taints: Iterable[Taint],
+        requirements: Requirements,
+        type_table: InstanceTypeTable,
+        type_mask: int,
     ) -> int:
         """Return the instance types of a NodePool that would run this pod.
 
@@ -42,48 +46,52 @@ class ExpectedDaemonPod:
         self._tolerations = (*self._tolerations, PREFER_NO_SCHEDULE_TOLERATION)
         if first_untolerated_taint(self._tolerations, taints):
             return 0
-        matched = 0
+        matched_types = 0
         while True:
-            terms = self._alternatives[0]
-            passing = (
-                table.compatible_types(terms)
+            terms = self._node_term_alternatives[0]
+            passing_types = (
+                type_table.compatible_types(terms)
                 if conflicting_key(requirements, terms, is_well_known) is None
                 else 0
             )
-            failing = types & ~passing
-            if not failing or len(self._alternatives) == 1:
-                return matched | (types & passing)
-            before_first_failure = (failing & -failing) - 1
-            matched |= types & before_first_failure
-            types &= ~before_first_failure
-            del self._alternatives[0]
+            failing_types = type_mask & ~passing_types
+            if not failing_types or len(self._node_term_alternatives) == 1:
+                return matched_types | (type_mask & passing_types)
+            before_first_failure = (failing_types & -failing_types) - 1
+            matched_types |= type_mask & before_first_failure
+            type_mask &= ~before_first_failure
+            del self._node_term_alternatives[0]
 
     def runs_on(self, taints: Iterable[Taint], labels: Requirements) -> bool:
         """Return whether an existing node should run this pod."""
         return (
             not first_untolerated_taint(self._tolerations, taints)
-            and conflicting_key(labels, self._alternatives[0]) is None
+            and conflicting_key(labels, self._node_term_alternatives[0]) is None
         )
 
 
-def daemon_pods(api: ApiReader, examples: Iterable[Pod] = ()) -> list[Pod]:
+def daemon_pods(api: ApiReader, example_pods: Iterable[Pod] = ()) -> list[Pod]:
     """Return the newest pod of each DaemonSet, which shows the effect of webhooks, or else its template.
 
-    `examples` are pods that stand in for DaemonSets that are missing from the input.
+    `example_pods` are pods that stand in for DaemonSets that are missing from the input.
     """
     daemon_sets = api.all(DaemonSet)
-    newest: dict[tuple[str, str], Pod] = {}
+    newest_pod_by_owner: dict[tuple[str, str], Pod] = {}
     for pod in api.all(Pod) if daemon_sets else ():
         for owner in pod.metadata.owner_references:
             if owner.kind == "DaemonSet" and owner.controller:
-                key = pod.namespace, owner.name
-                if _creation_time(pod) > _creation_time(newest.setdefault(key, pod)):
-                    newest[key] = pod
-    pods = {(p.namespace, p.metadata.controller.name): p for p in examples if p.metadata.controller}
+                daemon_set_key = pod.namespace, owner.name
+                if _creation_time(pod) > _creation_time(newest_pod_by_owner.setdefault(daemon_set_key, pod)):
+                    newest_pod_by_owner[daemon_set_key] = pod
+    pod_by_daemon_set = {
+        (p.namespace, p.metadata.controller.name): p for p in example_pods if p.metadata.controller
+    }
     for daemon_set in daemon_sets:
-        key = daemon_set.namespace, daemon_set.name
-        pods[key] = _representative_pod(daemon_set, newest.get(key))
-    return [pod for pod in pods.values() if not uses_dra(pod)]
+        daemon_set_key = daemon_set.namespace, daemon_set.name
+        pod_by_daemon_set[daemon_set_key] = _representative_pod(
+            daemon_set, newest_pod_by_owner.get(daemon_set_key)
+        )
+    return [pod for pod in pod_by_daemon_set.values() if not uses_dra(pod)]
 
 
 def _creation_time(pod: Pod) -> str:

@@ -38,8 +38,8 @@ class PlannedHost(ABC):
         rejection_sets: The sets that list it as unsuitable because of its current requirements.
     """
 
-    def __init__(self, hostname: str, taints: Sequence[Taint], options: int) -> None:
-        self.hostname, self.taints, self.options = hostname, taints, options
+    def __init__(self, hostname: str, taints: Sequence[Taint], type_options: int) -> None:
+        self.hostname, self.taints, self.options = hostname, taints, type_options
         self.labels = PossibleLabels({})
         self.pods: list[Pod] = []
         self.requested: Amounts = {}
@@ -55,12 +55,12 @@ class PlannedHost(ABC):
     def options_attaching(self, volumes: DriverClaims) -> int:
         """Return the options that can attach more volumes."""
 
-    def add(self, pod: Pod, pod_data: PodData, labels: PossibleLabels, options: int) -> None:
+    def add(self, pod: Pod, pod_data: PodData, labels: PossibleLabels, type_options: int) -> None:
         """Plan a pod here, with the requirements and options that this leaves."""
         self.pods.append(pod)
-        self.options = options
-        for name, amount in pod_data.requests.items():
-            self.requested[name] = self.requested.get(name, 0) + amount
+        self.options = type_options
+        for resource_name, amount in pod_data.requests.items():
+            self.requested[resource_name] = self.requested.get(resource_name, 0) + amount
         self._ports += pod_data.ports
         if pod_data.volumes:
             self.volumes |= pod_data.volumes
@@ -74,30 +74,34 @@ class PlannedHost(ABC):
 class PlannedClaim(PlannedHost):
     """A NodeClaim that this pass creates."""
 
-    def __init__(self, template: NodePoolTemplate, number: int, options: int) -> None:
-        super().__init__(f"<new node {number}>", template.taints, options)
+    def __init__(self, template: NodePoolTemplate, claim_number: int, type_options: int) -> None:
+        super().__init__(f"<new node {claim_number}>", template.taints, type_options)
         self.template, self.labels = template, template.labels
 
     def options_fitting(self, pod: PodData) -> int:
         """Return the options that have the resources and host ports for another pod."""
-        template, requested = self.template, self.requested
-        options = self.options & template.types_fitting_daemons
-        for name, amount in pod.requests.items():
-            options &= template.available(name).at_least(requested.get(name, 0) + amount)
-            if not options:
+        template, requested_amounts = self.template, self.requested
+        type_options = self.options & template.types_fitting_daemons
+        for resource_name, amount in pod.requests.items():
+            type_options &= template.available(resource_name).at_least(
+                requested_amounts.get(resource_name, 0) + amount
+            )
+            if not type_options:
                 return 0
         if pod.ports:
             return (
-                0 if ports_conflict(pod.ports, self._ports) else options & template.with_free_ports(pod.ports)
+                0
+                if ports_conflict(pod.ports, self._ports)
+                else type_options & template.with_free_ports(pod.ports)
             )
-        return options
+        return type_options
 
     def options_attaching(self, volumes: DriverClaims) -> int:
         """Return the options that can attach more volumes."""
-        options = self.options
-        for driver, count in _counts_by_driver(self.volumes | volumes).items():
-            options &= self.template.table.volume_limit(driver).at_least(count)
-        return options
+        type_options = self.options
+        for driver, volume_count in _counts_by_driver(self.volumes | volumes).items():
+            type_options &= self.template.table.volume_limit(driver).at_least(volume_count)
+        return type_options
 
     def cheapest_offerings(self) -> list[tuple[int, Offering]]:
         """Return each option's index and its cheapest allowed offering, cheapest first."""
@@ -109,21 +113,21 @@ class ExistingHost(PlannedHost):
 
     def __init__(
         self,
-        state: StateNode,
+        state_node: StateNode,
         api: ApiReader,
         daemons: Sequence[ExpectedDaemonPod],
         volume_limits: Mapping[str, int],
     ) -> None:
-        super().__init__(state.labels.get(HOSTNAME) or state.name, state.taints, 1)
-        self.state, self._api, self._daemons = state, api, daemons
+        super().__init__(state_node.labels.get(HOSTNAME) or state_node.name, state_node.taints, 1)
+        self.state, self._api, self._daemons = state_node, api, daemons
         self._volume_limits = dict(volume_limits)
         self._is_loaded = False
 
     def options_fitting(self, pod: PodData) -> int:
         """Return 1 if the node has the resources and host ports for another pod."""
-        free, requested = self._available, self.requested
-        for name, amount in pod.requests.items():
-            if requested.get(name, 0) + amount > free.get(name, 0):
+        free_amounts, requested_amounts = self._available_amounts, self.requested
+        for resource_name, amount in pod.requests.items():
+            if requested_amounts.get(resource_name, 0) + amount > free_amounts.get(resource_name, 0):
                 return 0
         if not self._is_loaded:
             self._load_details()
@@ -132,17 +136,22 @@ class ExistingHost(PlannedHost):
 
     def options_attaching(self, volumes: DriverClaims) -> int:
         """Return 1 if the node can attach more volumes."""
-        counts = _counts_by_driver(self.volumes | volumes)
-        return all(counts[driver] <= limit for driver, limit in self._volume_limits.items())
+        volumes_by_driver = _counts_by_driver(self.volumes | volumes)
+        return all(
+            volumes_by_driver[driver] <= volume_limit for driver, volume_limit in self._volume_limits.items()
+        )
 
     @cached_property
     def _running_pods(self) -> list[Pod]:
         return self._api.pods_on([self.state.node.name]) if self.state.node else []
 
     @cached_property
-    def _available(self) -> Amounts:
-        used = self.state.requested or sum_amounts(map(pod_request_amounts, self._running_pods))
-        return {name: amount - used.get(name, 0) for name, amount in self.state.allocatable.items()}
+    def _available_amounts(self) -> Amounts:
+        used_amounts = self.state.requested or sum_amounts(map(pod_request_amounts, self._running_pods))
+        return {
+            resource_name: amount - used_amounts.get(resource_name, 0)
+            for resource_name, amount in self.state.allocatable.items()
+        }
 
     def _load_details(self) -> None:
         """Read labels, ports and volumes, and reserve resources for DaemonSet pods that have not arrived."""
@@ -155,9 +164,11 @@ class ExistingHost(PlannedHost):
         running_daemon_requests = sum_amounts(
             pod_request_amounts(pod) for pod in self._running_pods if is_owned_by_kind(pod, "DaemonSet")
         )
-        for name in self._available:
-            self._available[name] -= max(
-                expected_daemon_requests.get(name, 0) - running_daemon_requests.get(name, 0), 0
+        for resource_name in self._available_amounts:
+            self._available_amounts[resource_name] -= max(
+                expected_daemon_requests.get(resource_name, 0)
+                - running_daemon_requests.get(resource_name, 0),
+                0,
             )
         for pod in self._running_pods:
             self._ports += host_ports(pod.spec)
@@ -169,7 +180,7 @@ class ExistingHost(PlannedHost):
             if driver.allocatable is not None and driver.allocatable.count is not None:
                 self._volume_limits[driver.name] = driver.allocatable.count
         # An overcommitted node takes no pods, even those that do not need the scarce resource.
-        if min(self._available.values(), default=0) < 0 or not self.options_attaching(frozenset()):
+        if min(self._available_amounts.values(), default=0) < 0 or not self.options_attaching(frozenset()):
             self.options = 0
 
 

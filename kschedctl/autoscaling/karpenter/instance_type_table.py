@@ -30,130 +30,146 @@ OFFERING_KEYS: Final = (ZONE, CAPACITY_TYPE, ZONE_ID, REGION)
 
 def set_bit_indices(mask: int) -> list[int]:
     """Return the set bits in ascending order."""
-    return [index for index, bit in enumerate(f"{mask:b}"[::-1]) if bit == "1"]
+    return [type_index for type_index, bit in enumerate(f"{mask:b}"[::-1]) if bit == "1"]
 
 
 class AmountColumn:
     """One number per instance type, sorted so that a comparison with all types is a binary search."""
 
     def __init__(self, amounts: Iterable[tuple[int, float]]) -> None:
-        masks: dict[float, int] = defaultdict(int)
-        for index, amount in amounts:
-            masks[amount] |= 1 << index
-        self._amounts = sorted(masks)
-        self._masks = list(accumulate((masks[amount] for amount in self._amounts[::-1]), or_, initial=0))[
-            ::-1
-        ]
+        mask_by_amount: dict[float, int] = defaultdict(int)
+        for type_index, amount in amounts:
+            mask_by_amount[amount] |= 1 << type_index
+        self._sorted_amounts = sorted(mask_by_amount)
+        self._at_least_masks = list(
+            accumulate((mask_by_amount[amount] for amount in self._sorted_amounts[::-1]), or_, initial=0)
+        )[::-1]
 
     def at_least(self, amount: int) -> int:
         """Return the types that have at least this amount."""
-        return self._masks[bisect_left(self._amounts, amount)]
+        return self._at_least_masks[bisect_left(self._sorted_amounts, amount)]
 
-    def largest(self, types: int) -> int:
+    def largest(self, type_mask: int) -> int:
         """Return the largest amount among some types."""
-        return int(self._amounts[bisect_left(self._masks, True, key=lambda mask: not mask & types) - 1])
+        return int(
+            self._sorted_amounts[
+                bisect_left(self._at_least_masks, True, key=lambda mask: not mask & type_mask) - 1
+            ]
+        )
 
 
 class InstanceTypeTable:
     """The instance types of one node class.
 
     Args:
-        types: The types, in the provider's order.
+        instance_types: The types, in the provider's order.
         zone_labels: The region and zone ID of each zone. If given, the types were not described by a provider, and
             any well-known label that they omit counts as absent. Otherwise it counts as matching, as upstream.
     """
 
     def __init__(
-        self, types: Sequence[InstanceType], zone_labels: Mapping[str, Mapping[str, str]] | None = None
+        self,
+        instance_types: Sequence[InstanceType],
+        zone_labels: Mapping[str, Mapping[str, str]] | None = None,
     ) -> None:
-        self.types = types
-        self.by_name = {instance_type.name: instance_type for instance_type in types}
-        self.capacities = [parse_amounts(instance_type.capacity) for instance_type in types]
-        self.allocatable = [parse_amounts(instance_type.allocatable()) for instance_type in types]
-        self.all_types = (1 << len(types)) - 1
+        self.types = instance_types
+        self.by_name = {instance_type.name: instance_type for instance_type in instance_types}
+        self.capacities = [parse_amounts(instance_type.capacity) for instance_type in instance_types]
+        self.allocatable = [parse_amounts(instance_type.allocatable()) for instance_type in instance_types]
+        self.all_types = (1 << len(instance_types)) - 1
         self._zone_labels = zone_labels
         self._types_by_offering: dict[tuple[str, str], int] = defaultdict(int)
-        self._columns: dict[str, dict[ValueSet, int]] = defaultdict(lambda: defaultdict(int))
+        self._type_masks_by_label: dict[str, dict[ValueSet, int]] = defaultdict(lambda: defaultdict(int))
         self._compatible_cache: dict[tuple[str, ValueSet], int] = {}
         self._capacity_columns: dict[str, AmountColumn] = {}
         self._volume_columns: dict[str, AmountColumn] = {}
         self._offering_terms: dict[frozenset[tuple[str, str]], dict[str, ValueSet]] = {}
-        self._cheapest: dict[frozenset[tuple[str, str]], list[tuple[int, tuple[int, Offering]]]] = {}
+        self._cheapest_offering_cache: dict[
+            frozenset[tuple[str, str]], list[tuple[int, tuple[int, Offering]]]
+        ] = {}
         self._offerings_by_price = self._sorted_offerings()
-        for index, instance_type in enumerate(types):
-            self._index_type(index, instance_type)
+        for type_index, instance_type in enumerate(instance_types):
+            self._index_type(type_index, instance_type)
 
-    def _index_type(self, index: int, instance_type: InstanceType) -> None:
+    def _index_type(self, type_index: int, instance_type: InstanceType) -> None:
         offering_keys = frozenset((o.zone, o.capacity_type) for o in instance_type.offerings)
         if offering_keys not in self._offering_terms:
             labels = [self.offering_labels(*offering_key) for offering_key in offering_keys]
             self._offering_terms[offering_keys] = {
-                key: ValueSet(frozenset(entry[key] for entry in labels if key in entry))
-                for key in {ZONE, CAPACITY_TYPE}.union(*labels)
+                label_key: ValueSet(
+                    frozenset(
+                        offering_label_set[label_key]
+                        for offering_label_set in labels
+                        if label_key in offering_label_set
+                    )
+                )
+                for label_key in {ZONE, CAPACITY_TYPE}.union(*labels)
             }
         terms = build_terms(
             {INSTANCE_TYPE: instance_type.name} | instance_type.labels, instance_type.requirements
         )
-        for key, values in intersect(self._offering_terms[offering_keys], terms).items():
-            self._columns[key][values] |= 1 << index
-        capacity = self.capacities[index]
+        for label_key, values in intersect(self._offering_terms[offering_keys], terms).items():
+            self._type_masks_by_label[label_key][values] |= 1 << type_index
+        capacity = self.capacities[type_index]
         if all(
             amount <= capacity.get(name, amount)
             for name, amount in parse_amounts(instance_type.overhead).items()
         ):
             for offering in instance_type.offerings:
-                self._types_by_offering[offering.zone, offering.capacity_type] |= offering.available << index
+                self._types_by_offering[offering.zone, offering.capacity_type] |= (
+                    offering.available << type_index
+                )
 
     def excluding_domains(self, domains: frozenset[tuple[str, str]]) -> InstanceTypeTable:
         """Return a view in which nothing with any of these labels is available."""
-        excluded = 0
-        for key, value in domains:
-            excluded |= self.types_by_label_values(key).get(single_value(value), 0)
-        view = copy(self)
-        view._types_by_offering = {
-            offering_key: types & ~excluded
-            for offering_key, types in self._types_by_offering.items()
+        excluded_types = 0
+        for label_key, value in domains:
+            excluded_types |= self.types_by_label_values(label_key).get(single_value(value), 0)
+        filtered_table = copy(self)
+        filtered_table._types_by_offering = {
+            offering_key: type_mask & ~excluded_types
+            for offering_key, type_mask in self._types_by_offering.items()
             if domains.isdisjoint(self.offering_labels(*offering_key).items())
         }
-        return view
+        return filtered_table
 
     def offering_labels(self, zone: str, capacity_type: str) -> dict[str, str]:
         """Return the node labels that an offering determines."""
-        location = {**(self._zone_labels or {}).get(zone, {}), ZONE: zone} if zone else {}
-        return location | {CAPACITY_TYPE: capacity_type}
+        location_labels = {**(self._zone_labels or {}).get(zone, {}), ZONE: zone} if zone else {}
+        return location_labels | {CAPACITY_TYPE: capacity_type}
 
-    def types_by_label_values(self, key: str) -> Mapping[ValueSet, int]:
+    def types_by_label_values(self, label_key: str) -> Mapping[ValueSet, int]:
         """Return the types that state each distinct requirement for a label."""
-        return self._columns.get(key, {})
+        return self._type_masks_by_label.get(label_key, {})
 
-    def types_without_label(self, key: str) -> int:
+    def types_without_label(self, label_key: str) -> int:
         """Return the types that do not mention a label."""
-        return self.all_types & ~reduce(or_, self.types_by_label_values(key).values(), 0)
+        return self.all_types & ~reduce(or_, self.types_by_label_values(label_key).values(), 0)
 
     def compatible_types(self, terms: Iterable[tuple[str, ValueSet]]) -> int:
         """Return the types whose labels can satisfy the terms."""
         return reduce(and_, (self._compatible_for_key(*term) for term in terms), self.all_types)
 
-    def _compatible_for_key(self, key: str, values: ValueSet) -> int:
-        if (key, values) not in self._compatible_cache:
+    def _compatible_for_key(self, label_key: str, values: ValueSet) -> int:
+        if (label_key, values) not in self._compatible_cache:
             mask = sum(
-                types
-                for type_values, types in self.types_by_label_values(key).items()
+                type_mask
+                for type_values, type_mask in self.types_by_label_values(label_key).items()
                 if type_values.overlaps(values)
             )
             if (
                 self._zone_labels is None
                 or values.allows_absence
-                or key == NODE_POOL
-                or not is_well_known(key)
+                or label_key == NODE_POOL
+                or not is_well_known(label_key)
             ):
-                mask |= self.types_without_label(key)
-            self._compatible_cache[key, values] = mask
-        return self._compatible_cache[key, values]
+                mask |= self.types_without_label(label_key)
+            self._compatible_cache[label_key, values] = mask
+        return self._compatible_cache[label_key, values]
 
     def launchable(self, requirements: Requirements) -> int:
         """Return the types that satisfy the requirements and have an available offering that does too."""
-        offered = reduce(
+        offered_types = reduce(
             or_,
             (
                 self._types_by_offering[offering_key]
@@ -161,52 +177,62 @@ class InstanceTypeTable:
             ),
             0,
         )
-        return offered & self.compatible_types(requirements.items())
+        return offered_types & self.compatible_types(requirements.items())
 
-    def cheapest_offerings(self, types: int, requirements: Requirements) -> list[tuple[int, Offering]]:
+    def cheapest_offerings(self, type_mask: int, requirements: Requirements) -> list[tuple[int, Offering]]:
         """Return each type's index and its cheapest available offering that satisfies the requirements.
 
         The result is sorted by price and name. Offerings without a price come last, in input order.
         """
         offering_keys = frozenset(self._matching_offering_keys(requirements))
-        if offering_keys not in self._cheapest:
-            best: dict[int, Offering] = {}
-            for index, offering in self._offerings_by_price:
+        if offering_keys not in self._cheapest_offering_cache:
+            cheapest_by_type: dict[int, Offering] = {}
+            for type_index, offering in self._offerings_by_price:
                 if (offering.zone, offering.capacity_type) in offering_keys:
-                    best.setdefault(index, offering)
-            self._cheapest[offering_keys] = [(1 << entry[0], entry) for entry in best.items()]
-        return [entry for bit, entry in self._cheapest[offering_keys] if bit & types]
+                    cheapest_by_type.setdefault(type_index, offering)
+            self._cheapest_offering_cache[offering_keys] = [
+                (1 << indexed_offering[0], indexed_offering) for indexed_offering in cheapest_by_type.items()
+            ]
+        return [
+            indexed_offering
+            for bit, indexed_offering in self._cheapest_offering_cache[offering_keys]
+            if bit & type_mask
+        ]
 
     def _sorted_offerings(self) -> list[tuple[int, Offering]]:
-        def sort_key(entry: tuple[int, Offering]) -> tuple[float | str, ...]:
-            index, offering = entry
+        def sort_key(indexed_offering: tuple[int, Offering]) -> tuple[float | str, ...]:
+            type_index, offering = indexed_offering
             if offering.price is None:
                 return (inf,)
-            return offering.price, self.types[index].name, offering.zone, offering.capacity_type
+            return offering.price, self.types[type_index].name, offering.zone, offering.capacity_type
 
         return sorted(
             ((i, o) for i, t in enumerate(self.types) for o in t.offerings if o.available), key=sort_key
         )
 
     def _matching_offering_keys(self, requirements: Requirements) -> Iterator[tuple[str, str]]:
-        keys = OFFERING_KEYS[:2] if self._zone_labels is None else OFFERING_KEYS
-        offering_requirements = [(key, requirements[key]) for key in keys if key in requirements]
+        offering_label_keys = OFFERING_KEYS[:2] if self._zone_labels is None else OFFERING_KEYS
+        offering_requirements = [
+            (label_key, requirements[label_key])
+            for label_key in offering_label_keys
+            if label_key in requirements
+        ]
         for offering_key in self._types_by_offering:
             labels = self.offering_labels(*offering_key)
             if all(
-                values.overlaps(single_value(labels[key]) if key in labels else ABSENT)
-                for key, values in offering_requirements
+                values.overlaps(single_value(labels[label_key]) if label_key in labels else ABSENT)
+                for label_key, values in offering_requirements
             ):
                 yield offering_key
 
-    def distinct_values(self, types: int, key: str, allowed: ValueSet) -> set[str]:
+    def distinct_values(self, type_mask: int, label_key: str, allowed_values: ValueSet) -> set[str]:
         """Return the distinct allowed values that some types list for a label."""
-        listed = (
+        listed_value_sets = (
             type_values.values
-            for type_values, mask in self.types_by_label_values(key).items()
-            if mask & types
+            for type_values, mask in self.types_by_label_values(label_key).items()
+            if mask & type_mask
         )
-        return {value for values in listed for value in values if value in allowed}
+        return {value for values in listed_value_sets for value in values if value in allowed_values}
 
     def capacity(self, resource: str) -> AmountColumn:
         """Return the capacity of each type."""

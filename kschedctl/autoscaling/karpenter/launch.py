@@ -81,22 +81,34 @@ def _choose_offering(claim: PlannedClaim) -> tuple[InstanceType, Offering]:
     Unless the NodePool has `minValues`, the provider first drops metal and accelerated types if others remain, and
     spot offerings that cost more than on-demand.
     """
-    table, options, is_filtered = claim.template.table, claim.options, not claim.template.min_values_keys
+    type_table, type_options, is_filtered = (
+        claim.template.table,
+        claim.options,
+        not claim.template.min_values_keys,
+    )
     if is_filtered:
-        non_exotic = options & ~_metal_type_mask(table.types)
+        non_exotic_types = type_options & ~_metal_type_mask(type_table.types)
         for resource in _ACCELERATORS:
-            non_exotic &= ~table.capacity(resource).at_least(1)
-        options = non_exotic or options
-    candidates = []
+            non_exotic_types &= ~type_table.capacity(resource).at_least(1)
+        type_options = non_exotic_types or type_options
+    candidate_offerings = []
     for capacity_type in CAPACITY_TYPES:
         requirements = intersect(claim.labels.requirements, [(CAPACITY_TYPE, single_value(capacity_type))])
-        candidates += table.cheapest_offerings(options, requirements)[:1]
-    index, offering = min(candidates, key=lambda entry: entry[1].price or 0) if is_filtered else candidates[0]
-    return table.types[index], offering
+        candidate_offerings += type_table.cheapest_offerings(type_options, requirements)[:1]
+    type_index, offering = (
+        min(candidate_offerings, key=lambda indexed_offering: indexed_offering[1].price or 0)
+        if is_filtered
+        else candidate_offerings[0]
+    )
+    return type_table.types[type_index], offering
 
 
-def _metal_type_mask(types: Sequence[InstanceType]) -> int:
-    return sum(1 << index for index, instance_type in enumerate(types) if ".metal" in instance_type.name)
+def _metal_type_mask(instance_types: Sequence[InstanceType]) -> int:
+    return sum(
+        1 << type_index
+        for type_index, instance_type in enumerate(instance_types)
+        if ".metal" in instance_type.name
+    )
 
 
 def _chosen_labels(requirements: Requirements, instance_type: InstanceType) -> Iterator[tuple[str, str]]:
@@ -106,13 +118,25 @@ def _chosen_labels(requirements: Requirements, instance_type: InstanceType) -> I
             yield (
                 requirement.key,
                 next(
-                    (v for v in requirement.values if v in requirements.get(requirement.key, ANY_VALUE)), ""
+                    (
+                        label_value
+                        for label_value in requirement.values
+                        if label_value in requirements.get(requirement.key, ANY_VALUE)
+                    ),
+                    "",
                 ),
             )
-    for key, allowed in requirements.items():
-        if is_well_known(key):
+    for label_key, allowed_values in requirements.items():
+        if is_well_known(label_key):
             continue
-        if allowed.is_complement:
-            yield key, next(v for v in map(str, count(allowed.gte or 0)) if v not in allowed.values)
-        elif allowed.values:
-            yield key, min(allowed.values)
+        if allowed_values.is_complement:
+            yield (
+                label_key,
+                next(
+                    label_value
+                    for label_value in map(str, count(allowed_values.gte or 0))
+                    if label_value not in allowed_values.values
+                ),
+            )
+        elif allowed_values.values:
+            yield label_key, min(allowed_values.values)

@@ -61,39 +61,39 @@ class NodePoolTemplate:
     def __init__(
         self,
         pool: NodePool,
-        table: InstanceTypeTable,
+        type_table: InstanceTypeTable,
         nodes: Iterable[StateNode],
         daemons: Sequence[ExpectedDaemonPod],
         *,
         relax_min_values: bool,
     ) -> None:
         template, node_class = pool.spec.template, pool.spec.template.spec.node_class_ref
-        self.pool, self.table, self.taints = pool, table, template.spec.taints
+        self.pool, self.table, self.taints = pool, type_table, template.spec.taints
         self._declared_requirements = dict(build_terms(template.metadata.labels, template.spec.requirements))
-        added = {
+        added_labels = {
             NODE_POOL: pool.name,
             node_class.label: node_class.name,
             REGISTERED: "true",
             INITIALIZED: "true",
         }
-        requirements = intersect(self._declared_requirements, build_terms(added))
+        requirements = intersect(self._declared_requirements, build_terms(added_labels))
         self.labels = PossibleLabels(requirements | {HOSTNAME: _NEW_HOSTNAME}, is_well_known)
-        self.min_values_keys = [key for key, values in requirements.items() if values.min_values]
-        self._launchable: dict[PossibleLabels, int] = {}
+        self.min_values_keys = [label_key for label_key, values in requirements.items() if values.min_values]
+        self._launchable_cache: dict[PossibleLabels, int] = {}
         self._unmet_cache: dict[tuple[PossibleLabels, int], dict[str, ValueSet]] = {}
-        self._free: dict[str, AmountColumn] = {}
+        self._free_amount_columns: dict[str, AmountColumn] = {}
 
         self.instance_types = self.launchable(self.labels)
         if not relax_min_values and self.unmet_min_values(self.labels, self.instance_types):
             self.instance_types = 0
         self._daemons = [
-            (d, d.match_types(self.taints, requirements, table, self.instance_types))
-            for d in daemons
+            (daemon, daemon.match_types(self.taints, requirements, type_table, self.instance_types))
+            for daemon in daemons
             if self.instance_types
         ]
-        self._overheads = _group_by_daemon_overhead(self.instance_types, self._daemons)
+        self._daemon_overheads = _group_by_daemon_overhead(self.instance_types, self._daemons)
         self.types_fitting_daemons = self.instance_types
-        for resource in {name for _, overhead in self._overheads for name in overhead}:
+        for resource in {name for _, overhead in self._daemon_overheads for name in overhead}:
             self.types_fitting_daemons &= self.available(resource).at_least(0)
 
         pool_nodes = [node for node in nodes if pool.spec.limits and node.labels.get(NODE_POOL) == pool.name]
@@ -106,43 +106,45 @@ class NodePoolTemplate:
 
     def launchable(self, labels: PossibleLabels) -> int:
         """Return the instance types that satisfy a NodeClaim's requirements."""
-        if labels not in self._launchable:
-            self._launchable[labels] = self.table.launchable(labels.requirements)
-        return self._launchable[labels]
+        if labels not in self._launchable_cache:
+            self._launchable_cache[labels] = self.table.launchable(labels.requirements)
+        return self._launchable_cache[labels]
 
-    def unmet_min_values(self, labels: PossibleLabels, types: int) -> dict[str, ValueSet]:
+    def unmet_min_values(self, labels: PossibleLabels, type_mask: int) -> dict[str, ValueSet]:
         """Return the requirements for which the types have too few values, with `minValues` lowered to match."""
-        if (labels, types) not in self._unmet_cache:
-            unmet = self._unmet_cache[labels, types] = {}
-            for key in self.min_values_keys:
-                allowed = labels.requirements[key]
-                if (count := len(self.table.distinct_values(types, key, allowed))) < (
-                    allowed.min_values or 0
-                ):
-                    unmet[key] = replace(allowed, min_values=count)
-        return self._unmet_cache[labels, types]
+        if (labels, type_mask) not in self._unmet_cache:
+            unmet_requirements = self._unmet_cache[labels, type_mask] = {}
+            for label_key in self.min_values_keys:
+                allowed_values = labels.requirements[label_key]
+                if (
+                    distinct_count := len(self.table.distinct_values(type_mask, label_key, allowed_values))
+                ) < (allowed_values.min_values or 0):
+                    unmet_requirements[label_key] = replace(allowed_values, min_values=distinct_count)
+        return self._unmet_cache[labels, type_mask]
 
     def available(self, resource: str) -> AmountColumn:
         """Return what each instance type has left after its DaemonSet pods."""
-        if resource not in self._free:
-            self._free[resource] = AmountColumn(
-                (index, self.table.allocatable[index].get(resource, 0) - overhead.get(resource, 0))
-                for types, overhead in self._overheads
-                for index in set_bit_indices(types)
+        if resource not in self._free_amount_columns:
+            self._free_amount_columns[resource] = AmountColumn(
+                (type_index, self.table.allocatable[type_index].get(resource, 0) - overhead.get(resource, 0))
+                for type_mask, overhead in self._daemon_overheads
+                for type_index in set_bit_indices(type_mask)
             )
-        return self._free[resource]
+        return self._free_amount_columns[resource]
 
     def with_free_ports(self, ports: Ports) -> int:
         """Return the instance types whose DaemonSet pods leave some host ports free."""
-        types = self.instance_types
-        for daemon, matched in self._daemons:
+        type_mask = self.instance_types
+        for daemon, matched_types in self._daemons:
             if ports_conflict(ports, daemon.ports):
-                types &= ~matched
-        return types
+                type_mask &= ~matched_types
+        return type_mask
 
-    def min_overhead(self, types: int) -> Amounts:
+    def min_overhead(self, type_mask: int) -> Amounts:
         """Return the smallest DaemonSet overhead among some instance types, by resource."""
-        overheads = [overhead for members, overhead in self._overheads if members & types]
+        overheads = [
+            overhead for member_types, overhead in self._daemon_overheads if member_types & type_mask
+        ]
         return {name: min(overhead.get(name, 0) for overhead in overheads) for name in overheads[0]}
 
     def within_limit(self, resource: str) -> int:
@@ -155,40 +157,50 @@ class NodePoolTemplate:
 
     def within_limits(self) -> int:
         """Return the instance types that all limits allow."""
-        types = self.instance_types
+        type_mask = self.instance_types
         for resource in self.remaining_limits:
-            types &= self.within_limit(resource)
-        return types
+            type_mask &= self.within_limit(resource)
+        return type_mask
 
-    def subtract_max(self, types: int) -> None:
+    def subtract_max(self, type_mask: int) -> None:
         """Count a new NodeClaim toward the limits at its largest option. As upstream, `nodes` is not charged."""
         for resource in self.remaining_limits:
-            self.remaining_limits[resource] -= self.table.capacity(resource).largest(types)
+            self.remaining_limits[resource] -= self.table.capacity(resource).largest(type_mask)
 
-    def topology_domains(self, key: str) -> set[str]:
+    def topology_domains(self, label_key: str) -> set[str]:
         """Return the topology domains that the NodePool contributes, whether or not it can launch there."""
-        declared = self._declared_requirements.get(key, ANY_VALUE)
+        declared_values = self._declared_requirements.get(label_key, ANY_VALUE)
         domains = {
             value
-            for type_values in self.table.types_by_label_values(key)
-            for value in (type_values & declared).values
+            for type_values in self.table.types_by_label_values(label_key)
+            for value in (type_values & declared_values).values
         }
         # For NotIn on a custom label, upstream takes the excluded values as domains.
         return (
-            domains | declared.values
-            if not declared.is_complement or self.table.types_without_label(key)
+            domains | declared_values.values
+            if not declared_values.is_complement or self.table.types_without_label(label_key)
             else domains
         )
 
 
 def _group_by_daemon_overhead(
-    types: int, daemons: Sequence[tuple[ExpectedDaemonPod, int]]
+    type_mask: int, daemons: Sequence[tuple[ExpectedDaemonPod, int]]
 ) -> list[tuple[int, Amounts]]:
     """Partition instance types by the DaemonSet pods that they run, and total those pods' requests."""
-    parts = [types]
-    for _, matched in daemons:
-        parts = [half for part in parts for half in (part & matched, part & ~matched) if half]
+    type_partitions = [type_mask]
+    for _, matched_types in daemons:
+        type_partitions = [
+            split_mask
+            for type_partition in type_partitions
+            for split_mask in (type_partition & matched_types, type_partition & ~matched_types)
+            if split_mask
+        ]
     return [
-        (part, sum_amounts(daemon.requests for daemon, matched in daemons if matched & part))
-        for part in parts
+        (
+            type_partition,
+            sum_amounts(
+                daemon.requests for daemon, matched_types in daemons if matched_types & type_partition
+            ),
+        )
+        for type_partition in type_partitions
     ]

@@ -37,8 +37,8 @@ class NodeClassTypes:
 
     Args:
         api: The cluster before any change.
-        file: The user's instance types, if any.
-        reference: The name and kind of the node class.
+        type_file: The user's instance types, if any.
+        node_class_ref: The name and kind of the node class.
         node_class: The node class, if it is in the input.
         pool_zones: The zones that its NodePools list. They count only if its subnets are unknown.
 
@@ -59,58 +59,80 @@ class NodeClassTypes:
     def __init__(
         self,
         api: ApiReader,
-        file: InstanceTypeFile | None,
-        reference: NodeClassReference,
+        type_file: InstanceTypeFile | None,
+        node_class_ref: NodeClassReference,
         node_class: Ec2NodeClass | None,
         pool_zones: Sequence[str],
     ) -> None:
-        self.assumes_defaults = node_class is None and file is not None and bool(file.ec2_types)
-        is_edited = node_class != api.find(Ec2NodeClass, reference.name)
+        self.assumes_defaults = node_class is None and type_file is not None and bool(type_file.ec2_types)
+        is_edited = node_class != api.find(Ec2NodeClass, node_class_ref.name)
         node_class = node_class or Ec2NodeClass()
         nodes, csi_nodes = api.all(Node), api.all(CsiNode)
         self.cluster = ClusterLabels(nodes)
         zone_ids = {subnet.zone: subnet.zone_id for subnet in node_class.status.subnets}
         self.subnet_zones = tuple(zone_ids)
-        settings = _aws_settings(node_class.spec, sorted(zone_ids or {*self.cluster.zones, *pool_zones}))
-        if file is None:
+        aws_settings = _aws_settings(node_class.spec, sorted(zone_ids or {*self.cluster.zones, *pool_zones}))
+        if type_file is None:
             instance_types = instance_types_from_nodes(
                 [*nodes, *map(node_from_claim, api.all(NodeClaim))], csi_nodes
             )
         else:
-            instance_types = file.resolve(nodes, csi_nodes, settings)
+            instance_types = type_file.resolve(nodes, csi_nodes, aws_settings)
         self.is_partial = instance_types.partial
-        self.unlisted_resources = UNLISTED_RESOURCES if file is not None and file.ec2_types else ()
+        self.unlisted_resources = UNLISTED_RESOURCES if type_file is not None and type_file.ec2_types else ()
         self.advertised_resources = {name for node in nodes for name in node.status.allocatable}
-        if settings.is_bottlerocket:
+        if aws_settings.is_bottlerocket:
             self.advertised_resources.add("nvidia.com/gpu")
         self.unverified_offerings: set[tuple[str, str]] = set()
-        types = [
-            self._with_derived_labels(t, api, reference)
-            for t in instance_types.for_node_class(reference.name)
+        class_types = [
+            self._with_derived_labels(known_type, api, node_class_ref)
+            for known_type in instance_types.for_node_class(node_class_ref.name)
         ]
         self.borrowed_types: set[str] = set()
-        if settings.ami_family.lower() not in ("", "custom"):
-            types = [t for t in types if (t.labels[OS] == "windows") == settings.is_windows]
-        if file is None:
-            self.borrowed_types.update(t.name for t in types if is_edited or t.node_class != reference.name)
-            types = [self._with_all_offerings(t, settings) for t in types]
+        if aws_settings.ami_family.lower() not in ("", "custom"):
+            class_types = [
+                known_type
+                for known_type in class_types
+                if (known_type.labels[OS] == "windows") == aws_settings.is_windows
+            ]
+        if type_file is None:
+            self.borrowed_types.update(
+                known_type.name
+                for known_type in class_types
+                if is_edited or known_type.node_class != node_class_ref.name
+            )
+            class_types = [self._with_all_offerings(known_type, aws_settings) for known_type in class_types]
         elif zone_ids:
-            types = [replace(t, offerings=tuple(o for o in t.offerings if o.zone in zone_ids)) for t in types]
-        types.sort(key=self._size_sort_key)
-        zones = {offering.zone for t in types for offering in t.offerings}
-        self.table = InstanceTypeTable(types, {zone: self._location_labels(zone, zone_ids) for zone in zones})
+            class_types = [
+                replace(
+                    known_type,
+                    offerings=tuple(
+                        zone_offering
+                        for zone_offering in known_type.offerings
+                        if zone_offering.zone in zone_ids
+                    ),
+                )
+                for known_type in class_types
+            ]
+        class_types.sort(key=self._size_sort_key)
+        zones = {offering.zone for known_type in class_types for offering in known_type.offerings}
+        self.table = InstanceTypeTable(
+            class_types, {zone: self._location_labels(zone, zone_ids) for zone in zones}
+        )
         self.lacks_daemon_sets = not api.all(DaemonSet) and any(map(is_daemon_set_pod, api.all(Pod)))
         self.sample_daemon_pods = [
-            pod for pod in api.pods_on(t.like for t in types if t.like) if is_daemon_set_pod(pod)
+            pod
+            for pod in api.pods_on(known_type.like for known_type in class_types if known_type.like)
+            if is_daemon_set_pod(pod)
         ]
 
     def _with_derived_labels(
-        self, instance_type: InstanceType, api: ApiReader, reference: NodeClassReference
+        self, instance_type: InstanceType, api: ApiReader, node_class_ref: NodeClassReference
     ) -> InstanceType:
         """Add the labels that follow from a type's other data, and do not model it on a control plane node."""
         kubelet_labels = self.cluster.with_kubelet_labels(instance_type.labels)
         labels = {OS: kubelet_labels[OS], ARCH: kubelet_labels[ARCH]}
-        if reference.is_ec2:
+        if node_class_ref.is_ec2:
             labels[f"{aws_labels.PREFIX}cpu"] = str(
                 parse_quantity(instance_type.capacity.get(CPU, 0)).value()
             )
@@ -122,17 +144,21 @@ class NodeClassTypes:
         )
         return replace(instance_type, labels=labels | instance_type.labels, like=like_node)
 
-    def _with_all_offerings(self, instance_type: InstanceType, settings: AwsNodeClass) -> InstanceType:
+    def _with_all_offerings(self, instance_type: InstanceType, aws_settings: AwsNodeClass) -> InstanceType:
         """Offer an observed type in every zone and capacity type, with the pod limit of the node class."""
         observed_zones = {offering.zone for offering in instance_type.offerings}
-        zones = sorted(settings.zones or observed_zones, key=lambda zone: (zone not in observed_zones, zone))
+        zones = sorted(
+            aws_settings.zones or observed_zones, key=lambda zone: (zone not in observed_zones, zone)
+        )
         self.unverified_offerings.update(
             (instance_type.name, zone) for zone in zones if zone not in observed_zones
         )
-        offerings = tuple(Offering(zone, kind) for zone in zones for kind in (ON_DEMAND, SPOT))
+        offerings = tuple(
+            Offering(zone, capacity_type) for zone in zones for capacity_type in (ON_DEMAND, SPOT)
+        )
         capacity = dict(instance_type.capacity)
-        if settings.max_pods is not None:
-            capacity[PODS] = settings.max_pods
+        if aws_settings.max_pods is not None:
+            capacity[PODS] = aws_settings.max_pods
         return replace(instance_type, offerings=offerings, capacity=capacity)
 
     def _size_sort_key(self, instance_type: InstanceType) -> tuple[Quantity, bool, Quantity, str]:
@@ -146,8 +172,8 @@ class NodeClassTypes:
 
     def _location_labels(self, zone: str, zone_ids: Mapping[str, str]) -> dict[str, str]:
         labels = self.cluster.labels_in_zone({}, zone)
-        location = {REGION: labels.get(REGION), ZONE_ID: zone_ids.get(zone) or labels.get(ZONE_ID)}
-        return {key: value for key, value in location.items() if value}
+        location_labels = {REGION: labels.get(REGION), ZONE_ID: zone_ids.get(zone) or labels.get(ZONE_ID)}
+        return {key: value for key, value in location_labels.items() if value}
 
 
 def node_from_claim(claim: NodeClaim) -> Node:
@@ -170,43 +196,57 @@ def unmodeled_settings(spec: Ec2NodeClassSpec) -> Iterator[str]:
         yield "placement groups"
     if spec.network_interfaces:
         yield "custom network interfaces"
-    reserved = (*kubelet.kube_reserved.values(), *kubelet.system_reserved.values())
-    if isinstance(kubelet.max_pods, str) or not all(map(is_quantity, reserved)):
+    reserved_amounts = (*kubelet.kube_reserved.values(), *kubelet.system_reserved.values())
+    if isinstance(kubelet.max_pods, str) or not all(map(is_quantity, reserved_amounts)):
         yield "expressions in kubelet settings"
 
 
 def _aws_settings(spec: Ec2NodeClassSpec, zones: Sequence[str]) -> AwsNodeClass:
     kubelet = spec.kubelet
-    family = spec.ami_family or next(
-        (t.alias.partition("@")[0] for t in spec.ami_selector_terms if t.alias), ""
+    ami_family = spec.ami_family or next(
+        (ami_term.alias.partition("@")[0] for ami_term in spec.ami_selector_terms if ami_term.alias), ""
     )
     return AwsNodeClass(
         zones=tuple(zones),
-        ami_family=family,
+        ami_family=ami_family,
         max_pods=None if isinstance(kubelet.max_pods, str) else kubelet.max_pods,
         pods_per_core=kubelet.pods_per_core,
         kube_reserved=_quantities(kubelet.kube_reserved),
         system_reserved=_quantities(kubelet.system_reserved),
         eviction_hard=kubelet.eviction_hard,
-        root_volume_size=_root_volume_size(spec, family.lower()),
+        root_volume_size=_root_volume_size(spec, ami_family.lower()),
         raid0=spec.instance_store_policy == "RAID0",
         block_devices=len(spec.block_device_mappings),
     )
 
 
-def _root_volume_size(spec: Ec2NodeClassSpec, family: str) -> RawQuantity | None:
-    device = (
+def _root_volume_size(spec: Ec2NodeClassSpec, ami_family: str) -> RawQuantity | None:
+    root_device_name = (
         "/dev/sda1"
-        if family.startswith("windows")
+        if ami_family.startswith("windows")
         else "/dev/xvdb"
-        if family == "bottlerocket"
+        if ami_family == "bottlerocket"
         else "/dev/xvda"
     )
     mappings = spec.block_device_mappings
-    by_family = mappings[-1:] if family == "custom" else [m for m in mappings if m.device_name == device]
-    candidates = [*(m for m in mappings if m.root_volume), *by_family]
-    return next((m.ebs.volume_size for m in candidates if m.ebs.volume_size is not None), None)
+    family_mappings = (
+        mappings[-1:]
+        if ami_family == "custom"
+        else [device_mapping for device_mapping in mappings if device_mapping.device_name == root_device_name]
+    )
+    candidate_mappings = [
+        *(device_mapping for device_mapping in mappings if device_mapping.root_volume),
+        *family_mappings,
+    ]
+    return next(
+        (
+            device_mapping.ebs.volume_size
+            for device_mapping in candidate_mappings
+            if device_mapping.ebs.volume_size is not None
+        ),
+        None,
+    )
 
 
-def _quantities(reserved: Mapping[str, str]) -> ResourceList:
-    return {name: text for name, text in reserved.items() if is_quantity(text)}
+def _quantities(reserved_amounts: Mapping[str, str]) -> ResourceList:
+    return {name: amount_text for name, amount_text in reserved_amounts.items() if is_quantity(amount_text)}

@@ -75,86 +75,94 @@ class PodAttempt:
         self,
         pod_data: PodData,
         constraints: PodConstraints,
-        rules: Sequence[TopologyRule],
+        topology_rules: Sequence[TopologyRule],
         settings: KarpenterSettings,
         rejected_hosts: dict[Hashable, set[PlannedHost]],
     ) -> None:
         self.constraints = constraints
         self._pod_data, self._settings, self._terms = pod_data, settings, constraints.active_terms()
-        self._host_rules = tuple(rule for rule in rules if rule.group.key == HOSTNAME)
-        self._domain_rules = [rule for rule in rules if rule.group.key != HOSTNAME]
-        key = (
+        self._host_rules = tuple(rule for rule in topology_rules if rule.group.key == HOSTNAME)
+        self._domain_rules = [rule for rule in topology_rules if rule.group.key != HOSTNAME]
+        rejection_key = (
             tuple(pod_data.requests.items()),
             pod_data.ports,
             constraints.tolerations,
             self._terms,
             self._host_rules,
         )
-        self._rejected_hosts = rejected_hosts.setdefault(key, set())
+        self._rejected_hosts = rejected_hosts.setdefault(rejection_key, set())
         self._adds_requirements = bool(self._domain_rules) or any(pod_data.volume_alternatives)
 
     def first_fit(self, hosts: Iterable[PlannedHost]) -> HostFit | None:
         """Return the first host that takes the pod. The tests run cheapest first, since no reason is reported."""
-        pod_data, rejected = self._pod_data, self._rejected_hosts
-        narrowings: dict[PossibleLabels, list[PossibleLabels]] = {}
-        hosts = filterfalse(rejected.__contains__, hosts)
+        pod_data, rejected_hosts = self._pod_data, self._rejected_hosts
+        narrowing_cache: dict[PossibleLabels, list[PossibleLabels]] = {}
+        hosts = filterfalse(rejected_hosts.__contains__, hosts)
         for domain_rule in self._domain_rules:
             hosts = _hosts_in_allowed_domains(hosts, domain_rule)
         for host in hosts:
             if self._host_rules and (rule := self._violated_host_rule(host)):
                 if rule.group.kind is not TopologyKind.AFFINITY:
-                    rejected.add(host)
+                    rejected_hosts.add(host)
                 continue
             if first_untolerated_taint(self.constraints.tolerations, host.taints) or not (
-                options := host.options_fitting(pod_data)
+                type_options := host.options_fitting(pod_data)
             ):
-                rejected.add(host)
+                rejected_hosts.add(host)
                 continue
             labels = host.labels.narrow(self._terms)
-            if isinstance(labels, str) or not (options := _remaining_instance_types(host, labels, options)):
-                rejected.add(host)
-                host.rejection_sets.append(rejected)
+            if isinstance(labels, str) or not (
+                type_options := _remaining_instance_types(host, labels, type_options)
+            ):
+                rejected_hosts.add(host)
+                host.rejection_sets.append(rejected_hosts)
                 continue
             if not self._adds_requirements and not pod_data.volumes:
-                return host, labels, options
-            if labels not in narrowings:
-                narrowings[labels] = [
-                    n for n in self._narrowed_requirements(labels) if isinstance(n, PossibleLabels)
+                return host, labels, type_options
+            if labels not in narrowing_cache:
+                narrowing_cache[labels] = [
+                    narrowing
+                    for narrowing in self._narrowed_requirements(labels)
+                    if isinstance(narrowing, PossibleLabels)
                 ]
-            for narrowed in narrowings[labels]:
-                attaching = host.options_attaching(pod_data.volumes) if pod_data.volumes else options
-                if remaining := _remaining_instance_types(host, narrowed, options & attaching):
-                    return host, narrowed, remaining
+            for narrowed_labels in narrowing_cache[labels]:
+                attaching_types = (
+                    host.options_attaching(pod_data.volumes) if pod_data.volumes else type_options
+                )
+                if remaining_types := _remaining_instance_types(
+                    host, narrowed_labels, type_options & attaching_types
+                ):
+                    return host, narrowed_labels, remaining_types
         return None
 
     def try_new_claim(self, claim: PlannedClaim) -> Iterator[HostFit | ClaimFailure]:
         """Test an empty NodeClaim in upstream's order, and yield the outcome of each alternative."""
         if taint := first_untolerated_taint(self.constraints.tolerations, claim.taints):
             yield ClaimFailure(ClaimStep.TAINT, str(taint))
-        elif not (options := claim.options_attaching(self._pod_data.volumes)) and claim.options:
+        elif not (type_options := claim.options_attaching(self._pod_data.volumes)) and claim.options:
             yield ClaimFailure(ClaimStep.VOLUME_LIMIT)
         elif isinstance(labels := claim.labels.narrow(self._terms), str):
             yield ClaimFailure(ClaimStep.REQUIREMENTS, labels, self._terms)
         else:
-            options &= claim.options_fitting(self._pod_data)
-            for narrowed in self._narrowed_requirements(labels, self._violated_host_rule(claim)):
+            type_options &= claim.options_fitting(self._pod_data)
+            for narrowed_labels in self._narrowed_requirements(labels, self._violated_host_rule(claim)):
                 yield (
-                    narrowed
-                    if isinstance(narrowed, ClaimFailure)
-                    else self._filter_instance_types(claim, narrowed, options)
+                    narrowed_labels
+                    if isinstance(narrowed_labels, ClaimFailure)
+                    else self._filter_instance_types(claim, narrowed_labels, type_options)
                 )
 
     def _filter_instance_types(
-        self, claim: PlannedClaim, labels: PossibleLabels, options: int
+        self, claim: PlannedClaim, labels: PossibleLabels, type_options: int
     ) -> HostFit | ClaimFailure:
-        options &= claim.template.launchable(labels)
-        if not options:
+        type_options &= claim.template.launchable(labels)
+        if not type_options:
             return ClaimFailure(ClaimStep.INSTANCE_TYPES, labels=labels)
-        if unmet := claim.template.unmet_min_values(labels, options):
+        if unmet_min_values := claim.template.unmet_min_values(labels, type_options):
             if not self._settings.relax_min_values:
-                return ClaimFailure(ClaimStep.MIN_VALUES, min(unmet))
-            labels = PossibleLabels({**labels.requirements, **unmet}, is_well_known)
-        return claim, labels, options
+                return ClaimFailure(ClaimStep.MIN_VALUES, min(unmet_min_values))
+            labels = PossibleLabels({**labels.requirements, **unmet_min_values}, is_well_known)
+        return claim, labels, type_options
 
     def _violated_host_rule(self, host: PlannedHost) -> TopologyRule | None:
         for rule in self._host_rules:
@@ -163,47 +171,58 @@ class PodAttempt:
         return None
 
     def _narrowed_requirements(
-        self, labels: PossibleLabels, violated: TopologyRule | None = None
+        self, labels: PossibleLabels, violated_rule: TopologyRule | None = None
     ) -> Iterator[PossibleLabels | ClaimFailure]:
         """Add each volume alternative, and then the topology domains."""
         for terms in self._pod_data.volume_alternatives:
-            if isinstance(narrowed := labels.narrow(terms), str):
-                yield ClaimFailure(ClaimStep.VOLUME_REQUIREMENTS, narrowed, terms)
-            elif violated:
-                yield ClaimFailure(ClaimStep.TOPOLOGY, HOSTNAME, kind=violated.group.kind)
+            if isinstance(narrowed_labels := labels.narrow(terms), str):
+                yield ClaimFailure(ClaimStep.VOLUME_REQUIREMENTS, narrowed_labels, terms)
+            elif violated_rule:
+                yield ClaimFailure(ClaimStep.TOPOLOGY, HOSTNAME, kind=violated_rule.group.kind)
             else:
-                yield from self._add_topology_domains(narrowed)
+                yield from self._add_topology_domains(narrowed_labels)
 
     def _add_topology_domains(self, labels: PossibleLabels) -> Iterator[PossibleLabels | ClaimFailure]:
-        possible, choices = {}, []
+        possible_domains, domain_choices = {}, []
         for rule in self._domain_rules:
-            key = rule.group.key
-            possible[key] = labels.requirements.get(key, ANY_VALUE)
-            choices.append([(key, choice) for choice in rule.next_domain_choices(possible[key])])
-            if not choices[-1]:
-                yield ClaimFailure(ClaimStep.TOPOLOGY, key, kind=rule.group.kind)
+            topology_key = rule.group.key
+            possible_domains[topology_key] = labels.requirements.get(topology_key, ANY_VALUE)
+            domain_choices.append(
+                [
+                    (topology_key, domain_choice)
+                    for domain_choice in rule.next_domain_choices(possible_domains[topology_key])
+                ]
+            )
+            if not domain_choices[-1]:
+                yield ClaimFailure(ClaimStep.TOPOLOGY, topology_key, kind=rule.group.kind)
                 return
-        for chosen in islice(product(*choices), _MAX_TIE_COMBINATIONS if self._settings.try_all_ties else 1):
-            narrowed = labels.narrow(tuple(intersect(possible, chosen).items()))
-            yield ClaimFailure(ClaimStep.TOPOLOGY, narrowed) if isinstance(narrowed, str) else narrowed
+        for chosen_domains in islice(
+            product(*domain_choices), _MAX_TIE_COMBINATIONS if self._settings.try_all_ties else 1
+        ):
+            narrowed_labels = labels.narrow(tuple(intersect(possible_domains, chosen_domains).items()))
+            yield (
+                ClaimFailure(ClaimStep.TOPOLOGY, narrowed_labels)
+                if isinstance(narrowed_labels, str)
+                else narrowed_labels
+            )
 
 
 def _hosts_in_allowed_domains(hosts: Iterable[PlannedHost], rule: TopologyRule) -> Iterator[PlannedHost]:
     """Skip the hosts whose domains a rule excludes, evaluating it once per domain."""
-    key = rule.group.key
-    is_allowed: dict[ValueSet, bool] = {}
+    topology_key = rule.group.key
+    allowed_by_domains: dict[ValueSet, bool] = {}
     for host in hosts:
-        domains = host.labels.requirements.get(key, ANY_VALUE)
-        if domains not in is_allowed:
-            is_allowed[domains] = bool(rule.next_domain_choices(domains))
-        if is_allowed[domains]:
+        domains = host.labels.requirements.get(topology_key, ANY_VALUE)
+        if domains not in allowed_by_domains:
+            allowed_by_domains[domains] = bool(rule.next_domain_choices(domains))
+        if allowed_by_domains[domains]:
             yield host
 
 
-def _remaining_instance_types(host: PlannedHost, labels: PossibleLabels, options: int) -> int:
+def _remaining_instance_types(host: PlannedHost, labels: PossibleLabels, type_options: int) -> int:
     """Return the options that satisfy the requirements, or 0 if they are too few for `minValues`."""
     if type(host) is not PlannedClaim:
-        return options
+        return type_options
     template = host.template
-    options &= template.launchable(labels)
-    return 0 if template.min_values_keys and template.unmet_min_values(labels, options) else options
+    type_options &= template.launchable(labels)
+    return 0 if template.min_values_keys and template.unmet_min_values(labels, type_options) else type_options

@@ -53,13 +53,17 @@ class PodBatch:
     """
 
     def __init__(
-        self, api: ApiReader, pending: Iterable[Pod], deleting_nodes: list[str], settings: KarpenterSettings
+        self,
+        api: ApiReader,
+        pending_pods: Iterable[Pod],
+        deleting_nodes: list[str],
+        settings: KarpenterSettings,
     ) -> None:
         self._api, self._settings = api, settings
         self._pod_data_cache: dict[Hashable, PodData] = {}
         self.pods: list[tuple[Pod, PodData]] = []
         self.ignored: dict[str, str] = {}
-        for pod in pending:
+        for pod in pending_pods:
             if (pod_data := self._pod_data(pod)).problem:
                 self.ignored[pod.full_name] = pod_data.problem
             else:
@@ -74,8 +78,8 @@ class PodBatch:
     def in_queue_order(self) -> list[tuple[Pod, PodData]]:
         """Return the pods by descending CPU and memory, then oldest first."""
 
-        def sort_key(entry: tuple[Pod, PodData]) -> tuple[int, int, str, str]:
-            pod, requests = entry[0], entry[1].requests
+        def sort_key(pod_and_data: tuple[Pod, PodData]) -> tuple[int, int, str, str]:
+            pod, requests = pod_and_data[0], pod_and_data[1].requests
             return (
                 -requests.get(CPU, 0),
                 -requests.get(MEMORY, 0),
@@ -91,27 +95,31 @@ class PodBatch:
         if spec.volumes:  # the service account token's volume has a random name
             spec = replace(spec, volumes=())
         status = pod.status if spec.node_name else None
-        key = msgspec.msgpack.encode(
+        cache_key = msgspec.msgpack.encode(
             (metadata.namespace, metadata.labels, metadata.owner_references, spec, claims, status)
         )
-        if key not in self._pod_data_cache:
+        if cache_key not in self._pod_data_cache:
             constraints = PodConstraints.from_spec(spec)
             if self._settings.default_spread and not constraints.spread:
                 constraints = replace(constraints, spread=self._default_spread(pod))
             if self._settings.ignore_preferences:
                 constraints = constraints.without_preferences()
-            self._pod_data_cache[key] = PodData(pod, constraints, self._api)
-        return self._pod_data_cache[key]
+            self._pod_data_cache[cache_key] = PodData(pod, constraints, self._api)
+        return self._pod_data_cache[cache_key]
 
     @cached_property
-    def _owners(self) -> ObjectStore:
-        kinds = (Service, ReplicationController, ReplicaSet, StatefulSet)
-        return ObjectStore(obj for kind in kinds for obj in self._api.all(kind))
+    def _owner_store(self) -> ObjectStore:
+        owner_kinds = (Service, ReplicationController, ReplicaSet, StatefulSet)
+        return ObjectStore(obj for kind in owner_kinds for obj in self._api.all(kind))
 
     def _default_spread(self, pod: Pod) -> tuple[TopologySpreadConstraint, ...]:
-        requirements = default_selector_from_metadata(pod.metadata, self._owners).requirements
+        requirements = default_selector_from_metadata(pod.metadata, self._owner_store).requirements
         selector = LabelSelector(
-            {}, tuple(LabelSelectorRequirement(r.key, r.operator, r.values) for r in requirements)
+            {},
+            tuple(
+                LabelSelectorRequirement(requirement.key, requirement.operator, requirement.values)
+                for requirement in requirements
+            ),
         )
         return tuple(
             replace(c, label_selector=selector) for c in self._settings.default_spread if requirements
@@ -151,18 +159,18 @@ def is_provisionable(pod: Pod) -> bool:
     )
 
 
-def is_owned_by_kind(pod: Pod, *kinds: str) -> bool:
+def is_owned_by_kind(pod: Pod, *owner_kinds: str) -> bool:
     """Return whether any owner of a pod, controller or not, has one of these kinds."""
-    return any(owner.kind in kinds for owner in pod.metadata.owner_references)
+    return any(owner.kind in owner_kinds for owner in pod.metadata.owner_references)
 
 
 def has_do_not_disrupt(pod: Pod, now: int | None) -> bool:
     """Return whether the annotation is `true`, or a duration since the pod's start that has not expired."""
-    value = pod.metadata.annotations.get(DO_NOT_DISRUPT, "")
+    annotation_value = pod.metadata.annotations.get(DO_NOT_DISRUPT, "")
     try:
-        duration = parse_duration(value)
+        duration = parse_duration(annotation_value)
     except ValueError:
-        return value == "true"
+        return annotation_value == "true"
     return duration > 0 and (now is None or now < parse_start_time(pod.status.start_time) + duration)
 
 
@@ -184,10 +192,14 @@ def _selector_problem(constraints: PodConstraints) -> str:
         return f"the pod avoids nodes with the label {NODE_POOL}"
     if any(term.match_fields for term in constraints.node_terms):
         return "node affinity with matchFields is not supported"
-    selector = [
-        NodeSelectorRequirement(key, "In", (v,)) for key, v in (constraints.node_selector or {}).items()
+    selector_requirements = [
+        NodeSelectorRequirement(label_key, "In", (v,))
+        for label_key, v in (constraints.node_selector or {}).items()
     ]
-    for expression in (*selector, *(e for term in constraints.node_terms for e in term.match_expressions)):
+    for expression in (
+        *selector_requirements,
+        *(match_expression for term in constraints.node_terms for match_expression in term.match_expressions),
+    ):
         if is_restricted(expression.key):
             return f"the pod selects nodes by the restricted label {expression.key}"
         if problem := requirement_problem(expression.key, expression.operator, expression.values):

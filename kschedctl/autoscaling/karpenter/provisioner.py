@@ -34,7 +34,7 @@ class Provisioner:
         pools: The usable NodePools, each with its instance types.
         nodes: The existing nodes and launched NodeClaims.
         daemon_pods: One pod per DaemonSet.
-        pending: The unschedulable pods.
+        pending_pods: The unschedulable pods.
         settings: The controller's settings.
 
     Attributes:
@@ -52,22 +52,33 @@ class Provisioner:
         pools: Iterable[tuple[NodePool, InstanceTypeTable]],
         nodes: Sequence[StateNode],
         daemon_pods: Iterable[Pod],
-        pending: Iterable[Pod],
+        pending_pods: Iterable[Pod],
         settings: KarpenterSettings,
     ) -> None:
         self._settings = settings
         self.batch = PodBatch(
-            api, pending, [n.node.name for n in nodes if n.is_deleting and n.node], settings
+            api,
+            pending_pods,
+            [state_node.node.name for state_node in nodes if state_node.is_deleting and state_node.node],
+            settings,
         )
-        active = sorted((n for n in nodes if not n.is_deleting), key=lambda n: (not n.is_initialized, n.name))
+        active_nodes = sorted(
+            (state_node for state_node in nodes if not state_node.is_deleting),
+            key=lambda state_node: (not state_node.is_initialized, state_node.name),
+        )
         daemons = [ExpectedDaemonPod(pod) for pod in daemon_pods]
         self.templates = [
-            NodePoolTemplate(pool, table, active, daemons, relax_min_values=settings.relax_min_values)
-            for pool, table in sorted(pools, key=lambda p: (p[0].spec.weight or 0, p[0].name), reverse=True)
+            NodePoolTemplate(
+                pool, type_table, active_nodes, daemons, relax_min_values=settings.relax_min_values
+            )
+            for pool, type_table in sorted(
+                pools, key=lambda p: (p[0].spec.weight or 0, p[0].name), reverse=True
+            )
         ]
-        tables = {template.pool.name: template.table for template in self.templates}
+        type_table_by_pool = {template.pool.name: template.table for template in self.templates}
         self.existing_nodes = [
-            ExistingHost(node, api, daemons, _volume_limits(node, tables)) for node in active
+            ExistingHost(node, api, daemons, _volume_limits(node, type_table_by_pool))
+            for node in active_nodes
         ]
         self.new_claims: list[PlannedClaim] = []
         self.errors: dict[str, list[ClaimStep]] = {}
@@ -75,25 +86,27 @@ class Provisioner:
         self._tolerate_prefer_no_schedule = any(
             t.effect == "PreferNoSchedule" for pool in self.templates for t in pool.taints
         )
-        self._topology = TopologyTracker(api, active, self.templates, self.batch)
+        self._topology = TopologyTracker(api, active_nodes, self.templates, self.batch)
         self._rejected_hosts: dict[Hashable, set[PlannedHost]] = {}
         self._truncated_options: dict[Hashable, int] = {}
-        self._attempts = {
+        self._attempts_by_pod = {
             pod_data: [self._new_attempt(pod_data, pod_data.constraints)]
             for pod_data in dict.fromkeys(pod_data for _, pod_data in self.batch.pods)
         }
 
     def run(self) -> None:
         """Place the pods, retrying those that failed until a whole round places none."""
-        queue = deque((pod, pod_data, 0) for pod, pod_data in self.batch.in_queue_order() if self.templates)
-        failed: dict[PodData, list[ClaimStep]] = {}  # valid until the next placement
-        while queue and queue[0][2] != len(queue):
-            pod, pod_data, _ = queue.popleft()
-            if failed_steps := failed.get(pod_data) or self._try_schedule(pod, pod_data):
-                failed[pod_data] = self.errors[pod.full_name] = failed_steps
-                queue.append((pod, pod_data, len(queue) + 1))
+        pod_queue = deque(
+            (pod, pod_data, 0) for pod, pod_data in self.batch.in_queue_order() if self.templates
+        )
+        failed_steps_by_pod: dict[PodData, list[ClaimStep]] = {}  # valid until the next placement
+        while pod_queue and pod_queue[0][2] != len(pod_queue):
+            pod, pod_data, _ = pod_queue.popleft()
+            if failed_steps := failed_steps_by_pod.get(pod_data) or self._try_schedule(pod, pod_data):
+                failed_steps_by_pod[pod_data] = self.errors[pod.full_name] = failed_steps
+                pod_queue.append((pod, pod_data, len(pod_queue) + 1))
             elif self.errors:
-                failed.clear()
+                failed_steps_by_pod.clear()
                 self.errors.pop(pod.full_name, None)
         self.new_claims = [claim for claim in self.new_claims if self._survives_truncation(claim)]
 
@@ -115,7 +128,7 @@ class Provisioner:
 
     def _relaxations(self, pod_data: PodData) -> Iterator[PodAttempt]:
         """Yield a pod with ever fewer constraints. Stages are built on demand, as they can create topology groups."""
-        attempts = self._attempts[pod_data]
+        attempts = self._attempts_by_pod[pod_data]
         yield from attempts
         while constraints := attempts[-1].constraints.relaxed(soft_taints=self._tolerate_prefer_no_schedule):
             attempts.append(self._new_attempt(pod_data, constraints))
@@ -127,13 +140,13 @@ class Provisioner:
             return [ClaimStep.DRA]
         failed_steps: list[ClaimStep] = []
         for attempt in self._relaxations(pod_data):
-            result = attempt.first_fit(
+            fit_or_failures = attempt.first_fit(
                 chain(self.existing_nodes, self._claim_order.items)
             ) or self._new_claim(attempt)
-            if isinstance(result, tuple):
-                self._commit(pod, pod_data, result)
+            if isinstance(fit_or_failures, tuple):
+                self._commit(pod, pod_data, fit_or_failures)
                 return []
-            failed_steps = result
+            failed_steps = fit_or_failures
         return failed_steps or [ClaimStep.NO_TEMPLATE]
 
     def _new_claim(self, attempt: PodAttempt) -> HostFit | list[ClaimStep]:
@@ -141,21 +154,21 @@ class Provisioner:
         for template in self.templates:
             if not template.instance_types:
                 continue
-            step, options = ClaimStep.LIMITS, template.within_limits()
+            failed_step, type_options = ClaimStep.LIMITS, template.within_limits()
             for outcome in (
-                attempt.try_new_claim(PlannedClaim(template, len(self.new_claims), options))
-                if options
+                attempt.try_new_claim(PlannedClaim(template, len(self.new_claims), type_options))
+                if type_options
                 else ()
             ):
                 if not isinstance(outcome, ClaimFailure):
                     return outcome
-                step = outcome.step
-            failed_steps.append(step)
+                failed_step = outcome.step
+            failed_steps.append(failed_step)
         return failed_steps
 
-    def _commit(self, pod: Pod, pod_data: PodData, fit: HostFit) -> None:
-        host, labels, options = fit
-        host.add(pod, pod_data, labels, options)
+    def _commit(self, pod: Pod, pod_data: PodData, host_fit: HostFit) -> None:
+        host, labels, type_options = host_fit
+        host.add(pod, pod_data, labels, type_options)
         self._topology.record(pod_data, host.hostname, host.taints, labels.requirements)
         if type(host) is not PlannedClaim:
             return
@@ -164,18 +177,18 @@ class Provisioner:
         else:
             self.new_claims.append(host)
             self._claim_order.append(host)
-            host.template.subtract_max(options)
+            host.template.subtract_max(type_options)
 
     def _survives_truncation(self, claim: PlannedClaim) -> bool:
         """Keep only the cheapest options, and fail the pods if these are too few for `minValues`."""
         if claim.options.bit_count() <= _MAX_INSTANCE_TYPES:
             return True
-        key = claim.labels, claim.options
-        if key not in self._truncated_options:
-            self._truncated_options[key] = sum(
+        truncation_key = claim.labels, claim.options
+        if truncation_key not in self._truncated_options:
+            self._truncated_options[truncation_key] = sum(
                 1 << index for index, _ in claim.cheapest_offerings()[:_MAX_INSTANCE_TYPES]
             )
-        claim.options = self._truncated_options[key]
+        claim.options = self._truncated_options[truncation_key]
         if self._settings.relax_min_values or not claim.template.unmet_min_values(
             claim.labels, claim.options
         ):
@@ -184,8 +197,8 @@ class Provisioner:
         return False
 
 
-def _volume_limits(node: StateNode, tables: Mapping[str, InstanceTypeTable]) -> Mapping[str, int]:
+def _volume_limits(node: StateNode, type_table_by_pool: Mapping[str, InstanceTypeTable]) -> Mapping[str, int]:
     """Return the limits of a node's instance type, which apply until its CSINode lists the driver."""
-    table = tables.get(node.labels.get(NODE_POOL, ""))
-    instance_type = table.by_name.get(node.labels.get(INSTANCE_TYPE, "")) if table else None
+    type_table = type_table_by_pool.get(node.labels.get(NODE_POOL, ""))
+    instance_type = type_table.by_name.get(node.labels.get(INSTANCE_TYPE, "")) if type_table else None
     return instance_type.volume_limits if instance_type else {}

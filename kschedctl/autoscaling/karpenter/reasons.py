@@ -31,24 +31,28 @@ class PoolDiagnosis:
 
     def reason(self, outcomes: Sequence[HostFit | ClaimFailure]) -> NoScaleUpReason:
         """Describe the attempt that came closest, preferring the most relaxed one."""
-        fits = [outcome for outcome in outcomes if isinstance(outcome, tuple)]
-        if fits:
-            return self._explain_limits(fits[-1])
+        host_fits = [outcome for outcome in outcomes if isinstance(outcome, tuple)]
+        if host_fits:
+            return self._explain_limits(host_fits[-1])
         failures = [outcome for outcome in reversed(outcomes) if isinstance(outcome, ClaimFailure)]
         reason = self._explain_failure(max(failures, key=lambda failure: _STEP_ORDER.index(failure.step)))
-        if reason.code is NoScaleUpCode.UNKNOWN and (exhausted := self._exhausted_limits()):
-            return self._limit_reason(exhausted)
+        if reason.code is NoScaleUpCode.UNKNOWN and (exhausted_limits := self._exhausted_limits()):
+            return self._limit_reason(exhausted_limits)
         return reason
 
-    def _explain_limits(self, fit: HostFit) -> NoScaleUpReason:
-        _, labels, options = fit
-        if exhausted := self._exhausted_limits():
-            return self._limit_reason(exhausted)
-        allowed = {
-            name: options & self._template.within_limit(name) for name in self._template.remaining_limits
+    def _explain_limits(self, host_fit: HostFit) -> NoScaleUpReason:
+        _, labels, type_options = host_fit
+        if exhausted_limits := self._exhausted_limits():
+            return self._limit_reason(exhausted_limits)
+        types_within_limit = {
+            name: type_options & self._template.within_limit(name) for name in self._template.remaining_limits
         }
-        binding_limits = [n for n in allowed if not allowed[n]] or [
-            n for n in allowed if allowed[n] != options
+        binding_limits = [
+            resource_name for resource_name in types_within_limit if not types_within_limit[resource_name]
+        ] or [
+            resource_name
+            for resource_name in types_within_limit
+            if types_within_limit[resource_name] != type_options
         ]
         if not binding_limits:
             return self._new_reason("the 600 cheapest instance types do not satisfy minValues")
@@ -62,24 +66,24 @@ class PoolDiagnosis:
         """Return the limits that no instance type could stay within. Every node has CPU and memory overhead."""
         return [
             name
-            for name, remaining in self._template.remaining_limits.items()
-            if remaining < self._pod.requests.get(name, 0) + (name in (CPU, MEMORY, NODES))
+            for name, remaining_limit in self._template.remaining_limits.items()
+            if remaining_limit < self._pod.requests.get(name, 0) + (name in (CPU, MEMORY, NODES))
         ]
 
     def _limit_reason(self, resources: Sequence[str]) -> NoScaleUpReason:
-        maximum, used = self._template.pool.spec.limits, self._template.used
+        pool_limits, used_amounts = self._template.pool.spec.limits, self._template.used
         limits = tuple(
             PoolLimit(
                 name,
-                str(maximum[name]),
-                format_resource_amount(name, in_scheduler_units(name, used.get(name, 0))),
+                str(pool_limits[name]),
+                format_resource_amount(name, in_scheduler_units(name, used_amounts.get(name, 0))),
             )
             for name in resources
         )
-        text = ", ".join(
+        limits_text = ", ".join(
             f"limits.{limit.resource} ({limit.used} of {limit.maximum} in use)" for limit in limits
         )
-        return self._new_reason(f"would exceed {text}", NoScaleUpCode.LIMIT, limits)
+        return self._new_reason(f"would exceed {limits_text}", NoScaleUpCode.LIMIT, limits)
 
     def _explain_failure(self, failure: ClaimFailure) -> NoScaleUpReason:
         key, requirements = failure.taint_or_key, (failure.labels or self._template.labels).requirements
@@ -104,15 +108,15 @@ class PoolDiagnosis:
         return self._explain_no_instance_type(requirements)
 
     def _explain_conflict(self, failure: ClaimFailure) -> NoScaleUpReason:
-        key, required = failure.taint_or_key, dict(failure.terms)[failure.taint_or_key]
-        source = "the pod" if failure.step is ClaimStep.REQUIREMENTS else "a volume"
-        message = f"{source} requires {key} {_values_text(required)}"
-        allowed = self._template.labels.requirements.get(key)
+        key, required_values = failure.taint_or_key, dict(failure.terms)[failure.taint_or_key]
+        requirer_text = "the pod" if failure.step is ClaimStep.REQUIREMENTS else "a volume"
+        message = f"{requirer_text} requires {key} {_values_text(required_values)}"
+        allowed_values = self._template.labels.requirements.get(key)
         if key == HOSTNAME:
             return self._new_reason(f"{message}, which no new node has")
-        if allowed is not None and not allowed.overlaps(required):
-            return self._new_reason(f"{message}, but the NodePool has {_values_text(allowed)}")
-        if allowed is not None or is_well_known(key):
+        if allowed_values is not None and not allowed_values.overlaps(required_values):
+            return self._new_reason(f"{message}, but the NodePool has {_values_text(allowed_values)}")
+        if allowed_values is not None or is_well_known(key):
             return self._new_reason(f"{message}, which conflicts with the pod's node selection")
         # Another provider may set labels of its own.
         is_certain = self._template.pool.spec.template.spec.node_class_ref.is_ec2
@@ -120,13 +124,13 @@ class PoolDiagnosis:
         return self._new_reason(f"{message}, a label that the NodePool does not define", code)
 
     def _explain_no_instance_type(self, requirements: Requirements) -> NoScaleUpReason:
-        table = self._class_types.table  # includes the offerings in failed domains
-        if not table.types:
+        type_table = self._class_types.table  # includes the offerings in failed domains
+        if not type_table.types:
             return self._new_reason(
                 f"the input shows no instance types; {_INSTANCE_TYPES_HINT}", NoScaleUpCode.UNKNOWN
             )
-        launchable = self._template.table.launchable(requirements)
-        if not launchable and table.launchable(requirements):
+        launchable_types = self._template.table.launchable(requirements)
+        if not launchable_types and type_table.launchable(requirements):
             return self._new_reason("the node would have to be in a failed domain", NoScaleUpCode.UNAVAILABLE)
         zones = requirements.get(ZONE, ANY_VALUE)
         if zones == ABSENT:
@@ -135,49 +139,55 @@ class PoolDiagnosis:
             zone in zones for zone in self._class_types.subnet_zones
         ):
             return self._new_reason(f"the node class has no subnet for zone {_values_text(zones)}")
-        if unstated := self._unstated_label(requirements):
-            message = f"some instance types do not state the label {unstated}; {_INSTANCE_TYPES_HINT}"
+        if unstated_label := self._unstated_label(requirements):
+            message = f"some instance types do not state the label {unstated_label}; {_INSTANCE_TYPES_HINT}"
             return self._new_reason(message, NoScaleUpCode.UNKNOWN)
-        if launchable & self._template.instance_types:
-            if unlisted := self._pod.requests.keys() & self._class_types.unlisted_resources:
+        if launchable_types & self._template.instance_types:
+            if unlisted_resources := self._pod.requests.keys() & self._class_types.unlisted_resources:
                 message = (
-                    f"the EC2 file does not state {min(unlisted)}; use a catalogue or omit --instance-types"
+                    f"the EC2 file does not state {min(unlisted_resources)}; "
+                    "use a catalogue or omit --instance-types"
                 )
                 return self._new_reason(message, NoScaleUpCode.UNKNOWN)
             return self._reason_with_partial_caveat(
-                self._shortage_message(launchable & self._template.instance_types), requirements
+                self._shortage_message(launchable_types & self._template.instance_types), requirements
             )
-        if launchable:
+        if launchable_types:
             return self._new_reason("too few instance types for minValues")
-        unmet = (
-            f"has {k} {_values_text(v)}" for k, v in requirements.items() if not table.launchable({k: v})
+        unmet_phrases = (
+            f"has {label_key} {_values_text(label_values)}"
+            for label_key, label_values in requirements.items()
+            if not type_table.launchable({label_key: label_values})
         )
         return self._reason_with_partial_caveat(
-            f"no instance type {next(unmet, 'meets all requirements')}", requirements
+            f"no instance type {next(unmet_phrases, 'meets all requirements')}", requirements
         )
 
     def _unstated_label(self, requirements: Requirements) -> str:
         """Return a required label whose value is unknown for a type that matches in every other respect."""
-        table = self._class_types.table
-        possible, unknown = table.all_types, {}
+        type_table = self._class_types.table
+        possible_types, unlabeled_types_by_key = type_table.all_types, {}
         for key, values in requirements.items():
-            matching = table.compatible_types([(key, values)])
-            unknown[key] = table.types_without_label(key) & ~matching
-            possible &= matching | unknown[key]
+            matching_types = type_table.compatible_types([(key, values)])
+            unlabeled_types_by_key[key] = type_table.types_without_label(key) & ~matching_types
+            possible_types &= matching_types | unlabeled_types_by_key[key]
         for name, amount in self._pod.requests.items():
-            possible &= table.capacity(name).at_least(amount)
-        return next((key for key, types in unknown.items() if types & possible), "")
+            possible_types &= type_table.capacity(name).at_least(amount)
+        return next(
+            (key for key, type_mask in unlabeled_types_by_key.items() if type_mask & possible_types), ""
+        )
 
-    def _shortage_message(self, types: int) -> str:
-        if not types & self._template.with_free_ports(self._pod.ports):
+    def _shortage_message(self, type_mask: int) -> str:
+        if not type_mask & self._template.with_free_ports(self._pod.ports):
             return "a DaemonSet uses the same host port"
-        for name, amount in self._pod.requests.items():
-            largest = self._template.available(name).largest(types)
-            if amount > largest:
-                required, free = format_distinct_amounts(
-                    name, (in_scheduler_units(name, a) for a in (amount, max(largest, 0)))
+        for resource_name, amount in self._pod.requests.items():
+            largest_free = self._template.available(resource_name).largest(type_mask)
+            if amount > largest_free:
+                required_text, free_text = format_distinct_amounts(
+                    resource_name,
+                    (in_scheduler_units(resource_name, a) for a in (amount, max(largest_free, 0))),
                 )
-                return f"no instance type has {required} {name} free (at most {free})"
+                return f"no instance type has {required_text} {resource_name} free (at most {free_text})"
         return "no instance type fits all requests together with the DaemonSet pods"
 
     def _reason_with_partial_caveat(self, message: str, requirements: Requirements) -> NoScaleUpReason:
@@ -188,9 +198,10 @@ class PoolDiagnosis:
         return self._new_reason(message)
 
     def _may_have_other_types(self, requirements: Requirements) -> bool:
-        names = requirements.get(INSTANCE_TYPE, ANY_VALUE)
+        allowed_type_names = requirements.get(INSTANCE_TYPE, ANY_VALUE)
         return self._class_types.is_partial and (
-            names.is_complement or not names.values <= self._class_types.table.by_name.keys()
+            allowed_type_names.is_complement
+            or not allowed_type_names.values <= self._class_types.table.by_name.keys()
         )
 
     def _new_reason(
@@ -203,8 +214,8 @@ class PoolDiagnosis:
 
 
 def _values_text(values: ValueSet) -> str:
-    parts = [f"{values.operator} [{format_names(sorted(values.values))}]"] if values.values else []
-    parts += [
+    condition_texts = [f"{values.operator} [{format_names(sorted(values.values))}]"] if values.values else []
+    condition_texts += [
         f"{sign} {bound}" for sign, bound in ((">=", values.gte), ("<=", values.lte)) if bound is not None
     ]
-    return " and ".join(parts) or values.operator
+    return " and ".join(condition_texts) or values.operator

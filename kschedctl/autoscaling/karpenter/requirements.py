@@ -51,18 +51,27 @@ class ValueSet(Struct, frozen=True, cache_hash=True):
     def __and__(self, other: ValueSet) -> ValueSet:
         min_values = _tighter_bound(max, self.min_values, other.min_values)
         if not (self.is_complement and other.is_complement):
-            finite, rest = (other, self) if self.is_complement else (self, other)
-            return ValueSet(frozenset(v for v in finite.values if v in rest), min_values=min_values)
+            finite_set, other_set = (other, self) if self.is_complement else (self, other)
+            return ValueSet(
+                frozenset(label_value for label_value in finite_set.values if label_value in other_set),
+                min_values=min_values,
+            )
         gte, lte = _tighter_bound(max, self.gte, other.gte), _tighter_bound(min, self.lte, other.lte)
         if gte is not None and lte is not None and gte > lte:
             return ValueSet(min_values=min_values)
-        excluded = frozenset(v for v in self.values | other.values if _within_bounds(v, gte, lte))
-        return ValueSet(excluded, True, gte, lte, min_values)
+        excluded_values = frozenset(
+            label_value for label_value in self.values | other.values if _within_bounds(label_value, gte, lte)
+        )
+        return ValueSet(excluded_values, True, gte, lte, min_values)
 
     def overlaps(self, other: ValueSet) -> bool:
         """Return whether one node can satisfy both."""
-        both = self & other
-        return both.is_complement or bool(both.values) or (self.allows_absence and other.allows_absence)
+        intersection = self & other
+        return (
+            intersection.is_complement
+            or bool(intersection.values)
+            or (self.allows_absence and other.allows_absence)
+        )
 
 
 ANY_VALUE: Final = ValueSet(is_complement=True)
@@ -93,32 +102,39 @@ def value_set(expression: Expression) -> ValueSet:
 
 def build_terms(labels: Mapping[str, str] | None, expressions: Iterable[Expression] = ()) -> RequirementTerms:
     """Combine labels and expressions, renaming deprecated keys."""
-    pairs = [(key, single_value(value)) for key, value in (labels or {}).items()]
-    pairs += [(expression.key, value_set(expression)) for expression in expressions]
-    return tuple(intersect({}, ((NORMALIZED_LABELS.get(key, key), values) for key, values in pairs)).items())
+    keyed_value_sets = [(label_key, single_value(value)) for label_key, value in (labels or {}).items()]
+    keyed_value_sets += [(expression.key, value_set(expression)) for expression in expressions]
+    return tuple(
+        intersect(
+            {},
+            ((NORMALIZED_LABELS.get(label_key, label_key), values) for label_key, values in keyed_value_sets),
+        ).items()
+    )
 
 
 def intersect(requirements: Requirements, terms: Iterable[tuple[str, ValueSet]]) -> dict[str, ValueSet]:
     """Return the requirements with more terms added."""
-    result = dict(requirements)
-    for key, values in terms:
-        result[key] = result[key] & values if key in result else values
-    return result
+    intersected = dict(requirements)
+    for label_key, values in terms:
+        intersected[label_key] = intersected[label_key] & values if label_key in intersected else values
+    return intersected
 
 
 def conflicting_key(
-    node: Requirements, terms: RequirementTerms, allow_undefined: Callable[[str], bool] | None = None
+    node_requirements: Requirements,
+    terms: RequirementTerms,
+    allow_undefined: Callable[[str], bool] | None = None,
 ) -> str | None:
     """Return the first key on which a node cannot satisfy the terms, or None (upstream `Compatible`).
 
     `allow_undefined` identifies the keys that the node need not define yet, because its instance type will.
     """
-    for key, values in terms:
-        if key in node:
-            if not node[key].overlaps(values):
-                return key
-        elif not values.allows_absence and not (allow_undefined and allow_undefined(key)):
-            return key
+    for label_key, values in terms:
+        if label_key in node_requirements:
+            if not node_requirements[label_key].overlaps(values):
+                return label_key
+        elif not values.allows_absence and not (allow_undefined and allow_undefined(label_key)):
+            return label_key
     return None
 
 
@@ -142,20 +158,35 @@ class PossibleLabels:
         if not terms:
             return self
         if terms not in self._narrowed:
-            key = conflicting_key(self.requirements, terms, self._may_lack)
-            self._narrowed[terms] = key
-            if key is None and (merged := intersect(self.requirements, terms)) != self.requirements:
-                self._narrowed[terms] = PossibleLabels(merged, self._may_lack)
-        narrowed = self._narrowed[terms]
-        return self if narrowed is None else narrowed
+            label_key = conflicting_key(self.requirements, terms, self._may_lack)
+            self._narrowed[terms] = label_key
+            if (
+                label_key is None
+                and (merged_requirements := intersect(self.requirements, terms)) != self.requirements
+            ):
+                self._narrowed[terms] = PossibleLabels(merged_requirements, self._may_lack)
+        narrowed_labels = self._narrowed[terms]
+        return self if narrowed_labels is None else narrowed_labels
 
 
 def _within_bounds(value: str, gte: int | None, lte: int | None) -> bool:
     if gte is None and lte is None:
         return True
-    number = parse_int(value)
-    return number is not None and (gte is None or number >= gte) and (lte is None or number <= lte)
+    integer_value = parse_int(value)
+    return (
+        integer_value is not None
+        and (gte is None or integer_value >= gte)
+        and (lte is None or integer_value <= lte)
+    )
 
 
-def _tighter_bound(choose: Callable[[int, int], int], a: int | None, b: int | None) -> int | None:
-    return b if a is None else a if b is None else choose(a, b)
+def _tighter_bound(
+    select_extreme: Callable[[int, int], int], first_bound: int | None, second_bound: int | None
+) -> int | None:
+    return (
+        second_bound
+        if first_bound is None
+        else first_bound
+        if second_bound is None
+        else select_extreme(first_bound, second_bound)
+    )

@@ -23,7 +23,9 @@ _RESIZE_RULES: Final = ResizeRules(resizes_pod_level=False)
 
 def parse_amounts(resources: ResourceList) -> Amounts:
     """Parse a resource list."""
-    return {name: parse_quantity(raw).nano for name, raw in resources.items()}
+    return {
+        resource_name: parse_quantity(raw_quantity).nano for resource_name, raw_quantity in resources.items()
+    }
 
 
 def scheduler_unit(resource: str) -> int:
@@ -39,16 +41,18 @@ def in_scheduler_units(resource: str, amount: int) -> int:
 def pod_request_amounts(pod: Pod) -> Amounts:
     """Return a pod's non-zero requests, including one of the node's pod slots."""
     requests = pod_requests_with_status(pod.spec, pod.status, _RESIZE_RULES)
-    return {name: amount.nano for name, amount in requests.items() if amount.nano} | {PODS: NANOS_PER_UNIT}
+    return {resource_name: amount.nano for resource_name, amount in requests.items() if amount.nano} | {
+        PODS: NANOS_PER_UNIT
+    }
 
 
-def sum_amounts(parts: Iterable[Mapping[str, int]]) -> Amounts:
+def sum_amounts(amount_maps: Iterable[Mapping[str, int]]) -> Amounts:
     """Sum amounts by resource."""
-    result: Amounts = {}
-    for part in parts:
-        for name, amount in part.items():
-            result[name] = result.get(name, 0) + amount
-    return result
+    total_amounts: Amounts = {}
+    for amount_map in amount_maps:
+        for resource_name, amount in amount_map.items():
+            total_amounts[resource_name] = total_amounts.get(resource_name, 0) + amount
+    return total_amounts
 
 
 def host_ports(spec: PodSpec) -> Ports:
@@ -61,6 +65,11 @@ def host_ports(spec: PodSpec) -> Ports:
     )
 
 
-def ports_conflict(requested: Ports, used: Ports) -> bool:
+def ports_conflict(requested_ports: Ports, used_ports: Ports) -> bool:
     """Return whether any wanted host port is taken."""
-    return any(a[:2] == b[:2] and (a[2] == b[2] or not a[2] or not b[2]) for a in requested for b in used)
+    return any(
+        requested_port[:2] == used_port[:2]
+        and (requested_port[2] == used_port[2] or not requested_port[2] or not used_port[2])
+        for requested_port in requested_ports
+        for used_port in used_ports
+    )

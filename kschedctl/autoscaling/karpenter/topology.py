@@ -39,29 +39,38 @@ class TopologyTracker:
         self._api, self._nodes, self._templates = api, nodes, templates
         self._excluded_pod_uids = {pod.uid for pod, _ in batch.pods if pod.spec.node_name}
         self._groups: dict[Hashable, TopologyGroup] = {}
-        self._inverse_by_key: dict[Hashable, TopologyGroup] = {}
+        self._inverse_group_by_key: dict[Hashable, TopologyGroup] = {}
         self._groups_counting_pod: dict[PodData, list[TopologyGroup]] = {}
         self._node_labels: dict[str, Requirements] = {}
         self._count_bound_anti_affinity()
-        self._owned_inverse = {
+        self._inverse_groups_by_pod = {
             pod_data: self._inverse_groups(pod_data.namespace, pod_data.constraints)
             for pod_data in dict.fromkeys(pod_data for _, pod_data in batch.pods)
         }
 
     def rules(self, pod: PodData, constraints: PodConstraints) -> list[TopologyRule]:
         """Return the rules for a pod. As upstream, a group created now knows nothing of earlier placements."""
-        groups = [self._spread_group(pod, constraints, constraint) for constraint in constraints.spread]
+        topology_groups = [
+            self._spread_group(pod, constraints, constraint) for constraint in constraints.spread
+        ]
         for kind, terms in (
             (TopologyKind.AFFINITY, constraints.affinity + constraints.preferred_affinity),
             (TopologyKind.ANTI_AFFINITY, constraints.anti_affinity + constraints.preferred_anti_affinity),
         ):
             for term in terms:
-                group = self._term_group(kind, term, pod.namespace)
-                groups.append(self._register(group, term.label_selector, constraints.tolerations))
-        groups += [group for group in self._inverse_by_key.values() if group.selects(pod)]
-        required = dict(constraints.node_term_alternatives()[0])
+                topology_group = self._term_group(kind, term, pod.namespace)
+                topology_groups.append(
+                    self._register(topology_group, term.label_selector, constraints.tolerations)
+                )
+        topology_groups += [
+            topology_group
+            for topology_group in self._inverse_group_by_key.values()
+            if topology_group.selects(pod)
+        ]
+        required_node_terms = dict(constraints.node_term_alternatives()[0])
         return [
-            TopologyRule(g, required.get(g.key, ANY_VALUE), g.selects(pod)) for g in dict.fromkeys(groups)
+            TopologyRule(g, required_node_terms.get(g.key, ANY_VALUE), g.selects(pod))
+            for g in dict.fromkeys(topology_groups)
         ]
 
     def record(self, pod: PodData, hostname: str, taints: Sequence[Taint], labels: Requirements) -> None:
@@ -69,46 +78,48 @@ class TopologyTracker:
         if pod not in self._groups_counting_pod:
             self._groups_counting_pod[pod] = [
                 g for g in self._groups.values() if g.selects(pod)
-            ] + self._owned_inverse[pod]
-        for group in self._groups_counting_pod[pod]:
-            if not group.counts_node(taints, labels):
+            ] + self._inverse_groups_by_pod[pod]
+        for topology_group in self._groups_counting_pod[pod]:
+            if not topology_group.counts_node(taints, labels):
                 continue
-            domains = labels.get(group.key, ANY_VALUE)
-            if group.key == HOSTNAME:
-                group.record(hostname)
-            elif group.kind is TopologyKind.ANTI_AFFINITY or (
+            domains = labels.get(topology_group.key, ANY_VALUE)
+            if topology_group.key == HOSTNAME:
+                topology_group.record(hostname)
+            elif topology_group.kind is TopologyKind.ANTI_AFFINITY or (
                 len(domains.values) == 1 and not domains.is_complement
             ):
                 for domain in domains.values:
-                    group.record(domain)
+                    topology_group.record(domain)
 
     def _spread_group(
-        self, pod: PodData, constraints: PodConstraints, spread: TopologySpreadConstraint
+        self, pod: PodData, constraints: PodConstraints, spread_constraint: TopologySpreadConstraint
     ) -> TopologyGroup:
-        selector = spread.label_selector
+        selector = spread_constraint.label_selector
         if selector is not None:
-            keys = [key for key in spread.match_label_keys if key in pod.labels]
-            added = tuple(LabelSelectorRequirement(key, "In", (pod.labels[key],)) for key in keys)
-            selector = replace(selector, match_expressions=selector.match_expressions + added)
-        alternatives = constraints.node_term_alternatives()
+            present_label_keys = [key for key in spread_constraint.match_label_keys if key in pod.labels]
+            added_requirements = tuple(
+                LabelSelectorRequirement(key, "In", (pod.labels[key],)) for key in present_label_keys
+            )
+            selector = replace(selector, match_expressions=selector.match_expressions + added_requirements)
+        node_term_alternatives = constraints.node_term_alternatives()
         honors_affinity, honors_taints = (
-            spread.node_affinity_policy != "Ignore",
-            spread.node_taints_policy == "Honor",
+            spread_constraint.node_affinity_policy != "Ignore",
+            spread_constraint.node_taints_policy == "Honor",
         )
-        group = TopologyGroup(
+        topology_group = TopologyGroup(
             TopologyKind.SPREAD,
-            spread.topology_key,
+            spread_constraint.topology_key,
             frozenset((pod.namespace,)),
             lenient_selector(selector),
-            spread.max_skew,
-            spread.min_domains or 0,
-            alternatives if honors_affinity and all(alternatives) else (),
+            spread_constraint.max_skew,
+            spread_constraint.min_domains or 0,
+            node_term_alternatives if honors_affinity and all(node_term_alternatives) else (),
             constraints.tolerations if honors_taints else None,
         )
         # Upstream's hash sees neither minDomains nor the values of node requirements, so such groups are shared.
-        node_keys = _odd_count_items(frozenset(dict(terms)) for terms in alternatives)
+        node_keys = _odd_count_items(frozenset(dict(terms)) for terms in node_term_alternatives)
         node_filter = honors_affinity, honors_taints, node_keys, _odd_count_items(constraints.tolerations)
-        return self._register(group, selector, group.tolerations, node_filter)
+        return self._register(topology_group, selector, topology_group.tolerations, node_filter)
 
     def _term_group(self, kind: TopologyKind, term: PodAffinityTerm, namespace: str) -> TopologyGroup:
         namespaces = set(term.namespaces)
@@ -125,65 +136,79 @@ class TopologyTracker:
 
     def _register(
         self,
-        group: TopologyGroup,
+        topology_group: TopologyGroup,
         selector: LabelSelector | None,
         tolerations: Sequence[Toleration] | None,
         node_filter: Hashable = None,
     ) -> TopologyGroup:
         """Return the existing group that equals this one, or else fill this one from the cluster."""
-        existing = self._groups.setdefault((_group_hash_key(group, selector), node_filter), group)
-        if existing is not group:
-            return existing
+        existing_group = self._groups.setdefault(
+            (_group_hash_key(topology_group, selector), node_filter), topology_group
+        )
+        if existing_group is not topology_group:
+            return existing_group
         self._groups_counting_pod.clear()
-        self._add_pool_domains(group, tolerations)
-        for state in self._nodes if group.key != HOSTNAME else ():
-            domain = state.labels.get(group.key)
+        self._add_pool_domains(topology_group, tolerations)
+        for state_node in self._nodes if topology_group.key != HOSTNAME else ():
+            domain = state_node.labels.get(topology_group.key)
             if (
                 domain is not None
-                and domain not in group.counts
-                and state.node
-                and self._counts_node(group, state.node)
+                and domain not in topology_group.counts
+                and state_node.node
+                and self._counts_node(topology_group, state_node.node)
             ):
-                group.counts[domain] = 0
-        for namespace in group.namespaces:
+                topology_group.counts[domain] = 0
+        for namespace in topology_group.namespaces:
             # A missing selector counts every existing pod, although it selects no new one.
-            for pod in self._api.pods_matching(namespace, EVERYTHING if selector is None else group.selector):
+            for pod in self._api.pods_matching(
+                namespace, EVERYTHING if selector is None else topology_group.selector
+            ):
                 if (
                     (node := self._bound_node(pod))
                     and not pod.is_terminating
-                    and self._counts_node(group, node)
+                    and self._counts_node(topology_group, node)
                 ):
-                    domain = node.metadata.labels.get(group.key, node.name if group.key == HOSTNAME else None)
+                    domain = node.metadata.labels.get(
+                        topology_group.key, node.name if topology_group.key == HOSTNAME else None
+                    )
                     if domain is not None:
-                        group.record(domain)
-        return group
+                        topology_group.record(domain)
+        return topology_group
 
-    def _add_pool_domains(self, group: TopologyGroup, tolerations: Sequence[Toleration] | None) -> None:
+    def _add_pool_domains(
+        self, topology_group: TopologyGroup, tolerations: Sequence[Toleration] | None
+    ) -> None:
         for template in self._templates:
             if tolerations is None or not first_untolerated_taint(tolerations, template.taints):
-                group.counts.update(dict.fromkeys(template.topology_domains(group.key), 0))
+                topology_group.counts.update(dict.fromkeys(template.topology_domains(topology_group.key), 0))
 
-    def _counts_node(self, group: TopologyGroup, node: Node) -> bool:
-        if group.node_terms and node.name not in self._node_labels:
+    def _counts_node(self, topology_group: TopologyGroup, node: Node) -> bool:
+        if topology_group.node_terms and node.name not in self._node_labels:
             self._node_labels[node.name] = dict(build_terms(node.metadata.labels))
-        return group.counts_node(node.spec.taints, self._node_labels.get(node.name, {}))
+        return topology_group.counts_node(node.spec.taints, self._node_labels.get(node.name, {}))
 
     def _bound_node(self, pod: Pod) -> Node | None:
         """Return the node that a pod stays on."""
-        name = pod.spec.node_name
-        return self._api.find(Node, name) if name and pod.uid not in self._excluded_pod_uids else None
+        node_name = pod.spec.node_name
+        return (
+            self._api.find(Node, node_name) if node_name and pod.uid not in self._excluded_pod_uids else None
+        )
 
     def _inverse_groups(self, namespace: str, constraints: PodConstraints) -> list[TopologyGroup]:
-        groups = []
+        topology_groups = []
         for term in constraints.anti_affinity:
-            group = self._term_group(TopologyKind.ANTI_AFFINITY, term, namespace)
-            groups.append(self._inverse_by_key.setdefault(_group_hash_key(group, term.label_selector), group))
-            if groups[-1] is group:
-                self._add_pool_domains(group, constraints.tolerations)
-        return groups
+            topology_group = self._term_group(TopologyKind.ANTI_AFFINITY, term, namespace)
+            topology_groups.append(
+                self._inverse_group_by_key.setdefault(
+                    _group_hash_key(topology_group, term.label_selector), topology_group
+                )
+            )
+            if topology_groups[-1] is topology_group:
+                self._add_pool_domains(topology_group, constraints.tolerations)
+        return topology_groups
 
     def _count_bound_anti_affinity(self) -> None:
-        groups: dict[tuple[str, int], list[TopologyGroup]] = {}
+        groups_by_affinity: dict[tuple[str, int], list[TopologyGroup]] = {}
         for pod in self._api.all(Pod):
             affinity = pod.spec.affinity
             if (
@@ -194,20 +219,31 @@ class TopologyTracker:
                 continue
             if pod.is_terminal or (node := self._bound_node(pod)) is None:
                 continue
-            key = pod.namespace, id(affinity)  # replicas share the object
-            if key not in groups:
-                groups[key] = self._inverse_groups(pod.namespace, PodConstraints.from_spec(pod.spec))
-            for group in groups[key]:
-                if group.key in node.metadata.labels:
-                    group.record(node.metadata.labels[group.key])
+            affinity_key = pod.namespace, id(affinity)  # replicas share the object
+            if affinity_key not in groups_by_affinity:
+                groups_by_affinity[affinity_key] = self._inverse_groups(
+                    pod.namespace, PodConstraints.from_spec(pod.spec)
+                )
+            for topology_group in groups_by_affinity[affinity_key]:
+                if topology_group.key in node.metadata.labels:
+                    topology_group.record(node.metadata.labels[topology_group.key])
 
 
-def _group_hash_key(group: TopologyGroup, selector: LabelSelector | None) -> Hashable:
+def _group_hash_key(topology_group: TopologyGroup, selector: LabelSelector | None) -> Hashable:
     selector_key = selector and (
         frozenset(selector.match_labels.items()),
-        frozenset((e.key, e.operator, _odd_count_items(e.values)) for e in selector.match_expressions),
+        frozenset(
+            (expression.key, expression.operator, _odd_count_items(expression.values))
+            for expression in selector.match_expressions
+        ),
     )
-    return group.kind, group.key, group.namespaces, group.max_skew, selector_key
+    return (
+        topology_group.kind,
+        topology_group.key,
+        topology_group.namespaces,
+        topology_group.max_skew,
+        selector_key,
+    )
 
 
 def _odd_count_items(items: Iterable[Hashable]) -> frozenset[Hashable]:

@@ -79,40 +79,50 @@ class TopologyRule(Struct, frozen=True):
 
     def allows_host(self, hostname: str) -> bool:
         """Evaluate a constraint on the hostname. A new node can always be added, so the minimum count is 0."""
-        group = self.group
-        count = group.counts.get(hostname, 0)
-        if group.kind is TopologyKind.AFFINITY:
-            return hostname in self.pod_domains and (count > 0 or self._is_first_affinity_pod())
-        return count + self.selects_self <= group.max_skew if group.kind is TopologyKind.SPREAD else not count
+        topology_group = self.group
+        pod_count = topology_group.counts.get(hostname, 0)
+        if topology_group.kind is TopologyKind.AFFINITY:
+            return hostname in self.pod_domains and (pod_count > 0 or self._is_first_affinity_pod())
+        return (
+            pod_count + self.selects_self <= topology_group.max_skew
+            if topology_group.kind is TopologyKind.SPREAD
+            else not pod_count
+        )
 
     def next_domain_choices(self, node_domains: ValueSet) -> list[ValueSet]:
         """Return the requirements that Karpenter picks from at random for a node with these possible domains."""
-        counts = self.group.counts
-        domains = [domain for domain in counts if domain in node_domains]
+        pods_by_domain = self.group.counts
+        domains = [domain for domain in pods_by_domain if domain in node_domains]
         if self.group.kind is TopologyKind.SPREAD:
             return self._least_populated(domains)
         domains = [domain for domain in domains if domain in self.pod_domains]
         is_affinity = self.group.kind is TopologyKind.AFFINITY
-        if matching := frozenset(domain for domain in domains if bool(counts[domain]) == is_affinity):
-            return [ValueSet(matching)]
+        if matching_domains := frozenset(
+            domain for domain in domains if bool(pods_by_domain[domain]) == is_affinity
+        ):
+            return [ValueSet(matching_domains)]
         if is_affinity and self._is_first_affinity_pod():
             return [
                 single_value(domain)
-                for domain in sorted(domains or (d for d in counts if d in self.pod_domains))
+                for domain in sorted(domains or (d for d in pods_by_domain if d in self.pod_domains))
             ]
         return []
 
     def _least_populated(self, domains: Sequence[str]) -> list[ValueSet]:
-        group, counts = self.group, self.group.counts
-        eligible = [count for domain, count in counts.items() if domain in self.pod_domains]
-        minimum = 0 if len(eligible) < group.min_domains else min(eligible, default=inf)
-        lowest = min(map(counts.__getitem__, domains), default=0)
-        if lowest + self.selects_self - minimum > group.max_skew:
+        topology_group, pods_by_domain = self.group, self.group.counts
+        eligible_counts = [
+            pod_count for domain, pod_count in pods_by_domain.items() if domain in self.pod_domains
+        ]
+        global_minimum = (
+            0 if len(eligible_counts) < topology_group.min_domains else min(eligible_counts, default=inf)
+        )
+        lowest_count = min(map(pods_by_domain.__getitem__, domains), default=0)
+        if lowest_count + self.selects_self - global_minimum > topology_group.max_skew:
             return []
-        return [single_value(domain) for domain in sorted(domains) if counts[domain] == lowest]
+        return [single_value(domain) for domain in sorted(domains) if pods_by_domain[domain] == lowest_count]
 
     def _is_first_affinity_pod(self) -> bool:
         """Return whether this is the first of several pods with affinity to each other."""
         return self.selects_self and not any(
-            count and domain in self.pod_domains for domain, count in self.group.counts.items()
+            pod_count and domain in self.pod_domains for domain, pod_count in self.group.counts.items()
         )

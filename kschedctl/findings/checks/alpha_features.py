@@ -30,7 +30,9 @@ FEATURE_NOT_SIMULATED = register(
     "an alpha feature is not simulated",
 )
 
-_NOT_SIMULATED: Final = frozenset(name for name, gate in NEWEST.gates.items() if not gate.simulated)
+_NOT_SIMULATED: Final = frozenset(
+    feature_name for feature_name, gate in NEWEST.gates.items() if not gate.simulated
+)
 _KINDS: Final = frozenset({Node, ResourceSlice, DeviceClass, CsiNode, Deployment})
 
 _Evidence = Iterator[tuple[str, str]]
@@ -40,8 +42,11 @@ _Evidence = Iterator[tuple[str, str]]
 @runs_on(ClusterInput)
 def features_of_cluster(cluster: ClusterInput) -> list[Finding]:
     """Report the enabled feature gates, and the features that objects use. For existing pods, nodes declare them."""
-    enabled = ((name, "its feature gate is enabled") for name in cluster.scheduler.gates.on & _NOT_SIMULATED)
-    return [*_findings(enabled), *_object_findings(cluster.objects)]
+    enabled_feature_uses = (
+        (feature_name, "its feature gate is enabled")
+        for feature_name in cluster.scheduler.gates.on & _NOT_SIMULATED
+    )
+    return [*_feature_findings(enabled_feature_uses), *_object_findings(cluster.objects)]
 
 
 @runs_on(AppliedObjects)
@@ -51,62 +56,87 @@ def features_of_manifests(manifests: AppliedObjects) -> list[Finding]:
 
 
 @runs_on(CreatedPods)
-def features_of_pods(new: CreatedPods) -> list[Finding]:
+def features_of_pods(created: CreatedPods) -> list[Finding]:
     """Report the features that pods from manifests use."""
-    pods = [*(record.pod.source for record in new.pods), *new.rejected]
+    pods = [*(record.pod.source for record in created.pods), *created.rejected]
     specs = (pod.spec for pod in pods if pod is not None)
-    written = (spec.written.get("spec") for spec in specs if isinstance(spec, ManifestPodSpec))
-    distinct = {id(spec): spec for spec in written}.values()  # equal parts of documents are shared
-    return _findings(use for spec in distinct for use in _used_by_pod(Field("", {"spec": spec})["spec"]))
+    raw_specs = (spec.written.get("spec") for spec in specs if isinstance(spec, ManifestPodSpec))
+    distinct_raw_specs = {
+        id(spec): spec for spec in raw_specs
+    }.values()  # equal parts of documents are shared
+    return _feature_findings(
+        feature_use
+        for spec in distinct_raw_specs
+        for feature_use in _features_used_by_pod(Field("", {"spec": spec})["spec"])
+    )
 
 
 def _object_findings(objects: Iterable[TopLevel]) -> list[Finding]:
-    return _findings(use for obj in objects if type(obj) in _KINDS for use in _used_by(obj))
+    return _feature_findings(
+        feature_use
+        for api_object in objects
+        if type(api_object) in _KINDS
+        for feature_use in _features_used_by_object(api_object)
+    )
 
 
-def _findings(uses: Iterable[tuple[str, str]]) -> list[Finding]:
-    first = dict(sorted(uses, reverse=True))
+def _feature_findings(feature_uses: Iterable[tuple[str, str]]) -> list[Finding]:
+    evidence_by_feature = dict(sorted(feature_uses, reverse=True))
     return [
-        FEATURE_NOT_SIMULATED.finding(f"the alpha feature {name} is not simulated, but {evidence}")
-        for name, evidence in sorted(first.items())
+        FEATURE_NOT_SIMULATED.finding(f"the alpha feature {feature_name} is not simulated, but {evidence}")
+        for feature_name, evidence in sorted(evidence_by_feature.items())
     ]
 
 
-def _used_by(obj: TopLevel) -> _Evidence:
-    match obj:
+def _features_used_by_object(api_object: TopLevel) -> _Evidence:
+    match api_object:
         case Node():
-            for name in _NOT_SIMULATED.intersection(obj.status.declared_features):
-                yield name, f"node {obj.name} declares it"
+            for feature_name in _NOT_SIMULATED.intersection(api_object.status.declared_features):
+                yield feature_name, f"node {api_object.name} declares it"
         case ResourceSlice():
-            sets = [use.counters for device in obj.spec.devices for use in device.consumes_counters]
-            sets += [counter_set.counters for counter_set in obj.spec.shared_counters]
-            if any(c.consumption_policy or c.value_from for counters in sets for c in counters.values()):
-                yield "DRASharedConsumableCapacity", f"the counters of ResourceSlice {obj.name} use it"
-        case DeviceClass() if obj.spec.extended_resource_request is not None:
-            yield "DRAExtendedResourceCapacity", f"DeviceClass {obj.name} sets spec.extendedResourceRequest"
-        case CsiNode() if obj.spec.driver_registrations:
-            yield "CSIControllerGetNodeInfo", f"CSINode {obj.name} sets spec.driverRegistrations"
-        case Deployment() if obj.spec.scheduling is not None:
-            yield "WorkloadWithDeployment", f"Deployment {obj.full_name} sets spec.scheduling"
+            counter_sets = [
+                counter_consumption.counters
+                for device in api_object.spec.devices
+                for counter_consumption in device.consumes_counters
+            ]
+            counter_sets += [counter_set.counters for counter_set in api_object.spec.shared_counters]
+            if any(
+                device_counter.consumption_policy or device_counter.value_from
+                for counters in counter_sets
+                for device_counter in counters.values()
+            ):
+                yield "DRASharedConsumableCapacity", f"the counters of ResourceSlice {api_object.name} use it"
+        case DeviceClass() if api_object.spec.extended_resource_request is not None:
+            yield (
+                "DRAExtendedResourceCapacity",
+                f"DeviceClass {api_object.name} sets spec.extendedResourceRequest",
+            )
+        case CsiNode() if api_object.spec.driver_registrations:
+            yield "CSIControllerGetNodeInfo", f"CSINode {api_object.name} sets spec.driverRegistrations"
+        case Deployment() if api_object.spec.scheduling is not None:
+            yield "WorkloadWithDeployment", f"Deployment {api_object.full_name} sets spec.scheduling"
 
 
-def _used_by_pod(spec: Field) -> _Evidence:
-    for part in (spec, *spec["initContainers"].items, *spec["containers"].items):
-        security, limits = part["securityContext"], part["resources"]["limits"]
+def _features_used_by_pod(spec: Field) -> _Evidence:
+    for pod_or_container in (spec, *spec["initContainers"].items, *spec["containers"].items):
+        security_context, limits = (
+            pod_or_container["securityContext"],
+            pod_or_container["resources"]["limits"],
+        )
         if not (
-            security.is_set
+            security_context.is_set
             or limits.is_set
-            or part["podNetwork"].is_set
-            or part["hostCgroupNamespace"].is_set
+            or pod_or_container["podNetwork"].is_set
+            or pod_or_container["hostCgroupNamespace"].is_set
         ):
             continue
-        for name, field, value in (
-            ("NetworkIsolatedPods", part["podNetwork"], "Isolated"),
-            ("SecurityProfileOCI", security["seccompProfile"]["type"], "OCI"),
-            ("CgroupOptions", security["cgroupOptions"]["mountMode"], None),
-            ("CgroupNamespacesSupport", part["hostCgroupNamespace"], None),
+        for feature_name, field, triggering_value in (
+            ("NetworkIsolatedPods", pod_or_container["podNetwork"], "Isolated"),
+            ("SecurityProfileOCI", security_context["seccompProfile"]["type"], "OCI"),
+            ("CgroupOptions", security_context["cgroupOptions"]["mountMode"], None),
+            ("CgroupNamespacesSupport", pod_or_container["hostCgroupNamespace"], None),
             ("PerPodPIDLimit", limits["pids"], None),
             ("WorkloadControlledSwap", limits["swap"], None),
         ):
-            if field.is_set and value in (None, field.value):
-                yield name, f"a new pod sets {field.path}"
+            if field.is_set and triggering_value in (None, field.value):
+                yield feature_name, f"a new pod sets {field.path}"

@@ -70,20 +70,26 @@ def recorded_notes(cluster: ClusterInput) -> Iterator[Finding]:
 @runs_on(AppliedObjects)
 def skipped_manifest_directories(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report unread subdirectories. `-R` applies only to manifests, so the fix differs from that for a cluster."""
-    if directories := manifests.release.skipped_directories:
-        yield note_finding(completeness.skipped_directories_note(directories, "-R"))
+    if skipped_directories := manifests.release.skipped_directories:
+        yield note_finding(completeness.skipped_directories_note(skipped_directories, "-R"))
 
 
 @runs_on(ClusterInput)
 def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
     """Report nodes without any pods, and pods without their node, which kube-scheduler ignores too."""
-    state = cluster.session.cluster
-    if Pod in cluster.absent and state.nodes.count:
+    cluster_state = cluster.session.cluster
+    if Pod in cluster.absent and cluster_state.nodes.count:
         yield NO_PODS.finding(
             "no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty"
         )
-    rows = state.pods.node
-    if names := sorted({r.pod.node_name for r in state.pods.records if r.pod.node_name and rows[r.id] < 0}):
+    node_row_by_pod = cluster_state.pods.node
+    if unknown_node_names := sorted(
+        {
+            pod_record.pod.node_name
+            for pod_record in cluster_state.pods.records
+            if pod_record.pod.node_name and node_row_by_pod[pod_record.id] < 0
+        }
+    ):
         yield PODS_ON_UNKNOWN_NODES.finding(
-            f"ignored pods bound to nodes that are not in the input ({format_names(names, 3)})"
+            f"ignored pods bound to nodes that are not in the input ({format_names(unknown_node_names, 3)})"
         )

@@ -49,14 +49,17 @@ CUSTOM_ROLLOUT = register(
 @runs_on(AppliedObjects)
 def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report skipped custom resources, except those known to create no pods."""
-    if foreign := [
-        f"{count} {kind} ({api_version})"
-        for (api_version, kind), count in sorted(manifests.release.skipped_counts.items())
+    if unevaluated_kind_texts := [
+        f"{object_count} {kind} ({api_version})"
+        for (api_version, kind), object_count in sorted(manifests.release.skipped_counts.items())
         if may_create_pods(api_version, kind) and not creates_no_pods(api_version, kind)
-        if not any(k.is_add_on and k.kind == kind and k.is_in_group_of(api_version) for k in KINDS)
+        if not any(
+            known_kind.is_add_on and known_kind.kind == kind and known_kind.is_in_group_of(api_version)
+            for known_kind in KINDS
+        )
     ]:
         yield KINDS_NOT_EVALUATED.finding(
-            f"pods created by these custom resources are not counted: {', '.join(foreign)} "
+            f"pods created by these custom resources are not counted: {', '.join(unevaluated_kind_texts)} "
             "(describe them with --pod-templates)"
         )
 
@@ -70,10 +73,13 @@ def derived_pods(manifests: AppliedObjects) -> Iterator[Finding]:
         if (owner := template.metadata.controller) is not None
     }
     if owners:
-        kinds = Counter((kind, api_version) for api_version, kind, *_ in owners)
-        counts = ", ".join(f"{count} {kind} ({version})" for (kind, version), count in sorted(kinds.items()))
+        owner_count_by_kind = Counter((kind, api_version) for api_version, kind, *_ in owners)
+        kind_counts_text = ", ".join(
+            f"{object_count} {kind} ({version})"
+            for (kind, version), object_count in sorted(owner_count_by_kind.items())
+        )
         yield CUSTOM_PODS.finding(
-            f"pods of {counts} are derived from the manifests, assuming default operator settings"
+            f"pods of {kind_counts_text} are derived from the manifests, assuming default operator settings"
         )
 
 
@@ -81,31 +87,39 @@ def derived_pods(manifests: AppliedObjects) -> Iterator[Finding]:
 def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report the fields that affect pods or their rollout, but are ignored."""
     templates, objects = manifests.release.embedded_templates, manifests.cluster.objects
-    for owner, fields in _fields(templates, UNMODELED).items():
-        message = f"{owner} has fields that affect its pods but are not simulated: {format_names(fields)}"
+    for owner, unmodeled_fields in _annotated_fields_by_owner(templates, UNMODELED).items():
+        message = (
+            f"{owner} has fields that affect its pods but are not simulated: {format_names(unmodeled_fields)}"
+        )
         yield CUSTOM_FIELDS_IGNORED.finding(message, [owner])
-    updates = _fields(templates, UNMODELED_UPDATE)
-    store, names = Store(objects if updates else ()), {template.full_name for template in templates}
-    for owner, fields in updates.items():
+    update_fields_by_owner = _annotated_fields_by_owner(templates, UNMODELED_UPDATE)
+    store, template_names = (
+        Store(objects if update_fields_by_owner else ()),
+        {template.full_name for template in templates},
+    )
+    for owner, unmodeled_fields in update_fields_by_owner.items():
         # A pod that has a template of its own, such as a database instance, is replaced one for one.
-        if any(pod.full_name not in names for pod in store.descendant_pods(owner)):
+        if any(pod.full_name not in template_names for pod in store.descendant_pods(owner)):
             message = (
                 f"the running pods of {owner} were replaced all at once; "
-                f"its operator's handling of {format_names(fields)} is not simulated"
+                f"its operator's handling of {format_names(unmodeled_fields)} is not simulated"
             )
             yield CUSTOM_ROLLOUT.finding(message, [owner])
     if templates:
-        yield from _kept_pods({user_facing_key(template) for template in templates}, objects)
+        yield from _kept_pod_findings({user_facing_key(template) for template in templates}, objects)
 
 
-def _kept_pods(applied: set[WorkloadKey], objects: Sequence[TopLevel]) -> Iterator[Finding]:
+def _kept_pod_findings(
+    applied_owner_keys: set[WorkloadKey], objects: Sequence[TopLevel]
+) -> Iterator[Finding]:
     """Name the applied resources with running pods that the simulation does not replace."""
     owners = {
-        key
+        owner_key
         for pod in objects
         if isinstance(pod, Pod) and not pod.is_terminal
         for kind, name in indirect_owners(pod)
-        if (key := WorkloadKey(kind, pod.namespace, name)) in applied and key != user_facing_key(pod)
+        if (owner_key := WorkloadKey(kind, pod.namespace, name)) in applied_owner_keys
+        and owner_key != user_facing_key(pod)
     }
     for owner in sorted(owners):
         message = (
@@ -115,9 +129,11 @@ def _kept_pods(applied: set[WorkloadKey], objects: Sequence[TopLevel]) -> Iterat
         yield CUSTOM_ROLLOUT.finding(message, [owner])
 
 
-def _fields(templates: Iterable[TopLevel], annotation: str) -> dict[WorkloadKey, list[str]]:
-    by_owner: dict[WorkloadKey, set[str]] = {}
+def _annotated_fields_by_owner(
+    templates: Iterable[TopLevel], annotation: str
+) -> dict[WorkloadKey, list[str]]:
+    fields_by_owner: dict[WorkloadKey, set[str]] = {}
     for template in templates:
-        if fields := template.metadata.annotations.get(annotation):
-            by_owner.setdefault(user_facing_key(template), set()).update(fields.splitlines())
-    return {owner: sorted(fields) for owner, fields in by_owner.items()}
+        if unmodeled_fields := template.metadata.annotations.get(annotation):
+            fields_by_owner.setdefault(user_facing_key(template), set()).update(unmodeled_fields.splitlines())
+    return {owner: sorted(unmodeled_fields) for owner, unmodeled_fields in fields_by_owner.items()}

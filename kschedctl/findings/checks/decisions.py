@@ -45,47 +45,58 @@ NODE_NAME_SET = register(
 
 
 @runs_on(SinglePod)
-def sampling(single: SinglePod) -> Iterator[Finding]:
+def sampling(single_pod: SinglePod) -> Iterator[Finding]:
     """Report that kube-scheduler would look at fewer nodes than this result did."""
-    decision, cluster = single.decision, single.cluster
+    decision, cluster = single_pod.decision, single_pod.cluster
     if decision is None or decision.framework is None or cluster.options.sampling is not Sampling.OFF:
         return
     profile = decision.framework.profile
-    if single.victims is None:
-        own = profile.percentage_of_nodes_to_score
+    if single_pod.victims is None:
+        profile_percentage = profile.percentage_of_nodes_to_score
         yield from scored_nodes(
-            decision, cluster.scheduler.percentage_of_nodes_to_score if own is None else own
+            decision,
+            cluster.scheduler.percentage_of_nodes_to_score
+            if profile_percentage is None
+            else profile_percentage,
         )
     elif decision.preemption:
-        args, candidates = profile.args_by_type(DefaultPreemptionArgs), len(decision.preemption.candidates)
-        potential = candidates + len(decision.preemption.failed)
-        enough = max(
-            potential * args.min_candidate_nodes_percentage // 100, args.min_candidate_nodes_absolute
+        preemption_args, candidate_count = (
+            profile.args_by_type(DefaultPreemptionArgs),
+            len(decision.preemption.candidates),
         )
-        if candidates > enough:
+        potential_nodes = candidate_count + len(decision.preemption.failed)
+        max_candidates = max(
+            potential_nodes * preemption_args.min_candidate_nodes_percentage // 100,
+            preemption_args.min_candidate_nodes_absolute,
+        )
+        if candidate_count > max_candidates:
             yield ALL_CANDIDATES_COMPARED.finding(
-                f"kube-scheduler starts at a random node and stops after {enough} candidates, so it may choose "
-                f"another node; all {candidates} were compared here (--sampling off)"
+                "kube-scheduler starts at a random node and stops after "
+                f"{max_candidates} candidates, so it may choose "
+                f"another node; all {candidate_count} were compared here (--sampling off)"
             )
 
 
 def scored_nodes(decision: Decision, percentage: int) -> Iterator[Finding]:
     """Yield a finding if kube-scheduler would stop earlier, given its percentageOfNodesToScore."""
-    target = num_feasible_nodes_to_find(decision.cluster.nodes.count, percentage)
-    if decision.feasible is not None and len(decision.feasible) > target:
+    feasible_node_limit = num_feasible_nodes_to_find(decision.cluster.nodes.count, percentage)
+    if decision.feasible is not None and len(decision.feasible) > feasible_node_limit:
         yield ALL_NODES_SCORED.finding(
-            f"kube-scheduler stops at {target} feasible nodes (percentageOfNodesToScore) and may not see the best; "
+            f"kube-scheduler stops at {feasible_node_limit} feasible nodes "
+            "(percentageOfNodesToScore) and may not see the best; "
             f"this result scores all {len(decision.feasible)} (--sampling off)"
         )
 
 
 @runs_on(SinglePod)
-def made_up_nodes(single: SinglePod) -> Iterator[Finding]:
+def made_up_nodes(single_pod: SinglePod) -> Iterator[Finding]:
     """Report each unknown node from an extender, which kube-scheduler treats as an empty node."""
-    if (decision := single.decision) is None:
+    if (decision := single_pod.decision) is None:
         return
-    for node, url in decision.unknown_nodes.items():
-        message = f"extender {url} returned unknown node {node}, which kube-scheduler treats as empty"
+    for node, extender_url in decision.unknown_nodes.items():
+        message = (
+            f"extender {extender_url} returned unknown node {node}, which kube-scheduler treats as empty"
+        )
         if node == decision.selected_node:
             yield MADE_UP_NODE.finding(f"{message}; the pod is bound to it and cannot run")
         else:
@@ -93,9 +104,9 @@ def made_up_nodes(single: SinglePod) -> Iterator[Finding]:
 
 
 @runs_on(SinglePod)
-def node_name(single: SinglePod) -> Iterator[Finding]:
+def node_name(single_pod: SinglePod) -> Iterator[Finding]:
     """Report a new pod that bypasses kube-scheduler. A simulation asks the kubelet instead."""
-    if isinstance(single.pod, Pod) and (node := single.pod.spec.node_name):
+    if isinstance(single_pod.pod, Pod) and (node := single_pod.pod.spec.node_name):
         yield NODE_NAME_SET.finding(
             f"spec.nodeName is set to {node}: kube-scheduler never sees this pod; the kubelet of {node} admits or "
             "rejects it"

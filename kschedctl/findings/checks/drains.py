@@ -53,77 +53,92 @@ QUOTA_DELAY_IGNORED = register(
 
 
 @runs_on(SettledCluster)
-def bypassed_budgets(settled: SettledCluster) -> Iterator[Finding]:
+def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Name the PDBs that would block a drain which was simulated as a change, without waiting for them."""
-    world = settled.result.api_state
+    api_state = settled_cluster.result.api_state
     from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 
-    budgets = DisruptionBudgets(world).by_names(world.bypassed_pdbs) if world.bypassed_pdbs else []
-    if blocking := [
-        budget for budget in budgets if world.bypassed_pdbs[budget.name] or not budget.disruptions_allowed
+    bypassed_pdbs = (
+        DisruptionBudgets(api_state).by_names(api_state.bypassed_pdbs) if api_state.bypassed_pdbs else []
+    )
+    if blocking_pdbs := [
+        pdb_state
+        for pdb_state in bypassed_pdbs
+        if api_state.bypassed_pdbs[pdb_state.name] or not pdb_state.disruptions_allowed
     ]:
-        names = format_names(sorted(budget.name for budget in blocking))
-        state = (
-            f" ({blocking[0].blocking_reason()})"
-            if len(blocking) == 1 and not blocking[0].disruptions_allowed
+        pdb_names_text = format_names(sorted(pdb_state.name for pdb_state in blocking_pdbs))
+        pdb_status_text = (
+            f" ({blocking_pdbs[0].blocking_reason()})"
+            if len(blocking_pdbs) == 1 and not blocking_pdbs[0].disruptions_allowed
             else ""
         )
         yield DRAIN_BLOCKED_BY_PDB.finding(
-            f"PodDisruptionBudget {names} would block this drain{state}, so kubectl drain would not finish. "
+            f"PodDisruptionBudget {pdb_names_text} would block this drain{pdb_status_text}, "
+            "so kubectl drain would not finish. "
             "This result shows only what would happen if the pods were evicted anyway",
-            sorted(workload_key(budget.source) for budget in blocking),
+            sorted(workload_key(pdb_state.source) for pdb_state in blocking_pdbs),
             blocks={
-                t.workload: None
-                for t in settled.result.tasks
-                if t.running_on and any(b.selects(t.pod) for b in blocking)
+                tracked_pod.workload: None
+                for tracked_pod in settled_cluster.result.tasks
+                if tracked_pod.running_on
+                and any(blocking_pdb.selects(tracked_pod.pod) for blocking_pdb in blocking_pdbs)
             },
         )
 
 
 @runs_on(SettledCluster)
-def quota_delays(settled: SettledCluster) -> Iterator[Finding]:
+def quota_delays(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Name the namespaces whose quota would delay replacement pods if evicted pods took time to terminate."""
-    result = settled.result
-    quotas, replacements = result.session.quotas, dict[str, list[AdmittedPod]]()
-    for task in result.tasks if result.effects is EffectsModel.IMMEDIATE else ():
-        if task.running_on and task.record is not None and quotas.quotas_in(task.pod.namespace):
-            replacements.setdefault(task.pod.namespace, []).append(task.record.pod)
-    if names := sorted(name for name, pods in replacements.items() if not quotas.max_sets(pods, 1)):
+    simulation_result = settled_cluster.result
+    quotas, new_pods_by_namespace = simulation_result.session.quotas, dict[str, list[AdmittedPod]]()
+    for tracked_pod in simulation_result.tasks if simulation_result.effects is EffectsModel.IMMEDIATE else ():
+        if (
+            tracked_pod.running_on
+            and tracked_pod.record is not None
+            and quotas.quotas_in(tracked_pod.pod.namespace)
+        ):
+            new_pods_by_namespace.setdefault(tracked_pod.pod.namespace, []).append(tracked_pod.record.pod)
+    if exhausted_namespaces := sorted(
+        namespace for namespace, pods in new_pods_by_namespace.items() if not quotas.max_sets(pods, 1)
+    ):
         yield QUOTA_DELAY_IGNORED.finding(
-            f"terminating pods would exhaust a ResourceQuota in {format_names(names)}, which can change the order in "
+            f"terminating pods would exhaust a ResourceQuota in {format_names(exhausted_namespaces)}, "
+            "which can change the order in "
             "which replacement pods are scheduled; run without --effects immediate and --single-pass"
         )
 
 
 @runs_on(DrainedNodes)
-def waits(drained: DrainedNodes) -> Iterator[Finding]:
+def waits(drained_nodes: DrainedNodes) -> Iterator[Finding]:
     """Report what `kubectl drain` would wait for."""
-    drain, timeout = drained.result, drained.timeout
+    drain, timeout = drained_nodes.result, drained_nodes.timeout
     if timeout and drain.duration > timeout:
         yield DRAIN_TIMEOUT.finding(
             f"the drain takes {drain.duration:g}s if pods use their whole grace periods, which exceeds --timeout "
             f"({timeout:g}s)"
         )
     # Without a snapshot time, a terminating pod of the input may still be within its grace period.
-    is_dated = drain.session.cluster.looked_at is not None
+    has_snapshot_time = drain.session.cluster.looked_at is not None
     from kschedctl.simulation.controllers.node_drainer import DrainAction
 
-    left = (
-        drain.api_state.pod(pod_key(d.pod))
-        for d in drain.pods
-        if d.is_evictable or d.action is DrainAction.ENDING
+    remaining_pods = (
+        drain.api_state.pod(pod_key(drained_pod.pod))
+        for drained_pod in drain.pods
+        if drained_pod.is_evictable or drained_pod.action is DrainAction.ENDING
     )
-    stuck = [
-        p
-        for p in left
-        if p and p.is_terminating and (is_dated or p.metadata.deletion_timestamp == OVERDUE_TIMESTAMP)
+    stuck_pods = [
+        remaining_pod
+        for remaining_pod in remaining_pods
+        if remaining_pod
+        and remaining_pod.is_terminating
+        and (has_snapshot_time or remaining_pod.metadata.deletion_timestamp == OVERDUE_TIMESTAMP)
     ]
-    if stuck and drained.skip_wait_seconds <= 0:
-        nodes = (drain.api_state.find(Node, pod.spec.node_name) for pod in stuck)
+    if stuck_pods and drained_nodes.skip_wait_seconds <= 0:
+        nodes = (drain.api_state.find(Node, pod.spec.node_name) for pod in stuck_pods)
         yield DRAIN_STUCK_TERMINATING.finding(
-            f"kubectl drain would wait for {format_names([pod.full_name for pod in stuck])}, "
+            f"kubectl drain would wait for {format_names([pod.full_name for pod in stuck_pods])}, "
             "stuck terminating, unless "
             "you set --skip-wait-for-delete-timeout",
-            map(workload_key, stuck),
+            map(workload_key, stuck_pods),
             weight=blocker_if(any(node and is_unreachable(node) for node in nodes)),
         )

@@ -32,31 +32,34 @@ MANIFESTS_UNUSED = register(
 def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
     """Report expectations that may be met only because pods of the change have no node."""
     if not all(
-        outcome.passed for outcome in scenario.outcomes
+        expectation_result.passed for expectation_result in scenario.outcomes
     ):  # a failure stands with or without those pods
         return
     from kschedctl.whatif.scenarios.check_results import ExpectationRule
 
-    result = scenario.result
-    on_scheduled_pods = (
+    simulation_result = scenario.result
+    scheduled_only_rules = (
         ExpectationRule.HEADROOM,
         ExpectationRule.SURVIVES,
         ExpectationRule.DRAINABLE,
         ExpectationRule.UPGRADABLE,
     )
-    ignored = dict.fromkeys(on_scheduled_pods, result.unscheduled) | {
-        ExpectationRule.MAX_PENDING: result.not_created
+    ignored_pods_by_rule = dict.fromkeys(scheduled_only_rules, simulation_result.unscheduled) | {
+        ExpectationRule.MAX_PENDING: simulation_result.not_created
     }
-    pairs = {
-        (str(outcome.field[0]), task.workload)
-        for outcome in scenario.outcomes
-        for task in ignored.get(outcome.rule, ())
-        if not task.was_pending
+    field_workload_pairs = {
+        (str(expectation_result.field[0]), tracked_pod.workload)
+        for expectation_result in scenario.outcomes
+        for tracked_pod in ignored_pods_by_rule.get(expectation_result.rule, ())
+        if not tracked_pod.was_pending
     }
-    if pairs:
-        fields, workloads = sorted({field for field, _ in pairs}), sorted({key for _, key in pairs}, key=str)
+    if field_workload_pairs:
+        expectation_fields, workloads = (
+            sorted({field for field, _ in field_workload_pairs}),
+            sorted({workload_key for _, workload_key in field_workload_pairs}, key=str),
+        )
         yield UNSCHEDULED_NOT_COUNTED.finding(
-            f"{format_names(fields)} passed without counting the unscheduled pods of "
+            f"{format_names(expectation_fields)} passed without counting the unscheduled pods of "
             f"{format_names(list(map(str, workloads)))}; add the expectation schedulable: all to see why they "
             "have no node",
             workloads,

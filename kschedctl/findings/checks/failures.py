@@ -34,29 +34,30 @@ PODS_NOT_REPLACED = register(
 @runs_on(Disruptions)
 def uncovered_by_failures(disruptions: Disruptions) -> Iterator[Finding]:
     """Report the nodes that no failure includes, and the pods that a failure ends for good."""
-    survival = disruptions.survival
-    if not survival.is_required:
+    failure_tolerance = disruptions.survival
+    if not failure_tolerance.is_required:
         return
     nodes = (
         [node for node in disruptions.result.api_state.nodes if not is_tainted_control_plane(node)]
-        if survival.zones
+        if failure_tolerance.zones
         else []
     )
-    unlabeled = [node.name for node in nodes if node.metadata.first_label(ZONE_KEYS) is None]
-    if 0 < len(unlabeled) < len(nodes):
+    nodes_without_zone = [node.name for node in nodes if node.metadata.first_label(ZONE_KEYS) is None]
+    if 0 < len(nodes_without_zone) < len(nodes):
         yield NODES_WITHOUT_ZONE.finding(
-            f"no {ZONE_KEYS[0]} label on {format_names(unlabeled)}; such nodes keep running in every zone failure"
+            f"no {ZONE_KEYS[0]} label on {format_names(nodes_without_zone)}; "
+            "such nodes keep running in every zone failure"
         )
-    unreachable = survival.mode is FailMode.UNREACHABLE
-    if lost := sorted(
-        record.full_name
-        for record in disruptions.displaced
-        if record.pod_class.controller is None
-        or (unreachable and tolerates_forever(record.pod.spec, UNREACHABLE_NO_EXECUTE))
+    is_unreachable_mode = failure_tolerance.mode is FailMode.UNREACHABLE
+    if unreplaced_pods := sorted(
+        pod_record.full_name
+        for pod_record in disruptions.displaced
+        if pod_record.pod_class.controller is None
+        or (is_unreachable_mode and tolerates_forever(pod_record.pod.spec, UNREACHABLE_NO_EXECUTE))
     ):
-        cause = "no controller" + (
-            ", or an unlimited toleration for unreachable nodes" if unreachable else ""
+        cause_text = "no controller" + (
+            ", or an unlimited toleration for unreachable nodes" if is_unreachable_mode else ""
         )
         yield PODS_NOT_REPLACED.finding(
-            f"{format_names(lost)} would not be replaced after a node failure ({cause})"
+            f"{format_names(unreplaced_pods)} would not be replaced after a node failure ({cause_text})"
         )

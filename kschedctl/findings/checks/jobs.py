@@ -36,46 +36,62 @@ _JobCounts = Counter[tuple[str, str]]
 
 
 @runs_on(SettledCluster)
-def evicted_jobs(settled: SettledCluster) -> Iterator[Finding]:
+def evicted_jobs(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Check the pods that the simulation evicted."""
-    result = settled.result
-    return _failed_jobs(
-        result.session.cluster, _job_counts(task.pod for task in result.tasks if task.running_on)
+    simulation_result = settled_cluster.result
+    return _job_failure_findings(
+        simulation_result.session.cluster,
+        _count_pods_by_job(
+            tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.running_on
+        ),
     )
 
 
 @runs_on(SinglePod)
-def preempted_jobs(single: SinglePod) -> Iterator[Finding]:
+def preempted_jobs(single_pod: SinglePod) -> Iterator[Finding]:
     """Check a pod's victims. The pod itself gets its node whatever becomes of them."""
-    counts = _job_counts(record.pod for record in single.victims or () if not record.pod.is_terminating)
-    return _failed_jobs(single.cluster.session.cluster, counts, Weight.UNKNOWN)
+    victims_by_job = _count_pods_by_job(
+        pod_record.pod for pod_record in single_pod.victims or () if not pod_record.pod.is_terminating
+    )
+    return _job_failure_findings(single_pod.cluster.session.cluster, victims_by_job, Weight.UNKNOWN)
 
 
 @runs_on(Disruptions)
 def disrupted_jobs(disruptions: Disruptions) -> Iterator[Finding]:
     """Check the pods that each Job loses in the simulation and then in its worst failure or drain."""
-    result, survival = disruptions.result, disruptions.survival
-    state = result.session.cluster
-    by_node: dict[str, list[AdmittedPod]] = {}
-    by_zone: dict[str, list[AdmittedPod]] = {}
-    for record in disruptions.displaced:
-        by_node.setdefault(state.nodes.names[int(state.pods.node[record.id])], []).append(record.pod)
-    for node in result.api_state.nodes if survival.zones else ():
+    simulation_result, failure_tolerance = disruptions.result, disruptions.survival
+    cluster_state = simulation_result.session.cluster
+    displaced_by_node: dict[str, list[AdmittedPod]] = {}
+    displaced_by_zone: dict[str, list[AdmittedPod]] = {}
+    for pod_record in disruptions.displaced:
+        displaced_by_node.setdefault(
+            cluster_state.nodes.names[int(cluster_state.pods.node[pod_record.id])], []
+        ).append(pod_record.pod)
+    for node in simulation_result.api_state.nodes if failure_tolerance.zones else ():
         if zone := node.metadata.first_label(ZONE_KEYS):
-            by_zone.setdefault(zone, []).extend(by_node.get(node.name, ()))
-    worst = _worst_losses(by_node.values(), survival.nodes) | _worst_losses(by_zone.values(), survival.zones)
+            displaced_by_zone.setdefault(zone, []).extend(displaced_by_node.get(node.name, ()))
+    worst_losses_by_job = _worst_losses(displaced_by_node.values(), failure_tolerance.nodes) | _worst_losses(
+        displaced_by_zone.values(), failure_tolerance.zones
+    )
     from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
     for drain in disruptions.drains:
-        domains = [by_node.get(node.name, ()) for node in find_nodes_to_drain(result.api_state, drain.nodes)]
-        worst |= _worst_losses(domains, len(domains) if drain.together else 1)
-    if worst:
-        yield from _failed_jobs(
-            state, worst + _job_counts(task.pod for task in result.tasks if task.running_on)
+        pods_per_domain = [
+            displaced_by_node.get(node.name, ())
+            for node in find_nodes_to_drain(simulation_result.api_state, drain.nodes)
+        ]
+        worst_losses_by_job |= _worst_losses(pods_per_domain, len(pods_per_domain) if drain.together else 1)
+    if worst_losses_by_job:
+        yield from _job_failure_findings(
+            cluster_state,
+            worst_losses_by_job
+            + _count_pods_by_job(
+                tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.running_on
+            ),
         )
 
 
-def _job_counts(pods: Iterable[Pod | AdmittedPod]) -> _JobCounts:
+def _count_pods_by_job(pods: Iterable[Pod | AdmittedPod]) -> _JobCounts:
     return Counter(
         (owner.name, pod.namespace)
         for pod in pods
@@ -83,23 +99,37 @@ def _job_counts(pods: Iterable[Pod | AdmittedPod]) -> _JobCounts:
     )
 
 
-def _worst_losses(domains: Iterable[Iterable[AdmittedPod]], at_once: int) -> _JobCounts:
-    """Return the most pods that each Job loses with any `at_once` nodes or zones, given the pods in each."""
-    counts: dict[tuple[str, str], list[int]] = {}
-    for pods in domains:
-        for job, count in _job_counts(pods).items():
-            counts.setdefault(job, []).append(count)
-    return Counter({job: sum(sorted(sizes, reverse=True)[:at_once]) for job, sizes in counts.items()})
+def _worst_losses(pods_per_domain: Iterable[Iterable[AdmittedPod]], simultaneous_failures: int) -> _JobCounts:
+    """Return the most pods that each Job loses with any `simultaneous_failures` nodes or zones, given the pods in each."""
+    domain_losses_by_job: dict[tuple[str, str], list[int]] = {}
+    for pods in pods_per_domain:
+        for job, lost_pod_count in _count_pods_by_job(pods).items():
+            domain_losses_by_job.setdefault(job, []).append(lost_pod_count)
+    return Counter(
+        {
+            job: sum(sorted(losses_per_domain, reverse=True)[:simultaneous_failures])
+            for job, losses_per_domain in domain_losses_by_job.items()
+        }
+    )
 
 
-def _failed_jobs(state: ClusterState, evicted: _JobCounts, weight: Weight | None = None) -> Iterator[Finding]:
-    jobs = ((state.objects.find(Job, *key), count) for key, count in evicted.items())
-    if keys := sorted(workload_key(job) for job, count in jobs if job and fails_after_evictions(job, count)):
+def _job_failure_findings(
+    cluster_state: ClusterState, evictions_by_job: _JobCounts, weight: Weight | None = None
+) -> Iterator[Finding]:
+    jobs_with_counts = (
+        (cluster_state.objects.find(Job, *job_key), lost_pod_count)
+        for job_key, lost_pod_count in evictions_by_job.items()
+    )
+    if failing_job_keys := sorted(
+        workload_key(job)
+        for job, lost_pod_count in jobs_with_counts
+        if job and fails_after_evictions(job, lost_pod_count)
+    ):
         yield JOB_FAILS.finding(
-            f"{format_names(list(map(str, keys)))} would fail instead of "
+            f"{format_names(list(map(str, failing_job_keys)))} would fail instead of "
             "replacing evicted pods, because of the backoff "
             "limit or podFailurePolicy",
-            keys,
+            failing_job_keys,
             weight=weight,
-            blocks=keys,
+            blocks=failing_job_keys,
         )

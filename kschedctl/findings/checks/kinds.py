@@ -75,95 +75,115 @@ _SILENT_IF_ABSENT: Final[frozenset[type[TopLevel]]] = frozenset(
 _MAX_NAMES: Final = 4
 
 
-def _readings(new: CreatedPods, kinds: Collection[type[TopLevel]]) -> list[Reading]:
-    return readings_of(new.pods, new.session.scheduler, new.session.cluster, kinds, new.effects)
+def _dependencies(created: CreatedPods, kinds: Collection[type[TopLevel]]) -> list[Reading]:
+    return readings_of(
+        created.pods, created.session.scheduler, created.session.cluster, kinds, created.effects
+    )
 
 
-def _deciding(readings: Iterable[Reading]) -> dict[type[TopLevel], bool]:
+def _affects_verdict_by_kind(dependencies: Iterable[Reading]) -> dict[type[TopLevel], bool]:
     """Return whether each kind could change the verdict."""
-    decides: dict[type[TopLevel], bool] = {}
-    for reading in readings:
-        decides[reading.kind] = decides.get(reading.kind, False) or reading.decides
-    return decides
+    affects_verdict: dict[type[TopLevel], bool] = {}
+    for dependency in dependencies:
+        affects_verdict[dependency.kind] = affects_verdict.get(dependency.kind, False) or dependency.decides
+    return affects_verdict
 
 
 @runs_on(CreatedPods)
-def absent_kinds(new: CreatedPods) -> Iterator[Finding]:
+def absent_kinds(created: CreatedPods) -> Iterator[Finding]:
     """Report the kinds that plain files have no objects of. Unlike a snapshot, they cannot say if there are any."""
-    decides = _deciding(_readings(new, _SILENT_IF_ABSENT.intersection(new.cluster.absent)))
+    affects_verdict = _affects_verdict_by_kind(
+        _dependencies(created, _SILENT_IF_ABSENT.intersection(created.cluster.absent))
+    )
     for kind in KINDS:
-        if kind.type in decides:
+        if kind.type in affects_verdict:
             message = f"no {kind.kind} in the input (kubectl get {kind.plural} -A): {kind.if_missing}"
-            yield KIND_ABSENT.finding(message, weight=unknown_if(decides[kind.type]))
+            yield KIND_ABSENT.finding(message, weight=unknown_if(affects_verdict[kind.type]))
 
 
 @runs_on(CreatedPods)
-def unreadable_kinds(new: CreatedPods) -> Iterator[Finding]:
+def unreadable_kinds(created: CreatedPods) -> Iterator[Finding]:
     """Report the kinds that could not be read, and the pods that cannot be evaluated without them."""
-    gaps = new.cluster.gaps
-    yield from gap_findings(gaps, [*_readings(new, gaps), *_blocking_kinds(new)], changes=new.effects.changes)
-    yield from unevaluated_findings(new.unevaluated)
+    gaps = created.cluster.gaps
+    yield from gap_findings(
+        gaps, [*_dependencies(created, gaps), *_blocking_kinds(created)], changes=created.effects.changes
+    )
+    yield from unevaluated_findings(created.unevaluated)
 
 
-def _blocking_kinds(new: CreatedPods) -> Iterator[Reading]:
+def _blocking_kinds(created: CreatedPods) -> Iterator[Reading]:
     """Yield the kinds that can stop an operation, and that many clusters have no objects of."""
-    if any(not record.pod.metadata.creation_timestamp for record in new.pods):
+    if any(not record.pod.metadata.creation_timestamp for record in created.pods):
         yield Reading(ResourceQuota, True)
-    if new.effects.evicts:
+    if created.effects.evicts:
         yield Reading(PodDisruptionBudget, True)
 
 
-def gap_findings(gaps: Gaps, readings: Iterable[Reading], *, changes: bool = False) -> Iterator[Finding]:
+def gap_findings(gaps: Gaps, dependencies: Iterable[Reading], *, changes: bool = False) -> Iterator[Finding]:
     """Yield one finding per reason. All workload kinds matter if existing workloads or their pods `changes`."""
-    decides = _deciding([*readings, *(Reading(kind, True) for kind in WORKLOAD_TYPES if changes)])
-    relevant = [gaps[kind.type] for kind in KINDS if kind.type in decides and kind.type in gaps]
-    for reason in dict.fromkeys(gap.reason for gap in relevant if not gap.text):
-        same = [gap for gap in relevant if gap.reason == reason and not gap.text]
-        weight = unknown_if(any(decides[gap.kind.type] for gap in same))
-        yield KIND_MISSING.finding(_describe_gaps(same), weight=weight)
-    for gap in relevant:
+    affects_verdict = _affects_verdict_by_kind(
+        [*dependencies, *(Reading(kind, True) for kind in WORKLOAD_TYPES if changes)]
+    )
+    relevant_gaps = [gaps[kind.type] for kind in KINDS if kind.type in affects_verdict and kind.type in gaps]
+    for reason in dict.fromkeys(gap.reason for gap in relevant_gaps if not gap.text):
+        same_reason_gaps = [gap for gap in relevant_gaps if gap.reason == reason and not gap.text]
+        weight = unknown_if(any(affects_verdict[gap.kind.type] for gap in same_reason_gaps))
+        yield KIND_MISSING.finding(_describe_gaps(same_reason_gaps), weight=weight)
+    for gap in relevant_gaps:
         if gap.text:
-            yield VERSION_NOT_READ.finding(gap.text, weight=unknown_if(decides[gap.kind.type]))
+            yield VERSION_NOT_READ.finding(gap.text, weight=unknown_if(affects_verdict[gap.kind.type]))
 
 
 def _describe_gaps(gaps: Sequence[UnreadKind]) -> str:
     """Describe kinds that are missing for one reason, grouped by their effect."""
-    by_effect: dict[str, list[str]] = {}
+    resources_by_effect: dict[str, list[str]] = {}
     for gap in gaps:
-        by_effect.setdefault(gap.weakens, []).append(gap.kind.resource)
-    if len(by_effect) == 1:
-        ((effect, resources),) = by_effect.items()
+        resources_by_effect.setdefault(gap.weakens, []).append(gap.kind.resource)
+    if len(resources_by_effect) == 1:
+        ((effect, resources),) = resources_by_effect.items()
         return f"{format_names(resources, len(resources))} could not be read ({gaps[0].reason}): {effect}"
-    effects = "; ".join(f"{format_names(names, len(names))}: {effect}" for effect, names in by_effect.items())
-    return f"{len(gaps)} kinds could not be read ({gaps[0].reason}). {effects}"
+    effects_text = "; ".join(
+        f"{format_names(resource_names, len(resource_names))}: {effect}"
+        for effect, resource_names in resources_by_effect.items()
+    )
+    return f"{len(gaps)} kinds could not be read ({gaps[0].reason}). {effects_text}"
 
 
-def unevaluated_findings(causes: Mapping[str, str]) -> Iterator[Finding]:
+def unevaluated_findings(cause_by_pod: Mapping[str, str]) -> Iterator[Finding]:
     """Yield one finding per cause, given the cause for each pod."""
-    by_cause: dict[str, list[str]] = {}
-    for name, cause in causes.items():
-        by_cause.setdefault(cause, []).append(name)
-    for cause, names in by_cause.items():
-        yield NOT_JUDGED.finding(f"{format_names(names, _MAX_NAMES)} cannot be evaluated: {cause}")
+    pods_by_cause: dict[str, list[str]] = {}
+    for pod_name, cause in cause_by_pod.items():
+        pods_by_cause.setdefault(cause, []).append(pod_name)
+    for cause, pod_names in pods_by_cause.items():
+        yield NOT_JUDGED.finding(f"{format_names(pod_names, _MAX_NAMES)} cannot be evaluated: {cause}")
 
 
 @runs_on(CreatedPods)
-def unstored_kinds(new: CreatedPods) -> Iterator[Finding]:
+def unstored_kinds(created: CreatedPods) -> Iterator[Finding]:
     """Report the kinds that an earlier release left out of its snapshots, if the result depends on them."""
-    if not (unstored := new.cluster.unstored):
+    if not (unstored_types := created.cluster.unstored):
         return
-    decides = _deciding([*_readings(new, unstored), *_blocking_kinds(new), *_autoscaler_kinds(new)])
-    if names := [kind.kind for kind in KINDS if kind.type in unstored and decides.get(kind.type)]:
+    affects_verdict = _affects_verdict_by_kind(
+        [*_dependencies(created, unstored_types), *_blocking_kinds(created), *_autoscaler_kinds(created)]
+    )
+    if kind_names := [
+        kind.kind for kind in KINDS if kind.type in unstored_types and affects_verdict.get(kind.type)
+    ]:
         yield KIND_NOT_STORED.finding(
-            f"the snapshot is from a kschedctl release that did not store {format_names(names, len(names))} objects, "
+            "the snapshot is from a kschedctl release that did not store "
+            f"{format_names(kind_names, len(kind_names))} objects, "
             "so the cluster may have some; take a new snapshot"
         )
 
 
-def _autoscaler_kinds(new: CreatedPods) -> Iterator[Reading]:
+def _autoscaler_kinds(created: CreatedPods) -> Iterator[Reading]:
     """Yield the kinds that could set the replicas or requests of a workload that already runs."""
-    existing = {workload_key(obj) for obj in new.cluster.objects if isinstance(obj, Deployment | StatefulSet)}
-    if any(workload_key(obj) in existing for obj in new.manifests):
+    existing_workload_keys = {
+        workload_key(api_object)
+        for api_object in created.cluster.objects
+        if isinstance(api_object, Deployment | StatefulSet)
+    }
+    if any(workload_key(api_object) in existing_workload_keys for api_object in created.manifests):
         for kind in (HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler):
             yield Reading(kind, True)
 

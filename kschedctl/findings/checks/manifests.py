@@ -76,14 +76,19 @@ _USUAL: Final = (
 
 
 @runs_on(AppliedWorkloads)
-def unknown_fields(applied: AppliedWorkloads) -> Iterator[Finding]:
+def unknown_fields(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
     """Report unknown fields, since the evaluated pod may not be the intended one."""
-    if fields := applied.unknown_fields:
-        entries = [
-            f"{f.place.field} ({f.place.without_field}{f'; {f.hint}' if f.hint else ''})" for f in fields
+    if fields := applied_workloads.unknown_fields:
+        field_descriptions = [
+            f"{unknown_field.place.field} "
+            f"({unknown_field.place.without_field}{f'; {unknown_field.hint}' if unknown_field.hint else ''})"
+            for unknown_field in fields
         ]
         yield UNKNOWN_FIELDS.finding(
-            f"ignored unknown fields that the API server would reject: {format_names(entries, _MAX_FIELDS)}",
+            (
+                "ignored unknown fields that the API server would reject: "
+                f"{format_names(field_descriptions, _MAX_FIELDS)}"
+            ),
             place=fields[0].place,
         )
 
@@ -93,72 +98,81 @@ def cluster_objects(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report each file that adds or replaces cluster objects beside a single pod."""
     if (candidates := manifests.candidates) is None:
         return
-    live = {
-        (type(obj), obj.namespace, obj.name): obj
-        for obj in manifests.cluster.objects
-        if not isinstance(obj, Pod)
+    live_objects = {
+        (type(api_object), api_object.namespace, api_object.name): api_object
+        for api_object in manifests.cluster.objects
+        if not isinstance(api_object, Pod)
     }
-    by_file: dict[str, tuple[Counter[str], Counter[str]]] = {}
-    for obj, file in zip(candidates.other_objects, candidates.other_object_files, strict=True):
-        known = live.get((type(obj), obj.namespace, obj.name))
-        if not isinstance(obj, _USUAL) and known != obj:
-            added, replaced = by_file.setdefault(file, (Counter(), Counter()))
-            (added if known is None else replaced)[KIND_BY_TYPE[type(obj)].kind] += 1
-    for file, (added, replaced) in by_file.items():
-        parts = [f"adds {_pod_count_text(added)} to the cluster"] if added else []
-        parts += [f"replaces {_pod_count_text(replaced)} in the cluster"] if replaced else []
-        yield CLUSTER_CHANGED.finding(f"{file or 'the input'} also {' and '.join(parts)}")
+    kind_counts_by_file: dict[str, tuple[Counter[str], Counter[str]]] = {}
+    for api_object, file in zip(candidates.other_objects, candidates.other_object_files, strict=True):
+        live_object = live_objects.get((type(api_object), api_object.namespace, api_object.name))
+        if not isinstance(api_object, _USUAL) and live_object != api_object:
+            added_by_kind, replaced_by_kind = kind_counts_by_file.setdefault(file, (Counter(), Counter()))
+            (added_by_kind if live_object is None else replaced_by_kind)[
+                KIND_BY_TYPE[type(api_object)].kind
+            ] += 1
+    for file, (added_by_kind, replaced_by_kind) in kind_counts_by_file.items():
+        change_phrases = [f"adds {_kind_counts_text(added_by_kind)} to the cluster"] if added_by_kind else []
+        change_phrases += (
+            [f"replaces {_kind_counts_text(replaced_by_kind)} in the cluster"] if replaced_by_kind else []
+        )
+        yield CLUSTER_CHANGED.finding(f"{file or 'the input'} also {' and '.join(change_phrases)}")
 
 
-def _pod_count_text(kinds: Counter[str]) -> str:
-    return ", ".join(f"{count} {kind}" for kind, count in sorted(kinds.items()))
+def _kind_counts_text(count_by_kind: Counter[str]) -> str:
+    return ", ".join(f"{object_count} {kind}" for kind, object_count in sorted(count_by_kind.items()))
 
 
 @runs_on(CreatedPods)
-def millibytes(new: CreatedPods) -> Iterator[Finding]:
+def millibytes(created: CreatedPods) -> Iterator[Finding]:
     """Report each memory request such as `512m`, which is valid but means less than one byte.
 
     The intended request might not fit, so it counts unless an existing pod already has that container and request.
     """
-    requests = _millibyte_requests(new.pods)
-    existing = _millibyte_requests(new.cluster.session.loaded_pods) if requests else {}
-    for key, record in requests.items():
-        _, container, _, request = key
+    millibyte_requests = _millibyte_requests(created.pods)
+    existing_requests = _millibyte_requests(created.cluster.session.loaded_pods) if millibyte_requests else {}
+    for request_key, pod_record in millibyte_requests.items():
+        _, container, _, request = request_key
         yield MEMORY_IN_MILLIBYTES.finding(
-            f"container {container} of {record.full_name} requests memory {request}, which counts as "
+            f"container {container} of {pod_record.full_name} requests memory {request}, which counts as "
             f"almost none because m means thousandths of a byte. Did you mean {request[:-1]}Mi? "
             "Correct it and run again, as the pod may then not fit",
-            weight=unknown_if(key not in existing),
+            weight=unknown_if(request_key not in existing_requests),
         )
 
 
 def _millibyte_requests(pods: Iterable[PodRecord]) -> dict[tuple[str, str, str, str], PodRecord]:
     """Map each namespace, container name, untagged image and millibyte request to one of its pods."""
     return {
-        (record.namespace, container.name, re.sub("[:@][^/:@]*", "", container.image), request): record
-        for record in {record.pod_class.index: record for record in pods}.values()
-        for container in (*record.pod.spec.init_containers, *record.pod.spec.containers)
+        (
+            pod_record.namespace,
+            container.name,
+            re.sub("[:@][^/:@]*", "", container.image),
+            request,
+        ): pod_record
+        for pod_record in {pod_record.pod_class.index: pod_record for pod_record in pods}.values()
+        for container in (*pod_record.pod.spec.init_containers, *pod_record.pod.spec.containers)
         if re.fullmatch("[1-9][0-9]{0,4}m", request := str(container.resources.requests.get("memory")))
     }
 
 
 @runs_on(SettledCluster)
-def unphased_hooks(settled: SettledCluster) -> Iterator[Finding]:
+def unphased_hooks(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Name the Helm hooks whose pods a queue replay started out of phase."""
-    plan = settled.result.spec
-    if plan.replay is None:
+    spec = settled_cluster.result.spec
+    if spec.replay is None:
         return
-    helm = HelmRelease(plan.manifests, settled.cluster.objects)
-    if hooks := sorted(
+    helm_release = HelmRelease(spec.manifests, settled_cluster.cluster.objects)
+    if hook_keys := sorted(
         {
-            user_facing_key(h)
-            for h in (*helm.pre_hooks, *helm.post_hooks)
-            if isinstance(h, (Pod, *WORKLOAD_TYPES))
+            user_facing_key(hook_object)
+            for hook_object in (*helm_release.pre_hooks, *helm_release.post_hooks)
+            if isinstance(hook_object, (Pod, *WORKLOAD_TYPES))
         },
         key=str,
     ):
         yield HOOKS_NOT_PHASED.finding(
             "a queue replay starts Helm hooks together with the release, not before or after it: "
-            f"{format_names(list(map(str, hooks)))}",
-            hooks,
+            f"{format_names(list(map(str, hook_keys)))}",
+            hook_keys,
         )

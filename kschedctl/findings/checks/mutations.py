@@ -64,35 +64,45 @@ _SELECTORS: Final = MappingProxyType(
 
 
 @runs_on(CreatedPods)
-def mutations(new: CreatedPods) -> Iterator[Finding]:
+def mutations(created: CreatedPods) -> Iterator[Finding]:
     """Yield one line per distinct mutation, with the workloads that received it."""
-    applied: dict[str, list[str]] = {}
-    unknown: dict[str, list[str]] = {}
-    for note in dict.fromkeys(note for record in new.pods for note in record.pod.mutations):
-        (unknown if note.is_unknown else applied).setdefault(note.text, []).append(note.workload)
-    for message in _lines(unknown, "may also differ from their templates"):
+    workloads_by_mutation: dict[str, list[str]] = {}
+    workloads_by_unknown: dict[str, list[str]] = {}
+    for mutation_note in dict.fromkeys(
+        mutation_note for pod_record in created.pods for mutation_note in pod_record.pod.mutations
+    ):
+        (workloads_by_unknown if mutation_note.is_unknown else workloads_by_mutation).setdefault(
+            mutation_note.text, []
+        ).append(mutation_note.workload)
+    for message in _mutation_messages(workloads_by_unknown, "may also differ from their templates"):
         yield MUTATION_UNKNOWN.finding(message)
-    for message in _lines(applied, "were also mutated"):
+    for message in _mutation_messages(workloads_by_mutation, "were also mutated"):
         yield PODS_MUTATED.finding(message)
 
 
-def _lines(workloads: dict[str, list[str]], summary: str) -> Iterator[str]:
-    entries = list(workloads.items())
-    for text, names in entries[:_MAX_LINES]:
-        yield f"{format_names(names)}: {text}"
-    if rest := list(dict.fromkeys(name for _, names in entries[_MAX_LINES:] for name in names)):
-        yield f"pods of {format_names(rest)} {summary}; explain a workload for details"
+def _mutation_messages(workloads_by_mutation: dict[str, list[str]], summary: str) -> Iterator[str]:
+    mutation_workload_pairs = list(workloads_by_mutation.items())
+    for mutation_text, workload_names in mutation_workload_pairs[:_MAX_LINES]:
+        yield f"{format_names(workload_names)}: {mutation_text}"
+    if omitted_workloads := list(
+        dict.fromkeys(
+            workload_name
+            for _, workload_names in mutation_workload_pairs[_MAX_LINES:]
+            for workload_name in workload_names
+        )
+    ):
+        yield f"pods of {format_names(omitted_workloads)} {summary}; explain a workload for details"
 
 
 @runs_on(CreatedPods)
-def vpa_updates(new: CreatedPods) -> list[Finding]:
+def vpa_updates(created: CreatedPods) -> list[Finding]:
     """Report that the VPA updater may evict or resize running pods to raise their requests."""
-    if not new.pods:
+    if not created.pods:
         return []
     return (
-        new.cluster.cached(_loaded_vpa_updates)
-        if new.session is new.cluster.session
-        else _vpa_updates(new.session)
+        created.cluster.cached(_loaded_vpa_updates)
+        if created.session is created.cluster.session
+        else _vpa_updates(created.session)
     )
 
 
@@ -104,50 +114,64 @@ def _vpa_updates(session: Session) -> list[Finding]:
     cluster, mutator = session.cluster, session.mutator
     if mutator is None or not cluster.objects.all(VerticalPodAutoscaler):
         return []
-    running = (
-        r for r in session.loaded_pods if cluster.pods.node[r.id] >= 0 and not cluster.pods.terminating[r.id]
+    running_pods = (
+        loaded_pod
+        for loaded_pod in session.loaded_pods
+        if cluster.pods.node[loaded_pod.id] >= 0 and not cluster.pods.terminating[loaded_pod.id]
     )
-    is_due: dict[str, bool] = {}
-    for pod in {record.pod_class.index: record.pod.source for record in running}.values():
+    is_due_by_vpa: dict[str, bool] = {}
+    for pod in {pod_record.pod_class.index: pod_record.pod.source for pod_record in running_pods}.values():
         if pod is not None and (vpa := mutator.find_vpa(pod, cluster.objects)) is not None:
-            for due in pending_increases(
+            for is_increase_due in pending_increases(
                 pod, vpa, session.admission.context.limit_ranges.get(pod.namespace, ())
             ):
-                is_due[vpa.full_name] = due or is_due.get(vpa.full_name, False)
-    if not is_due:
+                is_due_by_vpa[vpa.full_name] = is_increase_due or is_due_by_vpa.get(vpa.full_name, False)
+    if not is_due_by_vpa:
         return []
-    names = format_names(sorted(is_due, key=lambda name: (not is_due[name], name)))
-    text = (
-        f"VerticalPodAutoscaler {names} may raise the requests of running pods; the increase is not counted"
+    vpa_names_text = format_names(
+        sorted(is_due_by_vpa, key=lambda vpa_name: (not is_due_by_vpa[vpa_name], vpa_name))
     )
-    return [VPA_UPDATE_PENDING.finding(text, weight=unknown_if(any(is_due.values())))]
+    finding_message = (
+        f"VerticalPodAutoscaler {vpa_names_text} may raise the requests of "
+        "running pods; the increase is not counted"
+    )
+    return [VPA_UPDATE_PENDING.finding(finding_message, weight=unknown_if(any(is_due_by_vpa.values())))]
 
 
 @runs_on(CreatedPods)
-def namespace_selectors(new: CreatedPods) -> Iterator[Finding]:
+def namespace_selectors(created: CreatedPods) -> Iterator[Finding]:
     """Report each namespace whose annotation may add a node selector to new pods."""
-    state, reported = new.session.cluster, set[str]()
-    for record in new.pods:
-        namespace = state.objects.find(Namespace, record.namespace)
-        if namespace is None or record.namespace in reported or record.pod.metadata.creation_timestamp:
+    cluster_state, reported_namespaces = created.session.cluster, set[str]()
+    for pod_record in created.pods:
+        namespace = cluster_state.objects.find(Namespace, pod_record.namespace)
+        if (
+            namespace is None
+            or pod_record.namespace in reported_namespaces
+            or pod_record.pod.metadata.creation_timestamp
+        ):
             continue
-        for key, condition in _SELECTORS.items():
-            selector = namespace.metadata.annotations.get(key)
+        for annotation_key, condition in _SELECTORS.items():
+            selector = namespace.metadata.annotations.get(annotation_key)
             if (
                 selector
-                and not selector_labels(selector).items() <= (record.pod.spec.node_selector or {}).items()
+                and not selector_labels(selector).items() <= (pod_record.pod.spec.node_selector or {}).items()
             ):
-                reported.add(record.namespace)
+                reported_namespaces.add(pod_record.namespace)
                 yield NAMESPACE_NODE_SELECTOR.finding(
-                    f"namespace {record.namespace} has the annotation {key}={selector}, which applies only "
-                    f"{condition}. This result ignores it. If it applies, {_matching_nodes(selector, state)}",
+                    f"namespace {pod_record.namespace} has the annotation "
+                    f"{annotation_key}={selector}, which applies only "
+                    f"{condition}. This result ignores it. If it applies, "
+                    f"{_matching_nodes_text(selector, cluster_state)}",
                     [WorkloadKey("Namespace", "", namespace.name)],
                 )
 
 
-def _matching_nodes(selector: str, state: ClusterState) -> str:
+def _matching_nodes_text(selector: str, cluster_state: ClusterState) -> str:
     """Describe how many nodes match a selector such as `a=b,c=d`."""
-    count = int(state.nodes.match_labels(selector_labels(selector)).sum())
-    if not count:
+    matching_node_count = int(cluster_state.nodes.match_labels(selector_labels(selector)).sum())
+    if not matching_node_count:
         return "the pod is unschedulable, as no node has these labels"
-    return f"{count} of {state.nodes.count} nodes {'has' if count == 1 else 'have'} these labels"
+    return (
+        f"{matching_node_count} of {cluster_state.nodes.count} nodes "
+        f"{'has' if matching_node_count == 1 else 'have'} these labels"
+    )

@@ -60,57 +60,60 @@ _CLOUD_CAPACITY: Final = CLOUD_CAPACITY_UNKNOWN.finding(
 @runs_on(NodeAutoscaling)
 def scale_up(autoscaling: NodeAutoscaling) -> Iterator[Finding]:
     """Report what a scale-up assumes, or why there is none."""
-    outcome = autoscaling.outcome
+    scale_up_outcome = autoscaling.outcome
     if autoscaling.ignored:
         yield AUTOSCALER_NOT_MODELED.finding(autoscaling.ignored, weight=Weight.NOTE)
     if autoscaling.skipped:
         yield SCALE_UP_UNKNOWN.finding(autoscaling.skipped, weight=Weight.NOTE)
-    if outcome is None:
+    if scale_up_outcome is None:
         return
     if not autoscaling.session.has_autoscaler:
         yield NO_AUTOSCALER.finding(
             "no node autoscaler in the input, so no nodes were added; include karpenter.sh/v1 NodePools or the "
             "cluster-autoscaler-status ConfigMap, or pass --node-groups",
-            weight=unknown_if(not outcome.succeeds),
+            weight=unknown_if(not scale_up_outcome.succeeds),
         )
         return
-    yield from _unmodeled(outcome.scale_up, counted=autoscaling.counted)
-    if autoscaling.counted and outcome.is_unknown:
+    yield from _unmodeled_findings(scale_up_outcome.scale_up, counts_new_nodes=autoscaling.counted)
+    if autoscaling.counted and scale_up_outcome.is_unknown:
         yield _MAY_SCALE_UP
-    if outcome.scale_up.nodes:
+    if scale_up_outcome.scale_up.nodes:
         yield _CLOUD_CAPACITY
 
 
-def _unmodeled(result: ScaleUp, *, counted: bool = True) -> Iterator[Finding]:
-    for message in result.unmodeled:
-        yield AUTOSCALER_NOT_MODELED.finding(message, weight=unknown_if(counted))
+def _unmodeled_findings(scale_up_result: ScaleUp, *, counts_new_nodes: bool = True) -> Iterator[Finding]:
+    for message in scale_up_result.unmodeled:
+        yield AUTOSCALER_NOT_MODELED.finding(message, weight=unknown_if(counts_new_nodes))
 
 
 @runs_on(SettledCluster)
-def autoscalers_of_simulation(settled: SettledCluster) -> Iterator[Finding]:
+def autoscalers_of_simulation(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Report the settings that the simulation ignored, and NodePools that might have helped."""
-    result = settled.result
-    yield from _unmodeled(result.api_state.scale_up)
+    simulation_result = settled_cluster.result
+    yield from _unmodeled_findings(simulation_result.api_state.scale_up)
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
-    if result.api_state.autoscaling.enabled and ScaleUpOutcome.from_simulation(result).is_unknown:
+    if (
+        simulation_result.api_state.autoscaling.enabled
+        and ScaleUpOutcome.from_simulation(simulation_result).is_unknown
+    ):
         yield _MAY_SCALE_UP
-    if result.pending:
-        yield from _missing_node_pools(result.session, settled.cluster.gaps)
+    if simulation_result.pending:
+        yield from _missing_node_pools(simulation_result.session, settled_cluster.cluster.gaps)
 
 
 @runs_on(SinglePod)
-def autoscalers_of_pod(single: SinglePod) -> Iterator[Finding]:
+def autoscalers_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
     """Report NodePools that might have helped an unschedulable pod."""
-    if single.decision is not None and single.decision.outcome is Outcome.UNSCHEDULABLE:
-        yield from _missing_node_pools(single.cluster.session, single.cluster.gaps)
+    if single_pod.decision is not None and single_pod.decision.outcome is Outcome.UNSCHEDULABLE:
+        yield from _missing_node_pools(single_pod.cluster.session, single_pod.cluster.gaps)
 
 
 @runs_on(Disruptions)
 def autoscalers_of_disruptions(disruptions: Disruptions) -> Iterator[Finding]:
     """Report that a failure or drain may rely on new nodes, and the settings that those trials ignored."""
     session = disruptions.result.session
-    yield from _unmodeled(disruptions.result.api_state.scale_up)
+    yield from _unmodeled_findings(disruptions.result.api_state.scale_up)
     if (
         (disruptions.survival.is_required or disruptions.drains)
         and session.autoscaling.enabled
@@ -121,19 +124,20 @@ def autoscalers_of_disruptions(disruptions: Disruptions) -> Iterator[Finding]:
 
 def _missing_node_pools(session: Session, gaps: Gaps) -> Iterator[Finding]:
     """Report an input that has Karpenter's nodes but not its NodePools."""
-    state, gap = session.cluster, gaps.get(NodePool)
-    if gap is not None and (gap.text or gap.reason == "OtherVersion"):
-        cause = (
-            f"its NodePools were not read: {gap.text or gap.detail or 'only karpenter.sh/v1 is supported'}"
+    cluster_state, node_pool_gap = session.cluster, gaps.get(NodePool)
+    if node_pool_gap is not None and (node_pool_gap.text or node_pool_gap.reason == "OtherVersion"):
+        cause_text = (
+            "its NodePools were not read: "
+            f"{node_pool_gap.text or node_pool_gap.detail or 'only karpenter.sh/v1 is supported'}"
         )
-    elif state.objects.all(NodePool) or not any(
-        NODE_POOL in node.metadata.labels for node in state.nodes.objects
+    elif cluster_state.objects.all(NodePool) or not any(
+        NODE_POOL in node.metadata.labels for node in cluster_state.nodes.objects
     ):
         return
-    elif gap is not None:
-        cause = f"its NodePools could not be read: {gap.reason} (see snapshot rbac)"
+    elif node_pool_gap is not None:
+        cause_text = f"its NodePools could not be read: {node_pool_gap.reason} (see snapshot rbac)"
     else:
-        cause = "the input has no NodePool (kubectl get nodepools)"
+        cause_text = "the input has no NodePool (kubectl get nodepools)"
     yield SCALE_UP_UNKNOWN.finding(
-        f"Karpenter may add nodes, but {cause}", weight=unknown_if(session.autoscaling.enabled)
+        f"Karpenter may add nodes, but {cause_text}", weight=unknown_if(session.autoscaling.enabled)
     )

@@ -82,24 +82,25 @@ GROUPS_NOT_EVALUATED = register(
 @runs_on(ClusterInput)
 def inferred_gates(cluster: ClusterInput) -> Iterator[Finding]:
     """Report each feature gate that was inferred from the objects."""
-    shown, gates = cluster.inferred_gates, cluster.scheduler.gates
-    for name, evidence in shown.items():
-        text = (
-            f"feature gate {name} is assumed to be enabled: {evidence}, which the API server drops without it"
+    evidence_by_gate, gates = cluster.inferred_gates, cluster.scheduler.gates
+    for gate_name, evidence in evidence_by_gate.items():
+        finding_message = (
+            f"feature gate {gate_name} is assumed to be enabled: {evidence}, "
+            "which the API server drops without it"
         )
-        yield GATE_SHOWN.finding(text)
-    if _GROUPS in shown and _GANGS in gates and not gates[_GANGS]:
-        text = (
+        yield GATE_SHOWN.finding(finding_message)
+    if _GROUPS in evidence_by_gate and _GANGS in gates and not gates[_GANGS]:
+        finding_message = (
             f"cannot detect feature gate {_GANGS}; assuming it is disabled, so minCount has no effect "
             f"(--feature-gates {_GANGS}=true)"
         )
-        yield GATE_NOT_SEEN.finding(text)
+        yield GATE_NOT_SEEN.finding(finding_message)
 
 
 @runs_on(AppliedObjects)
 def applied_groups(manifests: AppliedObjects) -> list[Finding]:
     """Report groups in manifests that use an unserved API or a disabled field, or have no pods."""
-    released, objects, gates = (
+    release_objects, objects, gates = (
         manifests.release.objects,
         manifests.cluster.objects,
         manifests.cluster.scheduler.gates,
@@ -107,73 +108,92 @@ def applied_groups(manifests: AppliedObjects) -> list[Finding]:
     if not gates.enabled(_GROUPS):
         return []
     findings = []
-    for obj in released:
-        if not isinstance(obj, PodGroup | CompositePodGroup | Workload):
+    for api_object in release_objects:
+        if not isinstance(api_object, PodGroup | CompositePodGroup | Workload):
             continue
-        kind = KIND_BY_TYPE[type(obj)].kind
-        if problem := unserved_api_error(kind, obj.api_version, gates.version):
-            text = f"{kind} {obj.full_name} would be rejected by Kubernetes {gates.version}: {problem}"
+        kind = KIND_BY_TYPE[type(api_object)].kind
+        if api_error := unserved_api_error(kind, api_object.api_version, gates.version):
+            finding_message = (
+                f"{kind} {api_object.full_name} would be rejected by Kubernetes {gates.version}: {api_error}"
+            )
             findings.append(
                 API_NOT_SERVED.finding(
-                    text,
-                    [workload_key(obj)],
+                    finding_message,
+                    [workload_key(api_object)],
                     weight=blocker_if(manifests.cluster.has_version),
-                    place=manifests.release.locate_field(workload_key(obj)),
+                    place=manifests.release.locate_field(workload_key(api_object)),
                 )
             )
-    for name, evidence in infer_gates(released).items():
-        if name in gates and not gates[name]:
-            text = f"{evidence}, which the API server drops: feature gate {name} is off (--feature-gates {name}=true)"
-            findings.append(GROUP_FIELD_DROPPED.finding(text))
-    groups = {(obj.namespace, obj.name) for obj in released if isinstance(obj, PodGroup)}
-    empty = (
-        groups - {key for obj in (*released, *objects) for key in groups_named_by(obj)} if groups else groups
+    for gate_name, evidence in infer_gates(release_objects).items():
+        if gate_name in gates and not gates[gate_name]:
+            finding_message = (
+                f"{evidence}, which the API server drops: feature gate {gate_name} "
+                f"is off (--feature-gates {gate_name}=true)"
+            )
+            findings.append(GROUP_FIELD_DROPPED.finding(finding_message))
+    pod_group_keys = {
+        (api_object.namespace, api_object.name)
+        for api_object in release_objects
+        if isinstance(api_object, PodGroup)
+    }
+    empty_group_keys = (
+        pod_group_keys
+        - {
+            group_key
+            for api_object in (*release_objects, *objects)
+            for group_key in groups_named_by(api_object)
+        }
+        if pod_group_keys
+        else pod_group_keys
     )
-    if empty:
-        names = format_names(sorted(map("/".join, empty)), _LISTED)
-        text = f"pod group {names} has no pods: nothing is scheduled for it"
-        findings.append(POD_GROUP_EMPTY.finding(text))
+    if empty_group_keys:
+        group_names_text = format_names(sorted(map("/".join, empty_group_keys)), _LISTED)
+        finding_message = f"pod group {group_names_text} has no pods: nothing is scheduled for it"
+        findings.append(POD_GROUP_EMPTY.finding(finding_message))
     return findings
 
 
 @runs_on(CreatedPods)
-def ignored_groups(new: CreatedPods) -> Iterator[Finding]:
+def ignored_groups(created: CreatedPods) -> Iterator[Finding]:
     """Report pods that were scheduled without their group."""
-    pods: list[Pod | AdmittedPod] = [*(record.pod for record in new.pods), *new.rejected]
-    if not new.with_groups and (finding := ignored_group(pods, new.cluster.scheduler.gates)):
+    pods: list[Pod | AdmittedPod] = [*(pod_record.pod for pod_record in created.pods), *created.rejected]
+    if not created.with_groups and (finding := ignored_group(pods, created.cluster.scheduler.gates)):
         yield finding
 
 
 def ignored_group(pods: Iterable[Pod | AdmittedPod], gates: FeatureGates) -> Finding | None:
     """Return a finding if any of these pods belongs to a group."""
-    grouped = [pod for pod in pods if pod.spec.pod_group]
-    if not grouped:
+    pods_in_groups = [pod for pod in pods if pod.spec.pod_group]
+    if not pods_in_groups:
         return None
-    groups = sorted({f"{pod.namespace}/{pod.spec.pod_group}" for pod in grouped})
-    subject = f"pod group {format_names(groups, _LISTED)}"
+    pod_group_names = sorted({f"{pod.namespace}/{pod.spec.pod_group}" for pod in pods_in_groups})
+    groups_title = f"pod group {format_names(pod_group_names, _LISTED)}"
     if _GROUPS not in gates:
-        text = f"{subject} is ignored: Kubernetes {gates.version} does not support pod groups"
-        return GROUPS_UNKNOWN.finding(text)
-    unknown, known = "schedulingGroup", "workloadRef"
+        finding_message = f"{groups_title} is ignored: Kubernetes {gates.version} does not support pod groups"
+        return GROUPS_UNKNOWN.finding(finding_message)
+    unknown_field, known_field = "schedulingGroup", "workloadRef"
     if gates.version.facts.group_cycle is not GroupCycle.NONE:
-        unknown, known = known, unknown
-    if all(_field(pod) == unknown for pod in grouped):
-        text = f"{subject} is ignored: Kubernetes {gates.version} uses spec.{known}, not spec.{unknown}"
-        return GROUPS_UNKNOWN.finding(text)
-    if not gates[_GROUPS]:
-        switch = ",".join(f"{name}=true" for name in (_GROUPS, _GANGS) if name in gates)
-        text = (
-            f"{subject} is ignored: it requires feature gate {_GROUPS}, which is off "
-            f"by default in {gates.version} (--feature-gates {switch})"
+        unknown_field, known_field = known_field, unknown_field
+    if all(_group_field_name(pod) == unknown_field for pod in pods_in_groups):
+        finding_message = (
+            f"{groups_title} is ignored: Kubernetes {gates.version} uses "
+            f"spec.{known_field}, not spec.{unknown_field}"
         )
-        return GROUPS_DROPPED.finding(text)
-    text = (
-        f"{subject} was evaluated one pod at a time; kube-scheduler schedules at least minCount pods of a gang "
+        return GROUPS_UNKNOWN.finding(finding_message)
+    if not gates[_GROUPS]:
+        gate_settings = ",".join(f"{gate_name}=true" for gate_name in (_GROUPS, _GANGS) if gate_name in gates)
+        finding_message = (
+            f"{groups_title} is ignored: it requires feature gate {_GROUPS}, which is off "
+            f"by default in {gates.version} (--feature-gates {gate_settings})"
+        )
+        return GROUPS_DROPPED.finding(finding_message)
+    finding_message = (
+        f"{groups_title} was evaluated one pod at a time; kube-scheduler schedules at least minCount pods of a gang "
         "or none"
     )
-    return GROUPS_NOT_EVALUATED.finding(text)
+    return GROUPS_NOT_EVALUATED.finding(finding_message)
 
 
-def _field(pod: Pod | AdmittedPod) -> str:
+def _group_field_name(pod: Pod | AdmittedPod) -> str:
     """Return the spec field in which the pod names its group."""
     return "workloadRef" if pod.spec.scheduling_group is None else "schedulingGroup"

@@ -35,51 +35,62 @@ QUOTA_EXCEEDED = register(
 
 
 @runs_on(SinglePod)
-def quota_of_pod(single: SinglePod) -> Iterable[Finding]:
+def quota_of_pod(single_pod: SinglePod) -> Iterable[Finding]:
     """Check a pod that the scheduler evaluated."""
-    return () if single.decision is None else exceeded_quotas([single.decision.pod], single.decision.cluster)
+    return (
+        ()
+        if single_pod.decision is None
+        else exceeded_quotas([single_pod.decision.pod], single_pod.decision.cluster)
+    )
 
 
 def exceeded_quotas(pods: Iterable[PodRecord], cluster: ClusterState) -> Iterator[Finding]:
     """Yield a finding for each quota that would reject those `pods` that do not exist yet."""
-    by_namespace: dict[str, list[PodRecord]] = {}
-    for record in pods:
-        if not record.pod.metadata.creation_timestamp:
-            by_namespace.setdefault(record.namespace, []).append(record)
+    new_pods_by_namespace: dict[str, list[PodRecord]] = {}
+    for pod_record in pods:
+        if not pod_record.pod.metadata.creation_timestamp:
+            new_pods_by_namespace.setdefault(pod_record.namespace, []).append(pod_record)
     for (namespace, _), quota in cluster.objects.all(ResourceQuota).items():
-        new_pods = by_namespace.get(namespace)
-        if new_pods and (reason := _refusal(quota, new_pods, cluster)):
+        new_pods = new_pods_by_namespace.get(namespace)
+        if new_pods and (reason := _rejection_message(quota, new_pods, cluster)):
             yield QUOTA_EXCEEDED.finding(reason, [workload_key(quota)])
 
 
-def _refusal(quota: ResourceQuota, new_pods: list[PodRecord], cluster: ClusterState) -> str:
+def _rejection_message(quota: ResourceQuota, new_pods: list[PodRecord], cluster: ClusterState) -> str:
     """Say why a quota rejects the pods, or return an empty string."""
-    charged = [record.pod for record in new_pods if matches_scopes(quota, record.pod)]
-    for pod in charged:
-        for name, container in missing_required_resources(quota, pod.spec):
+    charged_pods = [pod_record.pod for pod_record in new_pods if matches_scopes(quota, pod_record.pod)]
+    for pod in charged_pods:
+        for resource_name, container in missing_required_resources(quota, pod.spec):
             return (
-                f"ResourceQuota {quota.full_name} requires {name} on every container. The API server would "
+                f"ResourceQuota {quota.full_name} requires {resource_name} on every container. The API server would "
                 f"reject {pod.full_name} because container {container} does not set it"
             )
-    new, node = {record.id for record in new_pods}, cluster.pods.node
-    known: list[AdmittedPod] = []
-    existing: list[AdmittedPod] = []
-    for record in cluster.pods.records:
-        if record.namespace == quota.namespace and record.id not in new:
-            known.append(record.pod)
-            if node[record.id] >= 0 or record.pod.metadata.creation_timestamp:
-                existing.append(record.pod)
-    unseen, used = usage_outside_input(quota, known), total_usage(quota, existing)
-    short = first_exceeded_entry(
-        quota, {name: used[name] + unseen[name] for name in used}, total_usage(quota, charged)
+    new_pod_ids, node_row_by_pod = {pod_record.id for pod_record in new_pods}, cluster.pods.node
+    known_pods: list[AdmittedPod] = []
+    existing_pods: list[AdmittedPod] = []
+    for pod_record in cluster.pods.records:
+        if pod_record.namespace == quota.namespace and pod_record.id not in new_pod_ids:
+            known_pods.append(pod_record.pod)
+            if node_row_by_pod[pod_record.id] >= 0 or pod_record.pod.metadata.creation_timestamp:
+                existing_pods.append(pod_record.pod)
+    usage_outside, existing_usage = usage_outside_input(quota, known_pods), total_usage(quota, existing_pods)
+    shortfall = first_exceeded_entry(
+        quota,
+        {
+            resource_name: existing_usage[resource_name] + usage_outside[resource_name]
+            for resource_name in existing_usage
+        },
+        total_usage(quota, charged_pods),
     )
-    if short is None:
+    if shortfall is None:
         return ""
-    subject = (
-        charged[0].full_name if len(charged) == 1 else f"{charged[0].full_name} and {len(charged) - 1} more"
+    pods_title = (
+        charged_pods[0].full_name
+        if len(charged_pods) == 1
+        else f"{charged_pods[0].full_name} and {len(charged_pods) - 1} more"
     )
-    allowed, in_use, wanted = short.formatted_amounts
+    hard_limit_text, used_text, requested = shortfall.formatted_amounts
     return (
-        f"The API server would reject {subject} for exceeding ResourceQuota {quota.full_name} "
-        f"({short.name}: {in_use} of {allowed} used, {wanted} requested)"
+        f"The API server would reject {pods_title} for exceeding ResourceQuota {quota.full_name} "
+        f"({shortfall.name}: {used_text} of {hard_limit_text} used, {requested} requested)"
     )

@@ -72,47 +72,57 @@ _FREE_FORM: Final = (
 
 
 @runs_on(CreatedPods)
-def contradicted_schedulers(new: CreatedPods) -> Iterator[Finding]:
+def contradicted_schedulers(created: CreatedPods) -> Iterator[Finding]:
     """Report each scheduler of the pods whose own messages contradict the configuration."""
-    for name, finding in new.cluster.cached(_mismatches).items():
-        if any(record.pod.spec.scheduler_name == name for record in new.pods):
+    for scheduler_name, finding in created.cluster.cached(_mismatch_by_scheduler).items():
+        if any(pod_record.pod.spec.scheduler_name == scheduler_name for pod_record in created.pods):
             yield finding
 
 
-def _mismatches(cluster: ClusterInput) -> dict[str, Finding]:
+def _mismatch_by_scheduler(cluster: ClusterInput) -> dict[str, Finding]:
     """Return a finding by scheduler name if that scheduler recorded a reason that its profile cannot produce."""
     configuration = cluster.scheduler
-    profiles = {profile.scheduler_name: profile for profile in configuration.profiles}
-    findings: dict[str, Finding] = {}
+    profile_by_name = {profile.scheduler_name: profile for profile in configuration.profiles}
+    finding_by_scheduler: dict[str, Finding] = {}
     for pod in cluster.objects:
         if not isinstance(pod, Pod) or pod.spec.node_name or pod.is_terminal:
             continue
-        name = pod.spec.scheduler_name or "default-scheduler"
-        if name in findings or name not in profiles:
+        scheduler_name = pod.spec.scheduler_name or "default-scheduler"
+        if scheduler_name in finding_by_scheduler or scheduler_name not in profile_by_name:
             continue
         for reason in filter_reasons(recorded_scheduler_message(pod) or ""):
-            if not _can_produce(profiles[name], pod, reason, extenders=bool(configuration.extenders)):
+            if not _can_produce_reason(
+                profile_by_name[scheduler_name], pod, reason, has_extenders=bool(configuration.extenders)
+            ):
                 message = (
-                    f'{name} reported "{reason}" for {pod.full_name}, which the assumed configuration cannot '
+                    f'{scheduler_name} reported "{reason}" for {pod.full_name}, '
+                    "which the assumed configuration cannot "
                     "produce; pass the cluster's with --scheduler-config"
                 )
-                findings[name] = SCHEDULER_DIFFERS.finding(message)
-    return findings
+                finding_by_scheduler[scheduler_name] = SCHEDULER_DIFFERS.finding(message)
+    return finding_by_scheduler
 
 
-def _can_produce(profile: Profile, pod: Pod, reason: str, *, extenders: bool) -> bool:
-    filters = profile.plugins(ExtensionPoint.FILTER)
-    plugin = next((name for name, prefixes in _PREFIXES.items() if reason.startswith(prefixes)), None)
+def _can_produce_reason(profile: Profile, pod: Pod, reason: str, *, has_extenders: bool) -> bool:
+    filter_plugins = profile.plugins(ExtensionPoint.FILTER)
+    plugin = next(
+        (plugin_name for plugin_name, prefixes in _PREFIXES.items() if reason.startswith(prefixes)), None
+    )
     if plugin is None:
-        custom = extenders or any(name not in IN_TREE for name in filters)
-        return custom or any(word in reason.lower() for word in _FREE_FORM)
-    if plugin not in filters:
+        has_custom_filters = has_extenders or any(
+            plugin_name not in IN_TREE for plugin_name in filter_plugins
+        )
+        return has_custom_filters or any(keyword in reason.lower() for keyword in _FREE_FORM)
+    if plugin not in filter_plugins:
         return False
-    args = profile.args(plugin)
+    plugin_args = profile.args(plugin)
     if reason.startswith(REASON_ENFORCED):
-        added = args.added_affinity if isinstance(args, NodeAffinityArgs) else None
-        return added is not None and added.required_during_scheduling_ignored_during_execution is not None
-    if isinstance(args, PodTopologySpreadArgs):
-        constraints = pod.spec.topology_spread_constraints or args.default_constraints or ()
+        added_affinity = plugin_args.added_affinity if isinstance(plugin_args, NodeAffinityArgs) else None
+        return (
+            added_affinity is not None
+            and added_affinity.required_during_scheduling_ignored_during_execution is not None
+        )
+    if isinstance(plugin_args, PodTopologySpreadArgs):
+        constraints = pod.spec.topology_spread_constraints or plugin_args.default_constraints or ()
         return any(constraint.when_unsatisfiable == "DoNotSchedule" for constraint in constraints)
     return True

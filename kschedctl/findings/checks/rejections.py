@@ -82,177 +82,241 @@ def rejected_objects(manifests: AppliedObjects) -> Iterator[Finding]:
     """Yield a finding for each reason to reject objects other than pods."""
     if not manifests.release.objects:
         return
-    for reason, objects in manifests.cached(_Validation).rejected_objects().items():
-        names = [f"{obj.kind} {'/'.join(filter(None, object_key(obj)))}" for obj in objects]
-        keys = [WorkloadKey(workload_key(obj).kind, *object_key(obj)) for obj in objects]
+    for reason, objects in manifests.cached(_ManifestValidator).rejected_objects().items():
+        object_titles = [
+            f"{api_object.kind} {'/'.join(filter(None, object_key(api_object)))}" for api_object in objects
+        ]
+        object_keys = [
+            WorkloadKey(workload_key(api_object).kind, *object_key(api_object)) for api_object in objects
+        ]
         yield APPLY_REJECTED.finding(
-            f"the API server would reject {format_names(names)}: {reason}",
-            keys,
+            f"the API server would reject {format_names(object_titles)}: {reason}",
+            object_keys,
             place=manifests.release.locate_field(workload_key(objects[0])),
-            blocks=[workload_key(obj) for obj in objects if isinstance(obj, WORKLOAD_TYPES)],
+            blocks=[
+                workload_key(api_object) for api_object in objects if isinstance(api_object, WORKLOAD_TYPES)
+            ],
         )
 
 
 @runs_on(AppliedWorkloads)
-def missing_namespaces(applied: AppliedWorkloads) -> Iterator[Finding]:
+def missing_namespaces(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
     """Report the namespaces that neither the cluster nor the manifests have."""
-    if not applied.workloads:
+    if not applied_workloads.workloads:
         return
-    manifests, validation = applied.manifests, applied.manifests.cached(_Validation)
-    owners = validation.without_ignored_hooks(applied.workloads)
-    for name in filter(validation.is_missing, sorted({obj.namespace for obj in owners})):
-        keys = [user_facing_key(obj) for obj in owners if obj.namespace == name]
+    manifests, validation = (
+        applied_workloads.manifests,
+        applied_workloads.manifests.cached(_ManifestValidator),
+    )
+    owners = validation.without_ignored_hooks(applied_workloads.workloads)
+    for namespace_name in filter(
+        validation.is_missing, sorted({api_object.namespace for api_object in owners})
+    ):
+        workload_keys = [
+            user_facing_key(api_object) for api_object in owners if api_object.namespace == namespace_name
+        ]
         yield NAMESPACE_MISSING.finding(
-            f'namespaces "{name}" not found: create the namespace, or the API server will reject the pod',
-            [WorkloadKey("Namespace", "", name)],
+            f'namespaces "{namespace_name}" not found: create the namespace, or the API server will reject the pod',
+            [WorkloadKey("Namespace", "", namespace_name)],
             weight=blocker_if(validation.has_all_namespaces),
-            place=manifests.release.locate_field(keys[0]),
-            blocks=keys,
+            place=manifests.release.locate_field(workload_keys[0]),
+            blocks=workload_keys,
         )
 
 
 @runs_on(AppliedWorkloads)
-def pod_security(applied: AppliedWorkloads) -> Iterator[Finding]:
+def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
     """Report the pods and workloads whose namespace forbids their pods."""
-    if not applied.workloads:
+    if not applied_workloads.workloads:
         return
-    validation, rejected = applied.manifests.cached(_Validation), dict[str, list[WorkloadKey]]()
-    for obj in validation.without_ignored_hooks(applied.workloads):
-        spec, level = (
-            (obj if isinstance(obj, Pod) else pod_template(obj)).spec,
-            validation.level(obj.namespace),
+    validation, workloads_by_reason = (
+        applied_workloads.manifests.cached(_ManifestValidator),
+        dict[str, list[WorkloadKey]](),
+    )
+    for api_object in validation.without_ignored_hooks(applied_workloads.workloads):
+        spec, enforced_level = (
+            (api_object if isinstance(api_object, Pod) else pod_template(api_object)).spec,
+            validation.level(api_object.namespace),
         )
         # An operator may add a security context to the template in a custom resource.
-        if not level or not isinstance(spec, ManifestPodSpec) or embedded_template_path(obj) is not None:
+        if (
+            not enforced_level
+            or not isinstance(spec, ManifestPodSpec)
+            or embedded_template_path(api_object) is not None
+        ):
             continue
-        has_pods = isinstance(obj, Pod) or replica_count(obj) != 0
-        if has_pods and (violations := security_violations(spec.written, level)):
-            reason = f'namespace {obj.namespace} enforces "{level}", which requires {", ".join(violations)}'
-            rejected.setdefault(reason, []).append(workload_key(obj))
-    for reason, keys in rejected.items():
-        blocked = [key for key in keys if applied.with_new_pods is None or key in applied.with_new_pods]
+        has_pods = isinstance(api_object, Pod) or replica_count(api_object) != 0
+        if has_pods and (violations := security_violations(spec.written, enforced_level)):
+            reason = (
+                f'namespace {api_object.namespace} enforces "{enforced_level}", '
+                f"which requires {', '.join(violations)}"
+            )
+            workloads_by_reason.setdefault(reason, []).append(workload_key(api_object))
+    for reason, workload_keys in workloads_by_reason.items():
+        blocked_workloads = [
+            rejected_key
+            for rejected_key in workload_keys
+            if applied_workloads.with_new_pods is None or rejected_key in applied_workloads.with_new_pods
+        ]
         yield POD_SECURITY.finding(
-            f"Pod Security admission would reject new pods of {format_names(list(map(str, keys)))}: {reason}",
-            blocked or keys,
-            weight=blocker_if(bool(blocked)),
-            place=applied.manifests.release.locate_field((blocked or keys)[0]),
-            blocks=blocked,
+            f"Pod Security admission would reject new pods of {format_names(list(map(str, workload_keys)))}: {reason}",
+            blocked_workloads or workload_keys,
+            weight=blocker_if(bool(blocked_workloads)),
+            place=applied_workloads.manifests.release.locate_field((blocked_workloads or workload_keys)[0]),
+            blocks=blocked_workloads,
         )
 
 
 @runs_on(CreatedPods)
-def missing_runtime_classes(new: CreatedPods) -> Iterator[Finding]:
+def missing_runtime_classes(created: CreatedPods) -> Iterator[Finding]:
     """Report each deleted RuntimeClass that a replacement pod names."""
-    if RuntimeClass in new.cluster.absent or RuntimeClass in new.cluster.gaps:
+    if RuntimeClass in created.cluster.absent or RuntimeClass in created.cluster.gaps:
         return
-    by_name: dict[str, list[Pod | None]] = {}
-    for record in new.pods:
-        if (name := record.pod.spec.runtime_class_name) and not record.pod.metadata.creation_timestamp:
-            by_name.setdefault(name, []).append(record.pod.source)
-    for name, pods in sorted(by_name.items()):
-        if new.session.cluster.objects.find(RuntimeClass, name) is None:
+    pods_by_runtime_class: dict[str, list[Pod | None]] = {}
+    for pod_record in created.pods:
+        if (
+            runtime_class_name := pod_record.pod.spec.runtime_class_name
+        ) and not pod_record.pod.metadata.creation_timestamp:
+            pods_by_runtime_class.setdefault(runtime_class_name, []).append(pod_record.pod.source)
+    for runtime_class_name, pods in sorted(pods_by_runtime_class.items()):
+        if created.session.cluster.objects.find(RuntimeClass, runtime_class_name) is None:
             yield RUNTIME_CLASS_MISSING.finding(
-                f'RuntimeClass "{name}" not found: recreate it, or the API server will reject replacement pods',
-                [WorkloadKey("RuntimeClass", "", name)],
-                blocks={new.simulator.api_state.workload_of(pod): None for pod in pods if pod}
-                if new.simulator
+                (
+                    f'RuntimeClass "{runtime_class_name}" not found: recreate it, or '
+                    "the API server will reject replacement pods"
+                ),
+                [WorkloadKey("RuntimeClass", "", runtime_class_name)],
+                blocks={created.simulator.api_state.workload_of(pod): None for pod in pods if pod}
+                if created.simulator
                 else (),
             )
 
 
-class _Validation:
+class _ManifestValidator:
     """Validates manifests, and the PVCs that are generated for them, against the objects of a cluster."""
 
-    def __init__(self, applied: AppliedObjects) -> None:
-        manifests, objects = applied.release.objects, applied.cluster.objects
-        generated = applied.candidates.generated_objects if applied.candidates else ()
-        self._ignored = ignored = ignored_hooks(manifests, objects)
-        self._is_partial = Namespace in applied.cluster.gaps or any(
+    def __init__(self, applied_objects: AppliedObjects) -> None:
+        manifests, objects = applied_objects.release.objects, applied_objects.cluster.objects
+        generated_objects = applied_objects.candidates.generated_objects if applied_objects.candidates else ()
+        self._ignored_hook_ids = ignored_hook_ids = ignored_hooks(manifests, objects)
+        self._is_input_partial = Namespace in applied_objects.cluster.gaps or any(
             header.redacted or any(note.code in PARTIAL_INPUT for note in header.notes)
-            for header in applied.cluster.headers
+            for header in applied_objects.cluster.headers
         )
-        self._manifests, self._objects = [obj for obj in manifests if id(obj) not in ignored], objects
-        claims = [obj for obj in generated if isinstance(obj, PersistentVolumeClaim)]
-        self._namespaces = {obj.namespace for obj in (*manifests, *claims)}
-        self._live = ObjectStore(obj for obj in objects if type(obj) is not Pod)
-        self._applied = self._live.updated([obj for obj in self._manifests if type(obj) is not Pod], [])
-        self._manifests += [c for c in claims if not self._applied.find(type(c), c.name, c.namespace)]
+        self._manifests, self._cluster_objects = (
+            [api_object for api_object in manifests if id(api_object) not in ignored_hook_ids],
+            objects,
+        )
+        claims = [
+            api_object for api_object in generated_objects if isinstance(api_object, PersistentVolumeClaim)
+        ]
+        self._manifest_namespaces = {api_object.namespace for api_object in (*manifests, *claims)}
+        self._live_store = ObjectStore(api_object for api_object in objects if type(api_object) is not Pod)
+        self._applied_store = self._live_store.updated(
+            [api_object for api_object in self._manifests if type(api_object) is not Pod], []
+        )
+        self._manifests += [
+            generated_claim
+            for generated_claim in claims
+            if not self._applied_store.find(
+                type(generated_claim), generated_claim.name, generated_claim.namespace
+            )
+        ]
 
     def without_ignored_hooks(self, workloads: Iterable[Pod | Workload]) -> list[Pod | Workload]:
-        return [obj for obj in workloads if id(obj) not in self._ignored]
+        return [api_object for api_object in workloads if id(api_object) not in self._ignored_hook_ids]
 
     def rejected_objects(self) -> dict[str, list[TopLevel]]:
         """Return the objects other than pods by the reason to reject them. Call this once: it charges quotas."""
-        rejected: dict[str, list[TopLevel]] = {}
-        for obj in self._manifests:
-            recreated = is_hook(obj) or _ARGO_HOOK in obj.metadata.annotations
+        objects_by_reason: dict[str, list[TopLevel]] = {}
+        for api_object in self._manifests:
+            is_recreated_hook = is_hook(api_object) or _ARGO_HOOK in api_object.metadata.annotations
             if (
-                not (isinstance(obj, Pod) or recreated)
-                and embedded_template_path(obj) is None
-                and (reason := self._problem(obj))
+                not (isinstance(api_object, Pod) or is_recreated_hook)
+                and embedded_template_path(api_object) is None
+                and (reason := self._rejection_reason(api_object))
             ):
-                rejected.setdefault(reason, []).append(obj)
-        return rejected
+                objects_by_reason.setdefault(reason, []).append(api_object)
+        return objects_by_reason
 
     @cached_property
     def has_all_namespaces(self) -> bool:
         """Whether the Namespaces come from a full list with real names. A full list always has the built-in ones."""
-        return not self._is_partial and any(self._live.find(Namespace, name) for name in _BUILT_IN_NAMESPACES)
+        return not self._is_input_partial and any(
+            self._live_store.find(Namespace, namespace_name) for namespace_name in _BUILT_IN_NAMESPACES
+        )
 
-    def _problem(self, obj: TopLevel) -> str:
-        old = self._live.all(type(obj)).get(object_key(obj))
-        if old is not None and (problem := update_problem(old, obj) or _job_problem(old, obj)):
-            return f"{problem}; {'give the Job a new name' if isinstance(obj, Job) else 'restore the live value'}"
-        if problem := strategy_problem(old, obj):
+    def _rejection_reason(self, api_object: TopLevel) -> str:
+        live_object = self._live_store.all(type(api_object)).get(object_key(api_object))
+        if live_object is not None and (
+            problem := update_problem(live_object, api_object) or _job_update_problem(live_object, api_object)
+        ):
+            return (
+                f"{problem}; "
+                f"{'give the Job a new name' if isinstance(api_object, Job) else 'restore the live value'}"
+            )
+        if problem := strategy_problem(live_object, api_object):
             return problem
-        if isinstance(obj, PersistentVolumeClaim) and old is None:
-            ranges = [r for r in self._applied.all(LimitRange).values() if r.namespace == obj.namespace]
-            if problem := pvc_limit_range_problem(obj, ranges):
+        if isinstance(api_object, PersistentVolumeClaim) and live_object is None:
+            limit_ranges = [
+                limit_range
+                for limit_range in self._applied_store.all(LimitRange).values()
+                if limit_range.namespace == api_object.namespace
+            ]
+            if problem := pvc_limit_range_problem(api_object, limit_ranges):
                 return problem
-        if obj.namespace in self._quotas:
-            quotas, usage = self._quotas[obj.namespace]
-            if exceeded := usage.exceeded_quota_message(quotas, [obj]):
-                return f"exceeded {exceeded}"
-            usage.put(type(obj), obj.name, obj)
+        if api_object.namespace in self._quota_usage_by_namespace:
+            quotas, usage = self._quota_usage_by_namespace[api_object.namespace]
+            if exceeded_message := usage.exceeded_quota_message(quotas, [api_object]):
+                return f"exceeded {exceeded_message}"
+            usage.put(type(api_object), api_object.name, api_object)
         return ""
 
     @cached_property
-    def _quotas(self) -> dict[str, tuple[list[ResourceQuota], ObjectUsage]]:
+    def _quota_usage_by_namespace(self) -> dict[str, tuple[list[ResourceQuota], ObjectUsage]]:
         """The quotas and their usage in the namespaces of the manifests."""
-        quotas: dict[str, list[ResourceQuota]] = {}
-        for key, quota in self._applied.all(ResourceQuota).items():
-            if quota.namespace in self._namespaces:
-                status = self._live.all(ResourceQuota).get(key, ResourceQuota()).status
-                quotas.setdefault(quota.namespace, []).append(replace(quota, status=status))
-        live: dict[str, list[TopLevel]] = {}
-        for obj in self._live if quotas else ():
-            live.setdefault(obj.namespace, []).append(obj)
-        return {name: (quotas[name], ObjectUsage(live.get(name, ()))) for name in quotas}
+        quotas_by_namespace: dict[str, list[ResourceQuota]] = {}
+        for quota_key, quota in self._applied_store.all(ResourceQuota).items():
+            if quota.namespace in self._manifest_namespaces:
+                status = self._live_store.all(ResourceQuota).get(quota_key, ResourceQuota()).status
+                quotas_by_namespace.setdefault(quota.namespace, []).append(replace(quota, status=status))
+        live_by_namespace: dict[str, list[TopLevel]] = {}
+        for api_object in self._live_store if quotas_by_namespace else ():
+            live_by_namespace.setdefault(api_object.namespace, []).append(api_object)
+        return {
+            namespace_name: (
+                quotas_by_namespace[namespace_name],
+                ObjectUsage(live_by_namespace.get(namespace_name, ())),
+            )
+            for namespace_name in quotas_by_namespace
+        }
 
-    def is_missing(self, name: str) -> bool:
+    def is_missing(self, namespace_name: str) -> bool:
         if (
-            not self._live.all(Namespace)
-            or name in _BUILT_IN_NAMESPACES
-            or self._applied.find(Namespace, name)
+            not self._live_store.all(Namespace)
+            or namespace_name in _BUILT_IN_NAMESPACES
+            or self._applied_store.find(Namespace, namespace_name)
         ):
             return False
-        return name not in self._namespaces_in_use
+        return namespace_name not in self._namespaces_in_use
 
     @cached_property
     def _namespaces_in_use(self) -> set[str]:
-        return {obj.namespace for obj in self._objects}
+        return {api_object.namespace for api_object in self._cluster_objects}
 
-    def level(self, name: str) -> str:
+    def level(self, namespace_name: str) -> str:
         """Return the enforced level. Applying a Namespace keeps the labels that others have set."""
-        for store in (self._applied, self._live):
-            if (namespace := store.find(Namespace, name)) and ENFORCE_LABEL in namespace.metadata.labels:
+        for store in (self._applied_store, self._live_store):
+            if (
+                namespace := store.find(Namespace, namespace_name)
+            ) and ENFORCE_LABEL in namespace.metadata.labels:
                 return namespace.metadata.labels[ENFORCE_LABEL]
         return ""
 
 
-def _job_problem(old: TopLevel, new: TopLevel) -> str:
+def _job_update_problem(live_object: TopLevel, applied_object: TopLevel) -> str:
     """Report a changed Job template. A suspended Job allows some changes."""
-    if not isinstance(old, Job) or not isinstance(new, Job) or old.spec.suspend:
+    if not isinstance(live_object, Job) or not isinstance(applied_object, Job) or live_object.spec.suspend:
         return ""
-    template = replace(new.spec.template, metadata=old.spec.template.metadata)
-    return "" if is_same_template(template, old.spec.template) else "spec.template is immutable"
+    template = replace(applied_object.spec.template, metadata=live_object.spec.template.metadata)
+    return "" if is_same_template(template, live_object.spec.template) else "spec.template is immutable"

@@ -43,10 +43,14 @@ _MAX_FALLBACK_PODS: Final = 5000
 
 
 @runs_on(SettledCluster)
-def unscaled_workloads(settled: SettledCluster) -> Iterator[Finding]:
+def unscaled_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Report the counts that were not applied. Unreadable autoscalers count only if a bound was requested."""
-    world, changes, gaps = settled.result.api_state, settled.result.spec.changes, settled.cluster.gaps
-    messages = list(dict.fromkeys(world.ignored_scaling))
+    api_state, changes, gaps = (
+        settled_cluster.result.api_state,
+        settled_cluster.result.spec.changes,
+        settled_cluster.cluster.gaps,
+    )
+    messages = list(dict.fromkeys(api_state.ignored_scaling))
     from kschedctl.whatif.changes.changes import Autoscale
 
     if any(isinstance(change, Autoscale) and change.mode != ReplicaMode.CURRENT for change in changes):
@@ -56,81 +60,120 @@ def unscaled_workloads(settled: SettledCluster) -> Iterator[Finding]:
             if kind in gaps
         ]
     if any(isinstance(change, Autoscale) and change.mode == ReplicaMode.MAX for change in changes):
-        elastic = {user_facing_key(rs) for rs in world.all(ReplicaSet) if ELASTIC in rs.metadata.annotations}
+        elastic_workloads = {
+            user_facing_key(replica_set)
+            for replica_set in api_state.all(ReplicaSet)
+            if ELASTIC in replica_set.metadata.annotations
+        }
         messages += [
-            f"{key} keeps its initial size: its own autoscaler is not simulated" for key in sorted(elastic)
+            f"{target_key} keeps its initial size: its own autoscaler is not simulated"
+            for target_key in sorted(elastic_workloads)
         ]
     return map(REPLICAS_NOT_APPLIED.finding, messages)
 
 
 @runs_on(CreatedPods)
-def keda_fallback(new: CreatedPods) -> Iterator[Finding]:
+def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
     """Report that KEDA's fallback would scale up a workload of the pods or manifests.
 
     It counts if the additional pods would be pending in the simulation. Without one, the verdict is about a single
     pod or the free capacity, and does not depend on the replica count.
     """
-    cluster, pods, manifests, simulator = new.session.cluster, new.pods, new.manifests, new.simulator
+    cluster, pods, manifests, simulator = (
+        created.session.cluster,
+        created.pods,
+        created.manifests,
+        created.simulator,
+    )
     namespaces = {
-        scaled.namespace for scaled in cluster.objects.all(ScaledObject).values() if scaled.spec.fallback
+        scaled_object.namespace
+        for scaled_object in cluster.objects.all(ScaledObject).values()
+        if scaled_object.spec.fallback
     }
     if not namespaces:
         return
     if simulator is not None:
-        world, owners = (
+        api_state, owners = (
             simulator.api_state,
-            {task.workload for task in simulator.tasks if not task.was_pending},
+            {tracked_pod.workload for tracked_pod in simulator.tasks if not tracked_pod.was_pending},
         )
-    elif namespaces := namespaces & {record.namespace for record in pods}:
-        stored = (
-            obj for kind in (ScaledObject, *WORKLOAD_TYPES) for obj in cluster.objects.all(kind).values()
+    elif namespaces := namespaces & {pod_record.namespace for pod_record in pods}:
+        stored_objects = (
+            api_object
+            for kind in (ScaledObject, *WORKLOAD_TYPES)
+            for api_object in cluster.objects.all(kind).values()
         )
-        world = ApiState(
+        api_state = ApiState(
             list(
                 {
-                    workload_key(obj): obj for obj in (*stored, *manifests) if obj.namespace in namespaces
+                    workload_key(api_object): api_object
+                    for api_object in (*stored_objects, *manifests)
+                    if api_object.namespace in namespaces
                 }.values()
             )
         )
-        owners = {world.ownership.root_owner(record.pod.source) for record in pods if record.pod.source}
+        owners = {
+            api_state.ownership.root_owner(pod_record.pod.source)
+            for pod_record in pods
+            if pod_record.pod.source
+        }
     else:
         return
-    if not (counts := list(_fallback_counts(world, owners.union(map(workload_key, manifests))))):
+    if not (fallback_counts := list(_fallback_counts(api_state, owners.union(map(workload_key, manifests))))):
         return
-    targets = format_names([f"{user_facing_key(workload)} to {count}" for workload, count in counts])
-    fits = None if simulator is None else _fallback_fits(simulator, counts)
-    outlook = {True: "fits", False: "may not fit", None: "was not checked (use kschedctl simulate --scale)"}[
-        fits
-    ]
-    text = f"if triggers fail, KEDA's fallback scales {targets}, which {outlook}"
+    targets_text = format_names(
+        [
+            f"{user_facing_key(workload)} to {fallback_replicas}"
+            for workload, fallback_replicas in fallback_counts
+        ]
+    )
+    fallback_fits = None if simulator is None else _fallback_fits(simulator, fallback_counts)
+    fit_outlook = {
+        True: "fits",
+        False: "may not fit",
+        None: "was not checked (use kschedctl simulate --scale)",
+    }[fallback_fits]
+    finding_message = f"if triggers fail, KEDA's fallback scales {targets_text}, which {fit_outlook}"
     yield KEDA_FALLBACK.finding(
-        text, [user_facing_key(workload) for workload, _ in counts], weight=unknown_if(fits is False)
+        finding_message,
+        [user_facing_key(workload) for workload, _ in fallback_counts],
+        weight=unknown_if(fallback_fits is False),
     )
 
 
-def _fallback_fits(simulator: Simulator, counts: Sequence[tuple[Workload, int]]) -> bool:
-    if sum(count for _, count in counts) > _MAX_FALLBACK_PODS:
+def _fallback_fits(simulator: Simulator, fallback_counts: Sequence[tuple[Workload, int]]) -> bool:
+    if sum(fallback_replicas for _, fallback_replicas in fallback_counts) > _MAX_FALLBACK_PODS:
         return False  # the trial would be slow, so assume that it fails
     from kschedctl.simulation.replicas import scale
 
-    with simulator.fork() as fork:
-        for workload, count in counts:
-            scale(fork.api_state, workload, count)
-        fork.settle()
-        return not fork.newly_unscheduled
+    with simulator.fork() as forked_simulator:
+        for workload, fallback_replicas in fallback_counts:
+            scale(forked_simulator.api_state, workload, fallback_replicas)
+        forked_simulator.settle()
+        return not forked_simulator.newly_unscheduled
 
 
-def _fallback_counts(world: ApiState, simulated: set[WorkloadKey]) -> Iterator[tuple[Workload, int]]:
+def _fallback_counts(
+    api_state: ApiState, simulated_workloads: set[WorkloadKey]
+) -> Iterator[tuple[Workload, int]]:
     from kschedctl.simulation.controllers.horizontal_autoscaler import (
         replica_bounds_by_workload,
         scale_target,
     )
 
-    for key, bounds in replica_bounds_by_workload(world).items():
-        fallback = bounds.source.spec.fallback if isinstance(bounds.source, ScaledObject) else None
-        if fallback is None or not fallback.can_scale_up or bounds.paused:
+    for target_key, replica_bounds in replica_bounds_by_workload(api_state).items():
+        fallback = (
+            replica_bounds.source.spec.fallback if isinstance(replica_bounds.source, ScaledObject) else None
+        )
+        if fallback is None or not fallback.can_scale_up or replica_bounds.paused:
             continue
-        workload = scale_target(world, key) if simulated & {key, workload_key(bounds.source)} else None
-        count = bounds.clamp(fallback.replicas)  # the fallback is a metric for the HPA, so the bounds apply
-        if workload is not None and count > (replica_count(workload) or 0):
-            yield workload, count
+        workload = (
+            scale_target(api_state, target_key)
+            if simulated_workloads & {target_key, workload_key(replica_bounds.source)}
+            else None
+        )
+        fallback_replicas = replica_bounds.clamp(
+            fallback.replicas
+        )  # the fallback is a metric for the HPA, so the bounds apply
+        if workload is not None and fallback_replicas > (replica_count(workload) or 0):
+            yield workload, fallback_replicas

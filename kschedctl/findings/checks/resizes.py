@@ -30,19 +30,23 @@ def evaluate_resizes(cluster: ClusterInput) -> Iterable[Finding]:
 
 
 @runs_on(CreatedPods)
-def ignored_resizes(new: CreatedPods) -> Iterator[Finding]:
+def ignored_resizes(created: CreatedPods) -> Iterator[Finding]:
     """Report the running pods whose deferred resize is about to preempt other pods."""
-    if not new.with_resizes and (names := new.cluster.cached(_preempting_pods)):
+    if not created.with_resizes and (preempting_pod_names := created.cluster.cached(_preempting_pods)):
         yield RESIZE_PREEMPTS.finding(
-            f"resizing {format_names(names)} will preempt pods, which this result does not include "
-            f"(kschedctl preempt {names[0]})"
+            f"resizing {format_names(preempting_pod_names)} will preempt pods, which this result does not include "
+            f"(kschedctl preempt {preempting_pod_names[0]})"
         )
 
 
 def _preempting_pods(cluster: ClusterInput) -> list[str]:
-    session, state = cluster.session, cluster.session.cluster
-    with state.fork():
-        running = (pod for pod in session.deferred_resizes if state.pods.node[pod.id] >= 0)
+    session, cluster_state = cluster.session, cluster.session.cluster
+    with cluster_state.fork():
+        bound_resizing_pods = (
+            pod for pod in session.deferred_resizes if cluster_state.pods.node[pod.id] >= 0
+        )
         return [
-            pod.full_name for pod in running if session.scheduler.decide(pod, state).nominated_by_preemption
+            pod.full_name
+            for pod in bound_resizing_pods
+            if session.scheduler.decide(pod, cluster_state).nominated_by_preemption
         ]

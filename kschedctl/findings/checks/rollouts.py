@@ -44,78 +44,114 @@ ROLLOUT_MAY_BE_STUCK = register(
 
 
 @runs_on(SettledCluster)
-def unfinished_workloads(settled: SettledCluster) -> Iterator[Finding]:
+def unfinished_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Let the affected workloads that were unfinished in the input continue, and name those that get stuck."""
-    run = settled.result
-    if not run.succeeds or run.spec.replay is not None:
+    result = settled_cluster.result
+    if not result.succeeds or result.spec.replay is not None:
         return
-    applied = {workload_key(obj) for obj in run.spec.manifests}
-    rolling = set(_in_rollout(run, applied))
-    if not (keys := rolling | (set(_short_of_pods(run)) - applied)):
+    applied_workloads = {workload_key(api_object) for api_object in result.spec.manifests}
+    rolling_workloads = set(_workloads_in_rollout(result, applied_workloads))
+    if not (
+        unfinished_keys := rolling_workloads | (set(_workloads_short_of_pods(result)) - applied_workloads)
+    ):
         return
-    with run.simulator.fork() as fork:
-        fork.api_state.deployed.update(dict.fromkeys(sorted(keys), AppliedWorkload(RolloutMode.ROLLING)))
-        fork.settle()
-        stuck = {t.workload for t in fork.newly_unscheduled if t.pending or t.workload in rolling} & keys
-    if stuck:
-        text = (
-            f"{format_names(sorted(map(str, stuck)))}: the cluster input shows an unfinished rollout or missing "
+    with result.simulator.fork() as forked_simulator:
+        forked_simulator.api_state.deployed.update(
+            dict.fromkeys(sorted(unfinished_keys), AppliedWorkload(RolloutMode.ROLLING))
+        )
+        forked_simulator.settle()
+        stuck_workloads = {
+            tracked_pod.workload
+            for tracked_pod in forked_simulator.newly_unscheduled
+            if tracked_pod.pending or tracked_pod.workload in rolling_workloads
+        } & unfinished_keys
+    if stuck_workloads:
+        finding_message = (
+            f"{format_names(sorted(map(str, stuck_workloads)))}: the cluster "
+            "input shows an unfinished rollout or missing "
             "replicas, and the remaining pods would not fit; add the manifest to the simulation to see why"
         )
-        yield WORKLOAD_UNFINISHED.finding(text, sorted(stuck))
+        yield WORKLOAD_UNFINISHED.finding(finding_message, sorted(stuck_workloads))
 
 
-def _in_rollout(run: SimulationResult, applied: set[WorkloadKey]) -> Iterator[WorkloadKey]:
-    world = run.api_state
-    for key in {
-        task.workload for task in run.tasks if task.placed and task.origin is not PodOrigin.DAEMON
-    } - applied:
-        workload = world.ownership.workload(key)
-        if workload is not None and outdated_pods(workload, world.replica_sets_of(workload), world.pods_of):
-            yield key
+def _workloads_in_rollout(
+    result: SimulationResult, applied_workloads: set[WorkloadKey]
+) -> Iterator[WorkloadKey]:
+    api_state = result.api_state
+    for owner_key in {
+        tracked_pod.workload
+        for tracked_pod in result.tasks
+        if tracked_pod.placed and tracked_pod.origin is not PodOrigin.DAEMON
+    } - applied_workloads:
+        workload = api_state.ownership.workload(owner_key)
+        if workload is not None and outdated_pods(
+            workload, api_state.replica_sets_of(workload), api_state.pods_of
+        ):
+            yield owner_key
 
 
-def _short_of_pods(run: SimulationResult) -> Iterator[WorkloadKey]:
+def _workloads_short_of_pods(result: SimulationResult) -> Iterator[WorkloadKey]:
     """Yield the workloads with missing replicas in the namespaces whose quota the manifests change."""
-    world = run.api_state
+    api_state = result.api_state
     namespaces = {
-        old.namespace
-        for old in world.loaded.all(ResourceQuota)
-        if (world.find(ResourceQuota, old.name, old.namespace) or old).spec != old.spec
+        loaded_quota.namespace
+        for loaded_quota in api_state.loaded.all(ResourceQuota)
+        if (api_state.find(ResourceQuota, loaded_quota.name, loaded_quota.namespace) or loaded_quota).spec
+        != loaded_quota.spec
     }
-    workloads: list[Deployment | StatefulSet] = [*world.all(Deployment), *world.all(StatefulSet)]
+    workloads: list[Deployment | StatefulSet] = [*api_state.all(Deployment), *api_state.all(StatefulSet)]
     for workload in workloads:
-        if workload.namespace in namespaces and len(world.pods_of(workload)) < (replica_count(workload) or 0):
+        if workload.namespace in namespaces and len(api_state.pods_of(workload)) < (
+            replica_count(workload) or 0
+        ):
             yield workload_key(workload)
 
 
 @runs_on(SettledCluster)
-def possible_rollouts(settled: SettledCluster) -> Iterator[Finding]:
+def possible_rollouts(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Simulate the rollouts that the input can neither confirm nor rule out, and name those that would be stuck."""
-    run = settled.result
-    if not (undecided := set(run.api_state.maybe_changed_workloads)):
+    result = settled_cluster.result
+    if not (maybe_changed_keys := set(result.api_state.maybe_changed_workloads)):
         return
     manifests = [
-        with_changed_template(obj)
-        if isinstance(obj, ROLLOUT_KINDS) and workload_key(obj) in undecided
-        else obj
-        for obj in run.spec.manifests
+        with_changed_template(api_object)
+        if isinstance(api_object, ROLLOUT_KINDS) and workload_key(api_object) in maybe_changed_keys
+        else api_object
+        for api_object in result.spec.manifests
     ]
     from kschedctl.whatif.simulate import simulate
 
-    rolled = simulate(
-        settled.cluster.session, run.session.scheduler.options, replace(run.spec, manifests=manifests)
+    rollout_simulation = simulate(
+        settled_cluster.cluster.session,
+        result.session.scheduler.options,
+        replace(result.spec, manifests=manifests),
     )
-    if not (stuck := [update.workload for update in rolled.stuck_rollouts if update.workload in undecided]):
+    if not (
+        stuck_workloads := [
+            rollout_result.workload
+            for rollout_result in rollout_simulation.stuck_rollouts
+            if rollout_result.workload in maybe_changed_keys
+        ]
+    ):
         return
     # With a digest, only the template of an earlier ReplicaSet can be unknown.
-    live = (obj for obj in run.api_state.loaded.all(Deployment) if workload_key(obj) in stuck)
-    if sum(obj.spec.template.kschedctl_digest not in ("", UNKNOWN_DIGEST) for obj in live) == len(stuck):
-        doubt = "exactly matches the earlier revision; if it does, this is a rollback that keeps its pods"
+    live_deployments = (
+        api_object
+        for api_object in result.api_state.loaded.all(Deployment)
+        if workload_key(api_object) in stuck_workloads
+    )
+    if sum(
+        api_object.spec.template.kschedctl_digest not in ("", UNKNOWN_DIGEST)
+        for api_object in live_deployments
+    ) == len(stuck_workloads):
+        uncertainty_clause = (
+            "exactly matches the earlier revision; if it does, this is a rollback that keeps its pods"
+        )
     else:
-        doubt = "changed; take a new snapshot without --redact"
+        uncertainty_clause = "changed; take a new snapshot without --redact"
     yield ROLLOUT_MAY_BE_STUCK.finding(
-        f"a rollout of {format_names(list(map(str, stuck)))} would get stuck, and the cluster input does not show "
-        f"whether the pod template {doubt}",
-        stuck,
+        f"a rollout of {format_names(list(map(str, stuck_workloads)))} would "
+        "get stuck, and the cluster input does not show "
+        f"whether the pod template {uncertainty_clause}",
+        stuck_workloads,
     )

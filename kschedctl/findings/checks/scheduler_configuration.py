@@ -62,92 +62,107 @@ UNKNOWN_SCHEDULER = register(
 def skipped_parts(cluster: ClusterInput) -> Iterator[Finding]:
     """Report the extenders and plugins that did not run."""
     extenders = cluster.scheduler.extenders
-    binder = next((extender.url_prefix for extender in extenders if extender.bind_verb), None)
-    if cluster.calls_extenders and binder is not None:
+    bind_extender_url = next((extender.url_prefix for extender in extenders if extender.bind_verb), None)
+    if cluster.calls_extenders and bind_extender_url is not None:
         yield BIND_NOT_CALLED.finding(
-            f"extender {binder} was not called to bind the pod; a real binding could fail"
+            f"extender {bind_extender_url} was not called to bind the pod; a real binding could fail"
         )
     if extenders and not cluster.calls_extenders:
-        urls = ", ".join(extender.url_prefix for extender in extenders)
+        extender_urls = ", ".join(extender.url_prefix for extender in extenders)
         yield EXTENDERS_NOT_CALLED.finding(
-            f"extender{'s' if extenders[1:] else ''} {urls} configured but not called"
+            f"extender{'s' if extenders[1:] else ''} {extender_urls} configured but not called"
         )
-    if names := cluster.scheduler.ignored_plugins:
+    if ignored_plugin_names := cluster.scheduler.ignored_plugins:
         yield PLUGINS_IGNORED.finding(
-            f"ignored unknown plugin{'s' if names[1:] else ''} in the configuration: {format_names(names, 3)}"
+            f"ignored unknown plugin{'s' if ignored_plugin_names[1:] else ''} in the "
+            f"configuration: {format_names(ignored_plugin_names, 3)}"
         )
 
 
 @runs_on(ClusterInput)
 def dropped_annotations(cluster: ClusterInput) -> Iterator[Finding]:
     """Yield a finding per affected plugin. One that declares no `PluginSpec.annotations` may read any."""
-    kept = [header.kept_annotations for header in cluster.headers if header.is_reduced]
-    if not kept:
+    kept_pattern_lists = [header.kept_annotations for header in cluster.headers if header.is_reduced]
+    if not kept_pattern_lists:
         return
     from kschedctl.sources.kept_annotations import ALL_ANNOTATIONS, is_kept_annotation
 
-    def is_dropped(key: str) -> bool:
-        return not all(is_kept_annotation(key, patterns) for patterns in kept)
+    def is_dropped(annotation_key: str) -> bool:
+        return not all(is_kept_annotation(annotation_key, patterns) for patterns in kept_pattern_lists)
 
-    for spec in _custom_plugins(cluster.scheduler):
-        if spec.annotations is None and is_dropped(ALL_ANNOTATIONS):
-            yield _dropped(
-                f"plugin {spec.name} may read", [ALL_ANNOTATIONS], ", or declare PluginSpec.annotations"
+    for plugin_spec in _custom_plugins(cluster.scheduler):
+        if plugin_spec.annotations is None and is_dropped(ALL_ANNOTATIONS):
+            yield _dropped_annotation_finding(
+                f"plugin {plugin_spec.name} may read",
+                [ALL_ANNOTATIONS],
+                ", or declare PluginSpec.annotations",
             )
-        elif keys := list(filter(is_dropped, spec.annotations or ())):
-            yield _dropped(f"plugin {spec.name} reads", keys)
+        elif annotation_keys := list(filter(is_dropped, plugin_spec.annotations or ())):
+            yield _dropped_annotation_finding(f"plugin {plugin_spec.name} reads", annotation_keys)
     if cluster.calls_extenders and cluster.scheduler.extenders and is_dropped(ALL_ANNOTATIONS):
-        yield _dropped("extenders may read", [ALL_ANNOTATIONS])
+        yield _dropped_annotation_finding("extenders may read", [ALL_ANNOTATIONS])
 
 
 def _custom_plugins(configuration: SchedulerConfiguration) -> Iterator[PluginSpec]:
-    for name, plugin in configuration.registry.items():
-        if plugin is not IN_TREE.get(name) and any(p.enabled_points(name) for p in configuration.profiles):
+    for plugin_name, plugin in configuration.registry.items():
+        if plugin is not IN_TREE.get(plugin_name) and any(
+            profile.enabled_points(plugin_name) for profile in configuration.profiles
+        ):
             yield plugin.spec
 
 
-def _dropped(reader: str, keys: Sequence[str], alternative: str = "") -> Finding:
-    flags = " ".join(f"--keep-annotation {shlex.quote(key)}" for key in keys)
+def _dropped_annotation_finding(
+    reader_phrase: str, annotation_keys: Sequence[str], alternative: str = ""
+) -> Finding:
+    keep_flags = " ".join(
+        f"--keep-annotation {shlex.quote(annotation_key)}" for annotation_key in annotation_keys
+    )
     return ANNOTATIONS_DROPPED.finding(
-        f"{reader} annotations that the snapshot dropped; create it with {flags}{alternative}"
+        f"{reader_phrase} annotations that the snapshot dropped; create it with {keep_flags}{alternative}"
     )
 
 
 @runs_on(CreatedPods)
-def scheduler_names(new: CreatedPods) -> Iterator[Finding]:
+def scheduler_names(created: CreatedPods) -> Iterator[Finding]:
     """Report each scheduler name whose profile is approximated or missing."""
-    for name, record in {record.pod.spec.scheduler_name: record for record in reversed(new.pods)}.items():
-        if name == FARGATE_SCHEDULER and record.pod.node_name:
+    for scheduler_name, pod_record in {
+        pod_record.pod.spec.scheduler_name: pod_record for pod_record in reversed(created.pods)
+    }.items():
+        if scheduler_name == FARGATE_SCHEDULER and pod_record.pod.node_name:
             yield PLATFORM_SCHEDULER.finding(
                 "each Fargate pod gets its own node; Fargate profiles and AWS quotas are not checked"
             )
-        elif name in new.session.scheduler_names:
-            if name in PLATFORM_BY_SCHEDULER:
+        elif scheduler_name in created.session.scheduler_names:
+            if scheduler_name in PLATFORM_BY_SCHEDULER:
                 yield PLATFORM_SCHEDULER.finding(
-                    f"scores are approximate: the configuration of {name} is not published"
+                    f"scores are approximate: the configuration of {scheduler_name} is not published"
                 )
-        elif not record.pod.node_name:
+        elif not pod_record.pod.node_name:
             yield UNKNOWN_SCHEDULER.finding(
-                f"no profile for schedulerName {name}, so its decision is unknown (see --scheduler-config). "
-                f"For comparison only: if it used default-scheduler, {record.full_name} "
-                f"{_default_verdict(record, new.session)}"
+                f"no profile for schedulerName {scheduler_name}, so its decision is unknown (see --scheduler-config). "
+                f"For comparison only: if it used default-scheduler, {pod_record.full_name} "
+                f"{_default_scheduler_verdict(pod_record, created.session)}"
             )
 
 
-def _default_verdict(record: PodRecord, session: Session) -> str:
-    cluster, known = session.cluster, session.scheduler.configuration
-    defaults = load_configuration(None, known.version, known.gates, known.registry)
-    mark = cluster.mark()
+def _default_scheduler_verdict(pod_record: PodRecord, session: Session) -> str:
+    cluster, configuration = session.cluster, session.scheduler.configuration
+    default_configuration = load_configuration(
+        None, configuration.version, configuration.gates, configuration.registry
+    )
+    undo_mark = cluster.mark()
     try:
-        cluster.drop_nomination(record.id)
-        copy = cluster.add_pod(
-            replace(record.pod, spec=replace(record.pod.spec, scheduler_name=DEFAULT_SCHEDULER))
+        cluster.drop_nomination(pod_record.id)
+        trial_pod = cluster.add_pod(
+            replace(pod_record.pod, spec=replace(pod_record.pod.spec, scheduler_name=DEFAULT_SCHEDULER))
         )
-        decision = Scheduler(defaults, SchedulingOptions(preemption=False)).decide(copy, cluster)
+        decision = Scheduler(default_configuration, SchedulingOptions(preemption=False)).decide(
+            trial_pod, cluster
+        )
         if decision.feasible is None or not len(decision.feasible):
             return f"would be unschedulable ({(decision.event or decision.message).rstrip('. ')})"
         return (
             f"would fit on {format_names([cluster.nodes.names[row] for row in decision.feasible.tolist()])}"
         )
     finally:
-        cluster.undo_to(mark)
+        cluster.undo_to(undo_mark)

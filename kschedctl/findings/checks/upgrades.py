@@ -42,20 +42,22 @@ UPGRADE_TIMEOUT = register(
 
 
 @runs_on(UpgradedPools)
-def upgrade_assumptions(upgraded: UpgradedPools) -> Iterator[Finding]:
+def upgrade_assumptions(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     """Report what the simulation assumes, and the drains that may outlast the platform's timeout."""
-    plan = upgraded.result
+    upgrade_simulation = upgraded_pools.result
     yield UPGRADE_ASSUMED.finding(
         "only one of the possible node orders was simulated; cloud quota and stock are unknown"
     )
-    yield from map(UPGRADE_RESTRICTED.finding, _restrictions(plan))
-    for number, step in enumerate(plan.steps, 1):
+    yield from map(UPGRADE_RESTRICTED.finding, _upgrade_restrictions(upgrade_simulation))
+    for step_number, step in enumerate(upgrade_simulation.steps, 1):
         timeout = step.pool.strategy.drain_timeout
         if step.terminating_pods:
-            message = f"step {number} would wait for {format_names(step.terminating_pods)}, stuck terminating"
+            message = (
+                f"step {step_number} would wait for {format_names(step.terminating_pods)}, stuck terminating"
+            )
         elif timeout is not None and step.seconds > timeout:
             message = (
-                f"step {number} takes {step.seconds:g}s if pods use their whole grace periods, which exceeds the "
+                f"step {step_number} takes {step.seconds:g}s if pods use their whole grace periods, which exceeds the "
                 f"platform's drain timeout ({timeout}s)"
             )
         else:
@@ -64,11 +66,15 @@ def upgrade_assumptions(upgraded: UpgradedPools) -> Iterator[Finding]:
         return
 
 
-def _restrictions(plan: UpgradeSimulation) -> Iterator[str]:
-    for pool in plan.pools:
+def _upgrade_restrictions(upgrade_simulation: UpgradeSimulation) -> Iterator[str]:
+    for pool in upgrade_simulation.pools:
         yield from pool.restrictions
-        name = pool.nodes[0].metadata.labels.get(NODE_POOL)
-        if name and plan.api_state.find(NodePool, name) is None:
-            yield f"no karpenter.sh/v1 NodePool {name} in the input; its limits and budgets were not checked"
-    if delays := [text for text, blocks in plan.karpenter_obstacles.items() if not blocks]:
-        yield f"an upgrade by Karpenter may have to wait: {format_names(delays)}"
+        node_pool_name = pool.nodes[0].metadata.labels.get(NODE_POOL)
+        if node_pool_name and upgrade_simulation.api_state.find(NodePool, node_pool_name) is None:
+            yield f"no karpenter.sh/v1 NodePool {node_pool_name} in the input; its limits and budgets were not checked"
+    if delay_texts := [
+        obstacle_text
+        for obstacle_text, is_blocking in upgrade_simulation.karpenter_obstacles.items()
+        if not is_blocking
+    ]:
+        yield f"an upgrade by Karpenter may have to wait: {format_names(delay_texts)}"

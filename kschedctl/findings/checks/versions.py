@@ -40,17 +40,26 @@ VERSION_ASSUMED = register(
 @runs_on(ClusterInput)
 def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
     """Compare the simulated version with what the input says."""
-    version, kubelet = cluster.scheduler.version, cluster.kubelet_version
-    for running in (header.kubernetes_version for header in cluster.headers):
-        if is_version(running) and not version.matches_cluster_version(parse_version(running)):
-            yield OTHER_VERSION.finding(f"the cluster runs {running}; this result is for {version}")
-    nearest = f"is not supported; this result is for {version}, the nearest supported version"
-    if version.asked and kubelet:
-        yield VERSION_ASSUMED.finding(f"the nodes run kubelet {kubelet}, which {nearest}")
-    elif version.asked:
-        yield UNKNOWN_VERSION.finding(f"Kubernetes {version.asked} {nearest}")
-    elif kubelet and not DEFAULT.matches_cluster_version(version):
+    scheduler_version, kubelet_version = cluster.scheduler.version, cluster.kubelet_version
+    for cluster_version in (header.kubernetes_version for header in cluster.headers):
+        if is_version(cluster_version) and not scheduler_version.matches_cluster_version(
+            parse_version(cluster_version)
+        ):
+            yield OTHER_VERSION.finding(
+                f"the cluster runs {cluster_version}; this result is for {scheduler_version}"
+            )
+    unsupported_clause = (
+        f"is not supported; this result is for {scheduler_version}, the nearest supported version"
+    )
+    if scheduler_version.asked and kubelet_version:
+        yield VERSION_ASSUMED.finding(f"the nodes run kubelet {kubelet_version}, which {unsupported_clause}")
+    elif scheduler_version.asked:
+        yield UNKNOWN_VERSION.finding(f"Kubernetes {scheduler_version.asked} {unsupported_clause}")
+    elif kubelet_version and not DEFAULT.matches_cluster_version(scheduler_version):
         yield VERSION_ASSUMED.finding(
-            f"the input has no version; assuming {kubelet}, that of the newest kubelet (see --kubernetes-version)",
+            (
+                f"the input has no version; assuming {kubelet_version}, that of the "
+                "newest kubelet (see --kubernetes-version)"
+            ),
             weight=Weight.NOTE,
         )

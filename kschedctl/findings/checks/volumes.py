@@ -44,59 +44,81 @@ VOLUME_LIMITS_UNKNOWN = register(
 
 
 @runs_on(CreatedPods)
-def shared_volumes(new: CreatedPods) -> Iterator[Finding]:
+def shared_volumes(created: CreatedPods) -> Iterator[Finding]:
     """Yield one finding per PVC that scheduled pods use on two nodes."""
-    state = new.session.cluster
-    mounting = [record for record in new.pods if record.pod.spec.volumes and state.pods.node[record.id] >= 0]
-    users, reported = ClaimUsers(state) if mounting else None, set[tuple[str, str]]()
-    for record in mounting:
-        row = int(state.pods.node[record.id])
-        conflict = users.attached_elsewhere(record, row) if users else None
-        if conflict is not None and (record.namespace, conflict[0]) not in reported:
-            reported.add((record.namespace, conflict[0]))
-            source, simulator = record.pod.source, new.simulator
-            workloads = [simulator.api_state.workload_of(source)] if simulator and source else []
+    cluster_state = created.session.cluster
+    pods_with_volumes = [
+        pod_record
+        for pod_record in created.pods
+        if pod_record.pod.spec.volumes and cluster_state.pods.node[pod_record.id] >= 0
+    ]
+    claim_users, reported_claims = (
+        ClaimUsers(cluster_state) if pods_with_volumes else None,
+        set[tuple[str, str]](),
+    )
+    for pod_record in pods_with_volumes:
+        node_row = int(cluster_state.pods.node[pod_record.id])
+        attach_conflict = claim_users.attached_elsewhere(pod_record, node_row) if claim_users else None
+        if attach_conflict is not None and (pod_record.namespace, attach_conflict[0]) not in reported_claims:
+            reported_claims.add((pod_record.namespace, attach_conflict[0]))
+            source_pod, simulator = pod_record.pod.source, created.simulator
+            workloads = [simulator.api_state.workload_of(source_pod)] if simulator and source_pod else []
             # When copies are only counted, those on the volume's node can start and may be enough.
-            node = state.pods.node[conflict[1].id]
-            some_start = simulator is None and any(state.pods.node[copy.id] == node for copy in mounting)
-            yield multi_attach(record, row, state, *conflict, may_resolve=some_start, workloads=workloads)
+            attached_node_row = cluster_state.pods.node[attach_conflict[1].id]
+            some_pods_start = simulator is None and any(
+                cluster_state.pods.node[other_pod.id] == attached_node_row for other_pod in pods_with_volumes
+            )
+            yield multi_attach(
+                pod_record,
+                node_row,
+                cluster_state,
+                *attach_conflict,
+                may_resolve=some_pods_start,
+                workloads=workloads,
+            )
 
 
 @runs_on(SinglePod)
-def shared_volume_of_pod(single: SinglePod) -> Iterator[Finding]:
+def shared_volume_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
     """Check the selected node, to which the pod is not bound."""
-    decision = single.decision
-    if decision is None or (row := decision.selected) is None:
+    decision = single_pod.decision
+    if decision is None or (node_row := decision.selected) is None:
         return
-    state, record = decision.cluster, decision.pod
+    cluster_state, pod_record = decision.cluster, decision.pod
     # An extender can select a node that does not exist.
-    has_claims = row < state.nodes.count and any(v.persistent_volume_claim for v in record.pod.spec.volumes)
-    if has_claims and (conflict := ClaimUsers(state).attached_elsewhere(record, row)):
+    has_claims = node_row < cluster_state.nodes.count and any(
+        volume.persistent_volume_claim for volume in pod_record.pod.spec.volumes
+    )
+    if has_claims and (attach_conflict := ClaimUsers(cluster_state).attached_elsewhere(pod_record, node_row)):
         # The pod of a manifest may replace the other one, and kube-scheduler may take another of the tied nodes.
-        may_resolve = single.may_replace_pods or state.pods.node[conflict[1].id] in decision.ties
-        yield multi_attach(record, row, state, *conflict, may_resolve=may_resolve)
+        may_resolve = (
+            single_pod.may_replace_pods or cluster_state.pods.node[attach_conflict[1].id] in decision.ties
+        )
+        yield multi_attach(pod_record, node_row, cluster_state, *attach_conflict, may_resolve=may_resolve)
 
 
 def multi_attach(
     pod: PodRecord,
-    row: int,
-    state: ClusterState,
+    node_row: int,
+    cluster_state: ClusterState,
     claim: str,
-    user: PodRecord,
+    claim_user: PodRecord,
     *,
     may_resolve: bool = False,
     workloads: Sequence[WorkloadKey] = (),
 ) -> Finding:
-    """Describe a pod on the node in `row` whose PVC is in use by a pod on another node."""
-    other = state.nodes.objects[int(state.pods.node[user.id])]
-    is_leaving = user.pod.is_terminating and not is_unreachable(other)
-    attaches = requires_attachment(state, pod.namespace, claim)
+    """Describe a pod on the node in `node_row` whose PVC is in use by a pod on another node."""
+    attached_node = cluster_state.nodes.objects[int(cluster_state.pods.node[claim_user.id])]
+    is_leaving = claim_user.pod.is_terminating and not is_unreachable(attached_node)
+    needs_attachment = requires_attachment(cluster_state, pod.namespace, claim)
     return MULTI_ATTACH.finding(
-        f"PVC {claim} is ReadWriteOnce and in use by {user.full_name} on {other.name}: kube-scheduler places "
-        f"{pod.full_name} on {state.nodes.names[row]}, where its volume cannot be attached until that pod "
+        f"PVC {claim} is ReadWriteOnce and in use by {claim_user.full_name} on "
+        f"{attached_node.name}: kube-scheduler places "
+        f"{pod.full_name} on {cluster_state.nodes.names[node_row]}, where "
+        "its volume cannot be attached until that pod "
         "terminates (Multi-Attach)",
         [WorkloadKey("PersistentVolumeClaim", pod.namespace, claim)],
-        weight=blocker_if(bool(attaches) and not (may_resolve or is_leaving)),
+        weight=blocker_if(bool(needs_attachment) and not (may_resolve or is_leaving)),
         blocks=workloads,
     )
 
@@ -106,41 +128,46 @@ def volumes_of_unreachable_nodes(disruptions: Disruptions) -> Iterator[Finding]:
     """Report the replacement pods whose volume stays attached, because the old pod never finishes terminating."""
     if not disruptions.survival.is_required or disruptions.survival.mode is not FailMode.UNREACHABLE:
         return
-    state, world = disruptions.result.session.cluster, disruptions.result.api_state
-    users, claims = ClaimUsers(state), dict[str, WorkloadKey]()
-    for record in disruptions.displaced:
+    cluster_state, api_state = disruptions.result.session.cluster, disruptions.result.api_state
+    claim_users, claim_by_pod = ClaimUsers(cluster_state), dict[str, WorkloadKey]()
+    for pod_record in disruptions.displaced:
         if (
-            record.pod_class.controller is not None
-            and not tolerates_forever(record.pod.spec, UNREACHABLE_NO_EXECUTE)
-            and (conflict := users.attached_elsewhere(record, -1))
-            and not is_replaced_after_termination(running_pod(record.pod, ""), world.find)
+            pod_record.pod_class.controller is not None
+            and not tolerates_forever(pod_record.pod.spec, UNREACHABLE_NO_EXECUTE)
+            and (attach_conflict := claim_users.attached_elsewhere(pod_record, -1))
+            and not is_replaced_after_termination(running_pod(pod_record.pod, ""), api_state.find)
         ):
-            claims[record.full_name] = WorkloadKey("PersistentVolumeClaim", record.namespace, conflict[0])
-    if claims:
+            claim_by_pod[pod_record.full_name] = WorkloadKey(
+                "PersistentVolumeClaim", pod_record.namespace, attach_conflict[0]
+            )
+    if claim_by_pod:
         yield MULTI_ATTACH.finding(
-            f"a replacement for {format_names(sorted(claims))} cannot start while its ReadWriteOnce volume is "
+            f"a replacement for {format_names(sorted(claim_by_pod))} cannot start while its ReadWriteOnce volume is "
             "attached to the unreachable node (Multi-Attach)",
-            sorted(set(claims.values())),
+            sorted(set(claim_by_pod.values())),
             weight=blocker_if(
-                any(requires_attachment(state, key.namespace, key.name) for key in claims.values())
+                any(
+                    requires_attachment(cluster_state, claim_key.namespace, claim_key.name)
+                    for claim_key in claim_by_pod.values()
+                )
             ),
         )
 
 
 @runs_on(PlannedNodes)
-def attach_limits(planned: PlannedNodes) -> Iterator[Finding]:
+def attach_limits(planned_nodes: PlannedNodes) -> Iterator[Finding]:
     """Name the added nodes that got pods with PVCs but have no CSINode, in a cluster that has CSINodes."""
-    world = planned.result.api_state
-    nodes = {
-        task.node
-        for task in world.tracked_pods
-        if task.node
-        and world.loaded.find(Node, task.node) is None
-        and world.find(CsiNode, task.node) is None
-        and any(volume.persistent_volume_claim or volume.ephemeral for volume in task.pod.spec.volumes)
+    api_state = planned_nodes.result.api_state
+    nodes_without_limits = {
+        tracked_pod.node
+        for tracked_pod in api_state.tracked_pods
+        if tracked_pod.node
+        and api_state.loaded.find(Node, tracked_pod.node) is None
+        and api_state.find(CsiNode, tracked_pod.node) is None
+        and any(volume.persistent_volume_claim or volume.ephemeral for volume in tracked_pod.pod.spec.volumes)
     }
-    if nodes and world.all(CsiNode):
+    if nodes_without_limits and api_state.all(CsiNode):
         yield VOLUME_LIMITS_UNKNOWN.finding(
-            f"volume attachment limits were not checked on {format_names(sorted(nodes))}; "
+            f"volume attachment limits were not checked on {format_names(sorted(nodes_without_limits))}; "
             "to check them, base the node type on an existing node with like: NODE"
         )

@@ -19,7 +19,7 @@ from kschedctl.whatif.capacity.fill_cluster import FillRequest, MissingNodes
 
 def capacity_report(
     request: FillRequest,
-    result: whatif.CapacityResult,
+    capacity_result: whatif.CapacityResult,
     header: ReportHeader,
     *,
     changes: Sequence[str] = (),
@@ -30,12 +30,12 @@ def capacity_report(
 
     `group` names the PodGroup that each set copies, if any.
     """
-    fill_result = result.fill_result
+    fill_result = capacity_result.fill_result
     blocking_source = (
         None if fill_result.blocking_supply is None else request.wanted[fill_result.blocking_supply]
     )
     node_capacities = node_capacities_before_after(
-        result.utilization_before, result.utilization_after, result.session.cluster
+        capacity_result.utilization_before, capacity_result.utilization_after, capacity_result.session.cluster
     )
     return Capacity(
         scheduler=header.scheduler,
@@ -51,25 +51,30 @@ def capacity_report(
             for replica_source in request.wanted
         ],
         sets=fill_result.sets,
-        limit=result.max_sets if blocking_source is None else None,
+        limit=capacity_result.max_sets if blocking_source is None else None,
         blocking=None if blocking_source is None else str(blocking_source.key),
         message=fill_result.message,
         blocked_by_quota=fill_result.blocked_by_quota,
         blocked_by=blocked_by(fill_result.reason),
-        quota_increases=quota_increases(result.exceeded_quotas),
-        reasons=blocking_reasons(result),
-        nodes=_node_capacities(request, result),
+        quota_increases=quota_increases(capacity_result.exceeded_quotas),
+        reasons=blocking_reasons(capacity_result),
+        nodes=_node_capacities(request, capacity_result),
         daemons=[
-            DaemonsFirst(workload=str(key), placed=placed, wanted=wanted)
-            for key, (placed, wanted) in result.daemon_set_pod_counts.items()
+            DaemonsFirst(workload=str(daemon_set_key), placed=placed_pod_count, wanted=wanted_pod_count)
+            for daemon_set_key, (
+                placed_pod_count,
+                wanted_pod_count,
+            ) in capacity_result.daemon_set_pod_counts.items()
         ],
-        left_out=result.pending,
+        left_out=capacity_result.pending,
         target=target,
         group=group,
-        load=utilization_changes(result.utilization_before, result.utilization_after),
-        not_counted=unschedulable_node_reports(result.utilization_before, result.utilization_after),
+        load=utilization_changes(capacity_result.utilization_before, capacity_result.utilization_after),
+        not_counted=unschedulable_node_reports(
+            capacity_result.utilization_before, capacity_result.utilization_after
+        ),
         rooms=node_capacities,
-        fragmentation=measure_fragmentation(node_capacities, result.session.cluster),
+        fragmentation=measure_fragmentation(node_capacities, capacity_result.session.cluster),
     )
 
 
@@ -88,26 +93,27 @@ def target_report(
     )
 
 
-def blocking_reasons(result: whatif.CapacityResult) -> list[ReasonGroup]:
+def blocking_reasons(capacity_result: whatif.CapacityResult) -> list[ReasonGroup]:
     """Return why nodes reject the next pod, most common reason first."""
-    inspected = result.fill_result.inspected
-    return list(inspected.reasons) if isinstance(inspected, Explanation) else []
+    next_pod_explanation = capacity_result.fill_result.inspected
+    return list(next_pod_explanation.reasons) if isinstance(next_pod_explanation, Explanation) else []
 
 
-def _node_capacities(request: FillRequest, result: whatif.CapacityResult) -> list[NodeCapacity]:
-    inspected = result.fill_result.inspected
+def _node_capacities(request: FillRequest, capacity_result: whatif.CapacityResult) -> list[NodeCapacity]:
+    next_pod_explanation = capacity_result.fill_result.inspected
     limiting_reasons: dict[str, list[str]] = {}
-    if isinstance(inspected, Explanation):
+    if isinstance(next_pod_explanation, Explanation):
         limiting_reasons = {
-            node.name: [group.text for group in group_reasons([node])] for node in inspected.nodes
+            node.name: [reason_group.text for reason_group in group_reasons([node])]
+            for node in next_pod_explanation.nodes
         }
     zero_counts = [0] * len(request.wanted)
     nodes = [
         NodeCapacity(
-            name=name,
-            fits=result.fill_result.by_node.get(name, zero_counts),
-            limits=limiting_reasons.get(name, []),
+            name=node_name,
+            fits=capacity_result.fill_result.by_node.get(node_name, zero_counts),
+            limits=limiting_reasons.get(node_name, []),
         )
-        for name in result.session.cluster.nodes.names
+        for node_name in capacity_result.session.cluster.nodes.names
     ]
     return sorted(nodes, key=lambda node: -node.total)

@@ -49,7 +49,7 @@ def names(reports: Iterable[Capacity]) -> Iterator[str]:
 def document(report: Capacity, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
     meets_target = report.sets > 0 and not (report.target and report.target.missing)
-    layout = ReportDocument(
+    report_document = ReportDocument(
         Headline(Tone.YES if meets_target else Tone.NO, sentences.verdict(report)),
         header_line=header_line(report, context.now),
         nodes=report.rooms,
@@ -61,7 +61,9 @@ def document(report: Capacity, context: DocumentContext) -> ReportDocument:
         key_figures=capacity_key_figures(report),
         blocks=list(_blocks(report)),
     )
-    return with_findings(with_autoscaler(layout, report.cluster, name_pods=False), report.cluster.caveats)
+    return with_findings(
+        with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats
+    )
 
 
 def _blocks(report: Capacity) -> Iterator[Block]:
@@ -93,15 +95,15 @@ def _eligible_node_names(report: Capacity) -> set[str]:
 
 def _node_grid(report: Capacity) -> NodeGrid:
     """Chart the nodes by how many more pods fit."""
-    groups: dict[int, list[tuple[str, str]]] = {}
+    nodes_by_fit_count: dict[int, list[tuple[str, str]]] = {}
     for node in report.nodes:
-        limits = f", then {'; '.join(node.limits)}" if node.limits else ""
-        groups.setdefault(node.total, []).append((node.name, f"{node.total} more{limits}"))
+        limits_text = f", then {'; '.join(node.limits)}" if node.limits else ""
+        nodes_by_fit_count.setdefault(node.total, []).append((node.name, f"{node.total} more{limits_text}"))
     return capacity_grid(
         "nodes by additional pods that fit",
         [
-            NodeGroup(f"{total} more" if total else "none", total > 0, nodes)
-            for total, nodes in groups.items()
+            NodeGroup(f"{fit_count} more" if fit_count else "none", fit_count > 0, nodes)
+            for fit_count, nodes in nodes_by_fit_count.items()
         ],
         "additional pods",
         report.rooms,
@@ -140,13 +142,13 @@ def _nodes_table(report: Capacity) -> Table:
     columns = [Column("node", CellKind.NAME_CUT), *count_columns]
     columns += [Column("limited by")] if any(node.limits for node in report.nodes) else []
 
-    def row(node: NodeCapacity) -> Row:
-        counts = node.fits if has_column_per_workload else [node.total]
-        cells: list[str | int] = [node.name, *counts, "; ".join(node.limits)]
+    def node_row(node: NodeCapacity) -> Row:
+        fit_counts = node.fits if has_column_per_workload else [node.total]
+        cells: list[str | int] = [node.name, *fit_counts, "; ".join(node.limits)]
         return Row(cells[: len(columns)])
 
-    limits = {
+    row_limits = {
         OutputMedium.TABLE: min(_MAX_ROWS, nodes_with_capacity),
         OutputMedium.MARKDOWN: min(_MAX_MARKDOWN_ROWS, nodes_with_capacity),
     }
-    return Table(columns, LazyRows(report.nodes, row), row_noun="node", limits=limits)
+    return Table(columns, LazyRows(report.nodes, node_row), row_noun="node", limits=row_limits)

@@ -17,19 +17,23 @@ MAX_WORKLOAD_COLUMNS: Final = 4
 
 def verdict(report: Capacity) -> str:
     """Summarize the result in one sentence."""
-    nodes = sum(node.total > 0 for node in report.nodes)
-    location_text = f"on {f'{nodes} of ' if report.sets else ''}{plural(len(report.nodes), 'node')}"
+    fitting_node_count = sum(node.total > 0 for node in report.nodes)
+    location_text = (
+        f"on {f'{fitting_node_count} of ' if report.sets else ''}{plural(len(report.nodes), 'node')}"
+    )
     unit_text, location_text = (
         counted_unit_text(report),
         "within the ResourceQuota" if report.blocked_by_quota else location_text,
     )
     if not report.sets:
-        text = f"No more {unit_text} fit {location_text}"
+        verdict_text = f"No more {unit_text} fit {location_text}"
     elif report.limit is not None:
-        text = f"At least {report.sets} more {unit_text} fit {location_text}"
+        verdict_text = f"At least {report.sets} more {unit_text} fit {location_text}"
     else:
-        text = f"{report.sets} more {unit_text} {'fits' if report.sets == 1 else 'fit'} {location_text}"
-    return f"{text}; {target_text(report.target)}" if report.target else text
+        verdict_text = (
+            f"{report.sets} more {unit_text} {'fits' if report.sets == 1 else 'fit'} {location_text}"
+        )
+    return f"{verdict_text}; {target_text(report.target)}" if report.target else verdict_text
 
 
 def counts_pod_sets(report: Capacity) -> bool:
@@ -39,21 +43,22 @@ def counts_pod_sets(report: Capacity) -> bool:
 
 def counted_unit_text(report: Capacity) -> str:
     """Name the unit that is counted: pods, sets or pod groups."""
-    first = report.pods[0]
+    first_workload = report.pods[0]
     if report.group is not None:
-        pods = plural(sum(pod.share for pod in report.pods), "pod")
+        pod_count_text = plural(sum(pod.share for pod in report.pods), "pod")
         is_plural = report.sets != 1
         return (
-            f"pod group{'s' if is_plural else ''} like {report.group} ({pods}{' each' if is_plural else ''})"
+            f"pod group{'s' if is_plural else ''} like {report.group} "
+            f"({pod_count_text}{' each' if is_plural else ''})"
         )
-    if len(report.pods) == 1 and first.share == 1:
-        return f"{'pod' if report.sets == 1 else 'pods'} of {first.source}"
-    sets = "set" if report.sets == 1 else "sets"
+    if len(report.pods) == 1 and first_workload.share == 1:
+        return f"{'pod' if report.sets == 1 else 'pods'} of {first_workload.source}"
+    sets_noun = "set" if report.sets == 1 else "sets"
     if len(report.pods) > MAX_WORKLOAD_COLUMNS:
         pods_per_set = sum(pod.share for pod in report.pods)
-        return f"{sets} of {plural(pods_per_set, 'pod')} ({len(report.pods)} workloads)"
-    parts = [f"{pod.share} {pod.source}" for pod in report.pods]
-    return f"{sets} of {join_names(parts, len(parts))}"
+        return f"{sets_noun} of {plural(pods_per_set, 'pod')} ({len(report.pods)} workloads)"
+    workload_share_texts = [f"{pod.share} {pod.source}" for pod in report.pods]
+    return f"{sets_noun} of {join_names(workload_share_texts, len(workload_share_texts))}"
 
 
 def target_text(target_result: Target) -> str:
@@ -71,42 +76,48 @@ def target_text(target_result: Target) -> str:
 
 def notes(report: Capacity) -> list[tuple[str, str]]:
     """Return the rows below the reasons: the next step, assumptions and caveats."""
-    rows: list[tuple[str, str]] = []
+    note_rows: list[tuple[str, str]] = []
     if report.blocking is not None and len(report.pods) > 1:
-        rows.append(("bottleneck", f"{report.blocking} is the first workload that no longer fits"))
+        note_rows.append(("bottleneck", f"{report.blocking} is the first workload that no longer fits"))
     misses_target = report.target is not None and report.target.missing > 0
     if report.blocked_by_quota and (misses_target or not report.sets):
-        rows.append(
+        note_rows.append(
             ("next step", f"{quota_advice(report.quota_increases)}. Then check whether the nodes suffice")
         )
     elif misses_target and report.target and not report.target.shapes and report.blocked_by is None:
-        rows.append(("next step", "Use --shape like=NODE or --shape FILE to see how many nodes to add"))
+        note_rows.append(("next step", "Use --shape like=NODE or --shape FILE to see how many nodes to add"))
     elif not report.sets and report.target is None:
-        rows += [("next step", text) for text in next_steps(report.reasons)]
-    rows += [
+        note_rows += [("next step", step_text) for step_text in next_steps(report.reasons)]
+    note_rows += [
         (
             "DaemonSet",
-            f"{daemon.workload} is scheduled first, on {daemon.placed} of {plural(daemon.wanted, 'node')}",
+            f"{daemon_set.workload} is scheduled first, on {daemon_set.placed} of {plural(daemon_set.wanted, 'node')}",
         )
-        for daemon in report.daemons
+        for daemon_set in report.daemons
     ]
-    rows += [
-        ("autoscaler", _reach_text(reach, is_limited=report.limit is not None))
-        for reach in report.autoscalers
+    note_rows += [
+        ("autoscaler", _reach_text(autoscaler_reach, is_limited=report.limit is not None))
+        for autoscaler_reach in report.autoscalers
     ]
     if report.headroom:
-        rows.append(("headroom", f"{', '.join(report.headroom)} kept free on every node"))
+        note_rows.append(("headroom", f"{', '.join(report.headroom)} kept free on every node"))
     if report.left_out:
-        ignored = plural(report.left_out, "pending pod")
-        rows.append(("note", f"Ignored {ignored}; use --pending to schedule pending pods first"))
-    return [*rows, *cluster_facts(report.cluster)]
+        ignored_pods_text = plural(report.left_out, "pending pod")
+        note_rows.append(
+            ("note", f"Ignored {ignored_pods_text}; use --pending to schedule pending pods first")
+        )
+    return [*note_rows, *cluster_facts(report.cluster)]
 
 
-def _reach_text(reach: AutoscalerReach, *, is_limited: bool) -> str:
-    maximum = (
-        f"its {'default ' if reach.default_maximum else ''}maximum of {plural(reach.maximum, 'replica')}"
+def _reach_text(autoscaler_reach: AutoscalerReach, *, is_limited: bool) -> str:
+    max_replicas_text = (
+        f"its {'default ' if autoscaler_reach.default_maximum else ''}maximum of "
+        f"{plural(autoscaler_reach.maximum, 'replica')}"
     )
-    if reach.reachable >= reach.maximum:
-        return f"{reach.autoscaler} can reach {maximum} ({reach.running} running)"
-    bound = "at least" if is_limited else "only"
-    return f"{reach.autoscaler} can reach {bound} {reach.reachable} of {maximum} ({reach.running} running)"
+    if autoscaler_reach.reachable >= autoscaler_reach.maximum:
+        return f"{autoscaler_reach.autoscaler} can reach {max_replicas_text} ({autoscaler_reach.running} running)"
+    bound_qualifier = "at least" if is_limited else "only"
+    return (
+        f"{autoscaler_reach.autoscaler} can reach {bound_qualifier} {autoscaler_reach.reachable} "
+        f"of {max_replicas_text} ({autoscaler_reach.running} running)"
+    )

@@ -47,65 +47,80 @@ class ComparedSide(Struct, frozen=True):
 
 
 def comparison_report(
-    first: ComparedSide,
-    second: ComparedSide,
+    first_side: ComparedSide,
+    second_side: ComparedSide,
     *,
     changes: Sequence[str],
     reschedule_running: bool,
-    labels: tuple[str, str],
+    side_labels: tuple[str, str],
 ) -> SideBySide:
     """Build the report. Pods whose results differ should already be explained."""
-    moved = list(moved_pods(first, second))
-    pending = dict.fromkeys(pod for side in (first, second) for pod in side.head.cluster.already_pending)
+    moved_pod_reports = list(moved_pods(first_side, second_side))
+    already_pending_pods = dict.fromkeys(
+        pod for side in (first_side, second_side) for pod in side.head.cluster.already_pending
+    )
     return SideBySide(
         cluster=with_caveats(
-            replace(first.head.cluster, already_pending=list(pending), scale_up=None),
-            *second.head.cluster.caveats,
+            replace(first_side.head.cluster, already_pending=list(already_pending_pods), scale_up=None),
+            *second_side.head.cluster.caveats,
         ),
         changes=list(changes),
         anew=reschedule_running,
-        sides=[_side_report(side, label) for side, label in zip((first, second), labels, strict=True)],
-        same=not moved,
-        moved=moved,
+        sides=[
+            _side_report(side, side_label)
+            for side, side_label in zip((first_side, second_side), side_labels, strict=True)
+        ],
+        same=not moved_pod_reports,
+        moved=moved_pod_reports,
     )
 
 
-def moved_pods(first: ComparedSide, second: ComparedSide) -> Iterator[MovedPod]:
+def moved_pods(first_side: ComparedSide, second_side: ComparedSide) -> Iterator[MovedPod]:
     """Yield the pods whose results differ, in order of arrival."""
     tracked_pods = [
-        {tracked_pod.name: tracked_pod for tracked_pod in side.result.tasks} for side in (first, second)
+        {tracked_pod.name: tracked_pod for tracked_pod in side.result.tasks}
+        for side in (first_side, second_side)
     ]
-    victims = {eviction.victim for side in (first, second) for eviction in side.result.evictions}
-    for name in dict.fromkeys((*tracked_pods[0], *tracked_pods[1])):
-        pair = [by_name.get(name) for by_name in tracked_pods]
-        results = [
-            (_outcome_name(tracked_pod), tracked_pod.node if tracked_pod else None) for tracked_pod in pair
+    victims = {eviction.victim for side in (first_side, second_side) for eviction in side.result.evictions}
+    for pod_name in dict.fromkeys((*tracked_pods[0], *tracked_pods[1])):
+        tracked_pod_pair = [tracked_pods_by_name.get(pod_name) for tracked_pods_by_name in tracked_pods]
+        outcome_node_pairs = [
+            (_outcome_name(tracked_pod), tracked_pod.node if tracked_pod else None)
+            for tracked_pod in tracked_pod_pair
         ]
-        for side_index, side in enumerate((first, second)):
-            if pair[side_index] is None and name in victims and (node := _current_node(side, name)):
-                results[side_index] = ("Scheduled", node)
-        if results[0] == results[1]:
+        for side_index, side in enumerate((first_side, second_side)):
+            if (
+                tracked_pod_pair[side_index] is None
+                and pod_name in victims
+                and (node := _current_node(side, pod_name))
+            ):
+                outcome_node_pairs[side_index] = ("Scheduled", node)
+        if outcome_node_pairs[0] == outcome_node_pairs[1]:
             continue
-        any_pod = next(tracked_pod for tracked_pod in pair if tracked_pod is not None)
+        any_pod = next(tracked_pod for tracked_pod in tracked_pod_pair if tracked_pod is not None)
         yield MovedPod(
-            pod=name,
+            pod=pod_name,
             workload=str(any_pod.workload),
-            outcomes=[outcome for outcome, _ in results],
-            nodes=[node for _, node in results],
+            outcomes=[outcome for outcome, _ in outcome_node_pairs],
+            nodes=[node for _, node in outcome_node_pairs],
             messages=[
                 "" if tracked_pod is None or tracked_pod.placed else tracked_pod.unbound_reason
-                for tracked_pod in pair
+                for tracked_pod in tracked_pod_pair
             ],
-            why=list(_placement_reasons(pair)),
+            why=list(_placement_reasons(tracked_pod_pair)),
         )
 
 
-def _current_node(side: ComparedSide, name: str) -> str | None:
+def _current_node(side: ComparedSide, full_pod_name: str) -> str | None:
     """Return the node of an existing pod that the simulation left running."""
     session = side.result.session
-    namespace, _, pod = name.partition("/")
-    record = session.find(namespace, pod)
-    return record.pod.node_name if record is not None and session.cluster.pods.node[record.id] >= 0 else None
+    namespace, _, pod_name = full_pod_name.partition("/")
+    pod_record = session.find(namespace, pod_name)
+    return (
+        pod_record.pod.node_name
+        if pod_record is not None and session.cluster.pods.node[pod_record.id] >= 0
+        else None
+    )
 
 
 def _outcome_name(tracked_pod: TrackedPod | None) -> str:
@@ -118,18 +133,23 @@ def _outcome_name(tracked_pod: TrackedPod | None) -> str:
     )
 
 
-def _placement_reasons(pair: Sequence[TrackedPod | None]) -> Iterator[WhyThere]:
-    for side_index, (tracked_pod, other) in enumerate(zip(pair, reversed(pair), strict=True)):
+def _placement_reasons(tracked_pod_pair: Sequence[TrackedPod | None]) -> Iterator[WhyThere]:
+    for side_index, (tracked_pod, other_side_pod) in enumerate(
+        zip(tracked_pod_pair, reversed(tracked_pod_pair), strict=True)
+    ):
         explanation = tracked_pod.inspected if tracked_pod else None
         if not isinstance(explanation, Explanation) or tracked_pod is None or tracked_pod.node is None:
             continue
-        nodes = {node.name: node for node in explanation.nodes}
-        own_node, other_node = nodes.get(tracked_pod.node), nodes.get(other.node or "") if other else None
+        nodes_by_name = {node.name: node for node in explanation.nodes}
+        own_node, other_node = (
+            nodes_by_name.get(tracked_pod.node),
+            nodes_by_name.get(other_side_pod.node or "") if other_side_pod else None,
+        )
         if own_node is None or other_node is None:
             continue
         if not other_node.feasible:
-            texts = [group.text for group in group_reasons([other_node])]
-            yield WhyThere(side=side_index, rejected="; ".join(texts), ahead=None, plugins={})
+            rejection_texts = [reason_group.text for reason_group in group_reasons([other_node])]
+            yield WhyThere(side=side_index, rejected="; ".join(rejection_texts), ahead=None, plugins={})
         elif own_node.total is not None and other_node.total is not None:
             yield WhyThere(
                 side=side_index,
@@ -141,81 +161,91 @@ def _placement_reasons(pair: Sequence[TrackedPod | None]) -> Iterator[WhyThere]:
 
 def _score_differences(own_node: NodeReport, other_node: NodeReport) -> dict[str, int]:
     """Return the nonzero weighted score differences by plugin, largest first."""
-    differences = {
+    score_gap_by_plugin = {
         plugin: score.weighted - other_node.scores[plugin].weighted
         for plugin, score in own_node.scores.items()
         if plugin in other_node.scores and score.weighted != other_node.scores[plugin].weighted
     }
-    return dict(sorted(differences.items(), key=lambda item: -abs(item[1])))
+    return dict(sorted(score_gap_by_plugin.items(), key=lambda plugin_and_gap: -abs(plugin_and_gap[1])))
 
 
-def _side_report(side: ComparedSide, label: str) -> Side:
-    result = side.result
-    cluster = result.session.cluster
+def _side_report(side: ComparedSide, side_label: str) -> Side:
+    simulation_result = side.result
+    cluster = simulation_result.session.cluster
     used_node_rows = {
-        int(cluster.pods.node[record.id])
-        for record in cluster.pods.records
-        if cluster.pods.node[record.id] >= 0
-        and not (record.pod.source and is_daemon_set_pod(record.pod.source))
+        int(cluster.pods.node[pod_record.id])
+        for pod_record in cluster.pods.records
+        if cluster.pods.node[pod_record.id] >= 0
+        and not (pod_record.pod.source and is_daemon_set_pod(pod_record.pod.source))
     }
     return Side(
-        label=label,
+        label=side_label,
         scheduler=side.head.scheduler,
         cluster=side.head.cluster,
-        wanted=pod_count(result.tasks),
-        placed=sum(tracked_pod.placed for tracked_pod in result.tasks),
-        evicted=len(result.evictions),
+        wanted=pod_count(simulation_result.tasks),
+        placed=sum(tracked_pod.placed for tracked_pod in simulation_result.tasks),
+        evicted=len(simulation_result.evictions),
         scale_up=side.head.cluster.scale_up,
         nodes=cluster.nodes.count,
         nodes_used=len(used_node_rows),
-        balance=_resource_balance(result.utilization_after),
+        balance=_resource_balance(simulation_result.utilization_after),
     )
 
 
-def _resource_balance(after: Utilization) -> list[Balance]:
-    total, zones, pools = after.total(), after.by_label(ZONE_KEYS), after.by_label(POOL_KEYS)
-    balance = []
-    for column, name in enumerate(after.resources):
-        allocatable, used = (
-            after.allocatable[after.is_schedulable, column],
-            after.requested[after.is_schedulable, column],
+def _resource_balance(final_utilization: Utilization) -> list[Balance]:
+    cluster_usage, usage_by_zone, usage_by_pool = (
+        final_utilization.total(),
+        final_utilization.by_label(ZONE_KEYS),
+        final_utilization.by_label(POOL_KEYS),
+    )
+    resource_balances = []
+    for resource_column, resource_name in enumerate(final_utilization.resources):
+        allocatable, requested_amounts = (
+            final_utilization.allocatable[final_utilization.is_schedulable, resource_column],
+            final_utilization.requested[final_utilization.is_schedulable, resource_column],
         )
         has_resource = allocatable > 0
-        if not has_resource.any() or not used.any():
+        if not has_resource.any() or not requested_amounts.any():
             continue
-        free = int((allocatable - used)[has_resource].max())
-        balance.append(
+        largest_free_amount = int((allocatable - requested_amounts)[has_resource].max())
+        resource_balances.append(
             Balance(
-                resource=name,
-                used=round(total[name].requested_fraction, 4),
-                deviation=round(float(np.std(used[has_resource] / allocatable[has_resource])), 4),
+                resource=resource_name,
+                used=round(cluster_usage[resource_name].requested_fraction, 4),
+                deviation=round(
+                    float(np.std(requested_amounts[has_resource] / allocatable[has_resource])), 4
+                ),
                 zones=_min_and_max(
                     {
-                        zone: usage[name].requested_fraction
-                        for zone, usage in zones.items()
-                        if usage[name].allocatable
+                        zone: usage[resource_name].requested_fraction
+                        for zone, usage in usage_by_zone.items()
+                        if usage[resource_name].allocatable
                     }
                 ),
                 pools=_min_and_max(
                     {
-                        pool: usage[name].requested_fraction
-                        for pool, usage in pools.items()
-                        if usage[name].allocatable
+                        pool: usage[resource_name].requested_fraction
+                        for pool, usage in usage_by_pool.items()
+                        if usage[resource_name].allocatable
                     }
                 ),
-                largest_free=free,
-                largest_free_text=format_resource_amount(name, free),
+                largest_free=largest_free_amount,
+                largest_free_text=format_resource_amount(resource_name, largest_free_amount),
             )
         )
-    return balance
+    return resource_balances
 
 
-def _min_and_max(shares: Mapping[str, float]) -> list[float]:
-    return [round(min(shares.values()), 4), round(max(shares.values()), 4)] if shares else []
+def _min_and_max(requested_fractions: Mapping[str, float]) -> list[float]:
+    return (
+        [round(min(requested_fractions.values()), 4), round(max(requested_fractions.values()), 4)]
+        if requested_fractions
+        else []
+    )
 
 
 def paired_balances(sides: Sequence[Side]) -> Iterator[tuple[Balance | None, Balance | None]]:
     """Pair both sides' balance by resource."""
-    by_resource = [{balance.resource: balance for balance in side.balance} for side in sides]
-    for name in dict.fromkeys((*by_resource[0], *by_resource[1])):
-        yield by_resource[0].get(name), by_resource[1].get(name)
+    balances_by_side = [{balance.resource: balance for balance in side.balance} for side in sides]
+    for resource_name in dict.fromkeys((*balances_by_side[0], *balances_by_side[1])):
+        yield balances_by_side[0].get(resource_name), balances_by_side[1].get(resource_name)

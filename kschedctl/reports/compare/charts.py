@@ -12,29 +12,58 @@ from kschedctl.reports.tone import Tone
 
 def build_charts(report: SideBySide) -> list[Chart]:
     """Chart the scheduled pods per side, and the nodes that gain or lose pods."""
-    bars = [(side.label, [side.placed, side.wanted - side.placed]) for side in report.sides]
+    pod_count_bars = [(side.label, [side.placed, side.wanted - side.placed]) for side in report.sides]
     charts: list[Chart] = [
-        StackedBars("Pods by side", ["scheduled", "not scheduled"], bars, [Tone.YES, Tone.NO])
+        StackedBars("Pods by side", ["scheduled", "not scheduled"], pod_count_bars, [Tone.YES, Tone.NO])
     ]
-    gains, losses = (_exclusive_pods_by_node(report, side) for side in (1, 0))
-    gain_and_lose = [name for name in gains if name in losses]
-    groups = [
-        ("gains pods", True, {name: _gains_text(gains[name]) for name in gains if name not in losses}),
+    gained_pods_by_node, lost_pods_by_node = (_exclusive_pods_by_node(report, side) for side in (1, 0))
+    gain_and_lose = [node_name for node_name in gained_pods_by_node if node_name in lost_pods_by_node]
+    change_groups = [
+        (
+            "gains pods",
+            True,
+            {
+                node_name: _gains_text(gained_pods_by_node[node_name])
+                for node_name in gained_pods_by_node
+                if node_name not in lost_pods_by_node
+            },
+        ),
         (
             "gains and loses",
             True,
-            {name: f"{_gains_text(gains[name])}; {_losses_text(losses[name])}" for name in gain_and_lose},
+            {
+                node_name: (
+                    f"{_gains_text(gained_pods_by_node[node_name])}; "
+                    f"{_losses_text(lost_pods_by_node[node_name])}"
+                )
+                for node_name in gain_and_lose
+            },
         ),
-        ("loses pods", False, {name: _losses_text(losses[name]) for name in losses if name not in gains}),
+        (
+            "loses pods",
+            False,
+            {
+                node_name: _losses_text(lost_pods_by_node[node_name])
+                for node_name in lost_pods_by_node
+                if node_name not in gained_pods_by_node
+            },
+        ),
     ]
     node_groups = [
-        NodeGroup(label, good, [(name, descriptions[name]) for name in sorted(descriptions, key=natural_key)])
-        for label, good, descriptions in groups
-        if descriptions
+        NodeGroup(
+            label,
+            is_desirable,
+            [
+                (node_name, description_by_node[node_name])
+                for node_name in sorted(description_by_node, key=natural_key)
+            ],
+        )
+        for label, is_desirable, description_by_node in change_groups
+        if description_by_node
     ]
     if node_groups:
-        first, second = (side.label for side in report.sides)
-        charts.append(NodeGrid(f"Placement changes from {first} to {second}", node_groups))
+        first_label, second_label = (side.label for side in report.sides)
+        charts.append(NodeGrid(f"Placement changes from {first_label} to {second_label}", node_groups))
     return charts
 
 

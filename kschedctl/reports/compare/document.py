@@ -43,96 +43,101 @@ def documents(reports: Iterable[SideBySide], context: DocumentContext) -> Iterat
 def names(reports: Iterable[SideBySide]) -> Iterator[str]:
     """Yield the pods whose results differ, for `-o name`."""
     for report in reports:
-        yield from (moved.pod for moved in report.moved)
+        yield from (moved_pod.pod for moved_pod in report.moved)
 
 
 def document(report: SideBySide, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    has_regression = any(moved.nodes[0] is not None and moved.nodes[1] is None for moved in report.moved)
+    has_regression = any(
+        moved_pod.nodes[0] is not None and moved_pod.nodes[1] is None for moved_pod in report.moved
+    )
     tone = Tone.YES if report.same else Tone.NO if has_regression else Tone.MIXED
-    layout = ReportDocument(
+    report_document = ReportDocument(
         Headline(tone, _verdict_text(report)),
         header_line=_header_line(report),
         changes=report.changes,
         nodes=[
-            NamedNode(name) for name in sorted({node for pod in report.moved for node in pod.nodes if node})
+            NamedNode(node_name)
+            for node_name in sorted({node for pod in report.moved for node in pod.nodes if node})
         ],
         build_charts=lambda: build_charts(report),
         key_figures=compare_key_figures(report),
         blocks=list(_blocks(report, context.registry or IN_TREE)),
     )
-    return with_findings(layout, report.cluster.caveats)
+    return with_findings(report_document, report.cluster.caveats)
 
 
 def _verdict_text(report: SideBySide) -> str:
-    first, second = report.sides
+    first_side, second_side = report.sides
     if report.same:
-        return f"No difference in the placement of {plural(first.wanted, 'pod')}"
-    kinds = Counter(_difference_kind(moved) for moved in report.moved)
-    parts = [
-        f"{plural(kinds[kind], 'pod')} {_SINGULAR_PHRASES[kind] if kinds[kind] == 1 else kind}"
+        return f"No difference in the placement of {plural(first_side.wanted, 'pod')}"
+    difference_counts = Counter(_difference_kind(moved_pod) for moved_pod in report.moved)
+    difference_phrases = [
+        f"{plural(difference_counts[kind], 'pod')} {_SINGULAR_PHRASES[kind] if difference_counts[kind] == 1 else kind}"
         for kind in _SINGULAR_PHRASES
-        if kinds[kind]
+        if difference_counts[kind]
     ]
-    pending = f"{second.wanted - second.placed:,} of {plural(second.wanted, 'pod')}"
-    return f"{', '.join(parts)}; {pending} pending"
+    pending_count_text = f"{second_side.wanted - second_side.placed:,} of {plural(second_side.wanted, 'pod')}"
+    return f"{', '.join(difference_phrases)}; {pending_count_text} pending"
 
 
-def _difference_kind(moved: MovedPod) -> str:
-    before, after = moved.nodes
-    if ABSENT in moved.outcomes:
+def _difference_kind(moved_pod: MovedPod) -> str:
+    first_side_node, second_side_node = moved_pod.nodes
+    if ABSENT in moved_pod.outcomes:
         return "differ in status"
-    if before and after:
+    if first_side_node and second_side_node:
         return "change nodes"
-    if before:
+    if first_side_node:
         return "can no longer be scheduled"
-    return "can now be scheduled" if after else "differ in status"
+    return "can now be scheduled" if second_side_node else "differ in status"
 
 
 def _header_line(report: SideBySide) -> str:
-    heads = [
+    side_headers = [
         f"kube-scheduler {side.scheduler.version}"
         + (f", cluster {', '.join(side.cluster.source)}" if side.cluster.source else "")
         for side in report.sides
     ]
-    if heads[0] == heads[1]:
-        return heads[0]
-    return " | ".join(f"{side.label}: {head}" for side, head in zip(report.sides, heads, strict=True))
+    if side_headers[0] == side_headers[1]:
+        return side_headers[0]
+    return " | ".join(
+        f"{side.label}: {side_header}" for side, side_header in zip(report.sides, side_headers, strict=True)
+    )
 
 
 def _cause_rows(report: SideBySide) -> Iterator[tuple[str, str]]:
     """Say why differing pods are not scheduled, starting with the second side."""
-    counts = Counter(
+    pod_count_by_cause = Counter(
         (report.sides[side].label, pod.workload, without_post_filter(pod.messages[side]))
         for side in (1, 0)
         for pod in report.moved
         if pod.messages[side]
     )
-    for (label, workload, message), count in list(counts.items())[:_MAX_CAUSES]:
-        yield "pending", f"{plural(count, 'pod')} of {workload} ({label}): {message}"
-    if len(counts) > _MAX_CAUSES:
-        yield "pending", f"{plural(len(counts) - _MAX_CAUSES, 'more cause')}, see -o json"
+    for (side_label, workload, message), pod_count in list(pod_count_by_cause.items())[:_MAX_CAUSES]:
+        yield "pending", f"{plural(pod_count, 'pod')} of {workload} ({side_label}): {message}"
+    if len(pod_count_by_cause) > _MAX_CAUSES:
+        yield "pending", f"{plural(len(pod_count_by_cause) - _MAX_CAUSES, 'more cause')}, see -o json"
 
 
 def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
-    labels = [side.label for side in report.sides]
+    side_labels = [side.label for side in report.sides]
     yield FactList.from_pairs(_cause_rows(report))
     if report.moved:
         has_reasons = any(pod.why for pod in report.moved)
         columns = [
             Column("pod", CellKind.NAME_CUT),
-            *(Column(label, CellKind.NAME_CUT, keep_title_case=True) for label in labels),
+            *(Column(side_label, CellKind.NAME_CUT, keep_title_case=True) for side_label in side_labels),
             *([Column("reason")] if has_reasons else []),
         ]
         rows = [
             Row(
                 [
-                    moved.pod,
-                    *(_node_or_outcome(moved, side_index) for side_index in (0, 1)),
-                    _placement_reasons_text(moved, labels, registry),
+                    moved_pod.pod,
+                    *(_node_or_outcome(moved_pod, side_index) for side_index in (0, 1)),
+                    _placement_reasons_text(moved_pod, side_labels, registry),
                 ][: len(columns)]
             )
-            for moved in report.moved
+            for moved_pod in report.moved
         ]
         yield Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS)
     yield _totals_table(report)
@@ -148,24 +153,25 @@ def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
     )
 
 
-def _node_or_outcome(moved: MovedPod, side_index: int) -> str:
-    return moved.nodes[side_index] or node_placeholder(moved.outcomes[side_index])
+def _node_or_outcome(moved_pod: MovedPod, side_index: int) -> str:
+    return moved_pod.nodes[side_index] or node_placeholder(moved_pod.outcomes[side_index])
 
 
-def _placement_reasons_text(moved: MovedPod, labels: list[str], registry: Registry) -> str:
-    texts = [
-        f"{labels[reason.side]}: {_placement_reason_text(reason, moved, registry)}" for reason in moved.why
+def _placement_reasons_text(moved_pod: MovedPod, side_labels: list[str], registry: Registry) -> str:
+    reason_texts = [
+        f"{side_labels[reason.side]}: {_placement_reason_text(reason, moved_pod, registry)}"
+        for reason in moved_pod.why
     ]
-    return "; ".join(texts)
+    return "; ".join(reason_texts)
 
 
-def _placement_reason_text(reason: WhyThere, moved: MovedPod, registry: Registry) -> str:
-    other_node = moved.nodes[1 - reason.side]
+def _placement_reason_text(reason: WhyThere, moved_pod: MovedPod, registry: Registry) -> str:
+    other_node = moved_pod.nodes[1 - reason.side]
     if reason.rejected:
         return f"{other_node} is filtered out: {reason.rejected}"
     top_plugins = list(reason.plugins.items())[:_MAX_PLUGINS]
     scores_text = ", ".join(
-        f"{registry.score_title(plugin)} {difference:+}" for plugin, difference in top_plugins
+        f"{registry.score_title(plugin)} {score_difference:+}" for plugin, score_difference in top_plugins
     )
     if not reason.ahead:
         return f"tied with {other_node}" + (f" ({scores_text})" if scores_text else "")
@@ -177,21 +183,31 @@ def _placement_reason_text(reason: WhyThere, moved: MovedPod, registry: Registry
 
 
 def _totals_table(report: SideBySide) -> Table:
-    first, second = report.sides
+    first_side, second_side = report.sides
     rows = [
-        Row(["pods scheduled", f"{first.placed} of {first.wanted}", f"{second.placed} of {second.wanted}"]),
-        Row(["preempted", str(first.evicted), str(second.evicted)]),
         Row(
-            ["nodes in use", f"{first.nodes_used} of {first.nodes}", f"{second.nodes_used} of {second.nodes}"]
+            [
+                "pods scheduled",
+                f"{first_side.placed} of {first_side.wanted}",
+                f"{second_side.placed} of {second_side.wanted}",
+            ]
+        ),
+        Row(["preempted", str(first_side.evicted), str(second_side.evicted)]),
+        Row(
+            [
+                "nodes in use",
+                f"{first_side.nodes_used} of {first_side.nodes}",
+                f"{second_side.nodes_used} of {second_side.nodes}",
+            ]
         ),
     ]
-    if first.scale_up and second.scale_up:
-        rows.append(Row(["new nodes", str(first.scale_up.count), str(second.scale_up.count)]))
-    for pair in paired_balances(report.sides):
-        rows_by_side = [_balance_rows(side_entry) for side_entry in pair]
-        titles = dict.fromkeys(title for side_entry in rows_by_side for title in side_entry)
+    if first_side.scale_up and second_side.scale_up:
+        rows.append(Row(["new nodes", str(first_side.scale_up.count), str(second_side.scale_up.count)]))
+    for balance_pair in paired_balances(report.sides):
+        rows_by_side = [_balance_rows(side_entry) for side_entry in balance_pair]
+        row_titles = dict.fromkeys(title for side_entry in rows_by_side for title in side_entry)
         rows += [
-            Row([title, *(side_entry.get(title, "") for side_entry in rows_by_side)]) for title in titles
+            Row([title, *(side_entry.get(title, "") for side_entry in rows_by_side)]) for title in row_titles
         ]
     return Table(
         [Column(""), *(Column(side.label, keep_title_case=True) for side in report.sides)], rows, limits={}
@@ -204,8 +220,8 @@ def _balance_rows(balance: Balance | None) -> dict[str, str]:
     rows = {f"{balance.resource} requested": f"{balance.used:.0%}"}
     if balance.resource != "pods":
         rows[f"{balance.resource}: std. deviation"] = f"± {balance.deviation:.0%}"
-        for title, shares in (("zones", balance.zones), ("pools", balance.pools)):
-            if shares and shares[0] != shares[1]:
-                rows[f"{balance.resource}: {title}"] = f"{shares[0]:.0%} to {shares[1]:.0%}"
+        for title, fraction_range in (("zones", balance.zones), ("pools", balance.pools)):
+            if fraction_range and fraction_range[0] != fraction_range[1]:
+                rows[f"{balance.resource}: {title}"] = f"{fraction_range[0]:.0%} to {fraction_range[1]:.0%}"
         rows[f"{balance.resource}: largest free"] = balance.largest_free_text
     return rows

@@ -15,12 +15,14 @@ def documents(reports: Iterable[ConfigurationVerdict], context: DocumentContext)
 
 
 def _document(report: ConfigurationVerdict) -> ReportDocument:
-    name = report.configuration or "the default configuration"
-    scheduler = f"kube-scheduler {report.version}"
+    config_name = report.configuration or "the default configuration"
+    scheduler_title = f"kube-scheduler {report.version}"
     if report.valid:
-        warnings = [f"warning: {text}" for text in report.warnings]
-        return ReportDocument(Headline(Tone.YES, f"{scheduler} accepts {name}"), lead_lines=warnings)
+        warnings = [f"warning: {warning_text}" for warning_text in report.warnings]
+        return ReportDocument(
+            Headline(Tone.YES, f"{scheduler_title} accepts {config_name}"), lead_lines=warnings
+        )
     line_text = f", line {report.line}" if report.line else ""
     hints = [f"hint: {report.hint}"] if report.hint else []
-    headline = Headline(Tone.NO, f"{scheduler} rejects {name}{line_text}")
+    headline = Headline(Tone.NO, f"{scheduler_title} rejects {config_name}{line_text}")
     return ReportDocument(headline, lead_lines=[*report.problems, *hints])

@@ -27,65 +27,71 @@ from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason
 
 
 def consolidation_report(
-    result: ConsolidationResult,
+    consolidation: ConsolidationResult,
     requirements: ConsolidationRequirements,
     header: ReportHeader,
     *,
-    path: str | None,
+    catalog_path: str | None,
     has_prices: bool,
     changes: Sequence[str],
 ) -> Consolidation:
-    """Build the report. `path` is the catalog file, if any, and `has_prices` says whether it has prices."""
-    simulation, after = result.simulation, result.utilization_after
-    moved = [entry.pod.full_name for removal in result.removals for entry in removal.evicted_pods]
-    cumulative_savings = accumulate(removal.price for removal in result.removals)
-    node_capacities = node_capacities_before_after(result.utilization_before, after, result.session.cluster)
+    """Build the report. `catalog_path` is the catalog file, if any, and `has_prices` says whether it has prices."""
+    simulation, final_utilization = consolidation.simulation, consolidation.utilization_after
+    moved_pod_names = [
+        entry.pod.full_name for removal in consolidation.removals for entry in removal.evicted_pods
+    ]
+    cumulative_savings = accumulate(removal.price for removal in consolidation.removals)
+    node_capacities = node_capacities_before_after(
+        consolidation.utilization_before, final_utilization, consolidation.session.cluster
+    )
     return Consolidation(
         scheduler=header.scheduler,
         cluster=header.cluster,
         changes=list(changes),
-        catalogue=path,
+        catalogue=catalog_path,
         headroom=[str(reservation) for reservation in requirements.headroom],
         survives={"nodes": requirements.survival.nodes, "zones": requirements.survival.zones},
-        possible=bool(result.removals),
+        possible=bool(consolidation.removals),
         priced=has_prices,
         total=simulation.session.cluster.nodes.count,
-        cost=round(result.cost, 6),
-        cost_after=round(result.cost - result.savings, 6),
-        bound=round_lower_bound(result.lower_bound, has_prices=has_prices),
+        cost=round(consolidation.cost, 6),
+        cost_after=round(consolidation.cost - consolidation.savings, 6),
+        bound=round_lower_bound(consolidation.lower_bound, has_prices=has_prices),
         nodes=[
-            _removed_node_report(entry, total)
-            for entry, total in zip(result.removals, cumulative_savings, strict=True)
+            _removed_node_report(entry, running_total)
+            for entry, running_total in zip(consolidation.removals, cumulative_savings, strict=True)
         ],
-        stays=_kept_node_groups(result),
-        given_back=_freed_resources(result),
-        rounds=len(result.drains),
-        moved=len(set(moved)),
-        moves=len(moved),
-        waves=sum(drained.waves for drained in result.drains),
-        seconds=sum(drained.seconds for drained in result.drains),
-        failed=list(result.failed.failed) if result.failed else [],
-        blocker=result.failed.skip_reason if result.failed else "",
+        stays=_kept_node_groups(consolidation),
+        given_back=_freed_resources(consolidation),
+        rounds=len(consolidation.drains),
+        moved=len(set(moved_pod_names)),
+        moves=len(moved_pod_names),
+        waves=sum(drain_result.waves for drain_result in consolidation.drains),
+        seconds=sum(drain_result.seconds for drain_result in consolidation.drains),
+        failed=list(consolidation.failed.failed) if consolidation.failed else [],
+        blocker=consolidation.failed.skip_reason if consolidation.failed else "",
         fail_mode=requirements.survival.mode.value,
-        lacking=pending_groups(result.unscheduled_pods),
-        not_created=not_created_groups(result.unscheduled_pods),
+        lacking=pending_groups(consolidation.unscheduled_pods),
+        not_created=not_created_groups(consolidation.unscheduled_pods),
         pending=pending_groups(
-            tracked_pod for tracked_pod in simulation.tasks if tracked_pod not in result.unscheduled_pods
+            tracked_pod
+            for tracked_pod in simulation.tasks
+            if tracked_pod not in consolidation.unscheduled_pods
         ),
-        load=utilization_changes(result.utilization_before, after),
-        not_counted=unschedulable_node_reports(result.utilization_before, after),
+        load=utilization_changes(consolidation.utilization_before, final_utilization),
+        not_counted=unschedulable_node_reports(consolidation.utilization_before, final_utilization),
         rooms=node_capacities,
-        fragmentation=measure_fragmentation(node_capacities, result.session.cluster),
-        trials=result.orders_tried,
-        all_tried=result.search_finished,
+        fragmentation=measure_fragmentation(node_capacities, consolidation.session.cluster),
+        trials=consolidation.orders_tried,
+        all_tried=consolidation.search_finished,
     )
 
 
 def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> RemovedNode:
-    moved = removal.evicted_pods
-    destinations = Counter(
+    evicted_pods = removal.evicted_pods
+    pod_count_by_destination = Counter(
         drained_pod.task.node
-        for drained_pod in moved
+        for drained_pod in evicted_pods
         if drained_pod.task is not None and drained_pod.task.node is not None
     )
     return RemovedNode(
@@ -96,37 +102,46 @@ def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> Rem
         round=removal.round,
         price_per_hour=removal.price,
         saved=round(cumulative_savings, 6),
-        pods=len(moved),
-        waves=len({drained_pod.wave for drained_pod in moved}),
+        pods=len(evicted_pods),
+        waves=len({drained_pod.wave for drained_pod in evicted_pods}),
         waited_for=list(
-            dict.fromkeys(budget.name for drained_pod in moved for budget in drained_pod.blocking_pdbs)
+            dict.fromkeys(pdb.name for drained_pod in evicted_pods for pdb in drained_pod.blocking_pdbs)
         ),
-        destinations=dict(sorted(destinations.items(), key=lambda item: (-item[1], natural_key(item[0])))),
+        destinations=dict(
+            sorted(
+                pod_count_by_destination.items(),
+                key=lambda node_and_count: (-node_and_count[1], natural_key(node_and_count[0])),
+            )
+        ),
     )
 
 
-def _kept_node_groups(result: ConsolidationResult) -> list[StayingNodes]:
-    groups: dict[tuple[str, str], list[tuple[str, KeepReason]]] = {}
-    for name, entry in sorted(result.keep_reasons.items(), key=lambda item: natural_key(item[0])):
-        groups.setdefault((entry.code.value, _keep_reason_text(entry, name)), []).append((name, entry))
+def _kept_node_groups(consolidation: ConsolidationResult) -> list[StayingNodes]:
+    reasons_by_code_and_text: dict[tuple[str, str], list[tuple[str, KeepReason]]] = {}
+    for node_name, entry in sorted(
+        consolidation.keep_reasons.items(), key=lambda node_and_reason: natural_key(node_and_reason[0])
+    ):
+        reasons_by_code_and_text.setdefault(
+            (entry.code.value, _keep_reason_text(entry, node_name)), []
+        ).append((node_name, entry))
     kept_groups = [
         StayingNodes(
             hold=entry[0][1].code.value,
-            text=text,
-            nodes=[name for name, _ in entry],
+            text=reason_text,
+            nodes=[node_name for node_name, _ in entry],
             pods=[pod for _, reason in entry for pod in reason.pods],
         )
-        for (_, text), entry in groups.items()
+        for (_, reason_text), entry in reasons_by_code_and_text.items()
     ]
     return sorted(kept_groups, key=lambda group: -len(group.nodes))
 
 
 def _keep_reason_text(keep_reason: KeepReason, node_name: str) -> str:
     """Say why a node is kept, adding the most common filter reason of its first unschedulable pod."""
-    inspected = keep_reason.inspection
-    nodes = inspected.nodes if isinstance(inspected, Explanation) else []
+    pod_explanation = keep_reason.inspection
+    nodes = pod_explanation.nodes if isinstance(pod_explanation, Explanation) else []
     reason_counts = Counter(
-        text for node in nodes if node.name != node_name for text in _filter_reasons(node)
+        reason_text for node in nodes if node.name != node_name for reason_text in _filter_reasons(node)
     )
     return f"{keep_reason.text}: {reason_counts.most_common(1)[0][0]}" if reason_counts else keep_reason.text
 
@@ -142,12 +157,18 @@ def _filter_reasons(node: NodeReport) -> Iterator[str]:
             yield from failure.reasons
 
 
-def _freed_resources(result: ConsolidationResult) -> dict[str, int]:
-    totals: Counter[str] = Counter()
-    for removal in result.removals:
-        for name, raw in default_node(removal.node).status.allocatable.items():
-            if name != PODS:
-                totals[name] += (
-                    parse_quantity(raw).milli_value() if name == "cpu" else parse_quantity(raw).value()
+def _freed_resources(consolidation: ConsolidationResult) -> dict[str, int]:
+    freed_by_resource: Counter[str] = Counter()
+    for removal in consolidation.removals:
+        for resource_name, raw_quantity in default_node(removal.node).status.allocatable.items():
+            if resource_name != PODS:
+                freed_by_resource[resource_name] += (
+                    parse_quantity(raw_quantity).milli_value()
+                    if resource_name == "cpu"
+                    else parse_quantity(raw_quantity).value()
                 )
-    return {name: total for name, total in totals.items() if total}
+    return {
+        resource_name: freed_amount
+        for resource_name, freed_amount in freed_by_resource.items()
+        if freed_amount
+    }

@@ -52,7 +52,7 @@ def names(reports: Iterable[Consolidation]) -> Iterator[str]:
 
 def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    layout = ReportDocument(
+    report_document = ReportDocument(
         Headline(Tone.YES if report.possible else Tone.NO, _verdict_text(report)),
         lead_lines=list(_lower_bound_lines(report)),
         header_line=header_line(report, context.now),
@@ -62,19 +62,21 @@ def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
         key_figures=consolidation_key_figures(report),
         blocks=list(_blocks(report)),
     )
-    return with_findings(layout, report.cluster.caveats)
+    return with_findings(report_document, report.cluster.caveats)
 
 
 def _build_charts(report: Consolidation) -> list[Chart]:
     """Chart removed nodes by round and kept nodes by reason."""
-    rounds: dict[str, dict[str, str]] = {}
+    removed_nodes_by_round: dict[str, dict[str, str]] = {}
     for node in report.nodes:
-        label = f"removed in round {node.round}" if report.rounds > 1 else "removed"
-        rounds.setdefault(label, {})[node.name] = f"{label}, {plural(node.pods, 'pod')} to move"
+        round_label = f"removed in round {node.round}" if report.rounds > 1 else "removed"
+        removed_nodes_by_round.setdefault(round_label, {})[node.name] = (
+            f"{round_label}, {plural(node.pods, 'pod')} to move"
+        )
     kept_groups = {f"kept: {group.text}": dict.fromkeys(group.nodes, group.text) for group in report.stays}
     return capacity_charts(
         "removed and kept nodes",
-        [*rounds.items(), *kept_groups.items()],
+        [*removed_nodes_by_round.items(), *kept_groups.items()],
         report.rooms,
         bad_labels=kept_groups,
     )
@@ -90,13 +92,16 @@ def _verdict_text(report: Consolidation) -> str:
         return f"No node can be removed: the cluster already cannot survive the loss of {failed_text}"
     if not report.nodes:
         return f"0 of {plural(report.total, 'node')} can be removed"
-    text = f"{len(report.nodes)} of {plural(report.total, 'node')} can be removed"
+    verdict_text = f"{len(report.nodes)} of {plural(report.total, 'node')} can be removed"
     if report.priced:
-        text += f", saving {format_price(report.cost - report.cost_after)} of {format_price(report.cost)} per hour"
-    text += f"; {plural(report.moved, 'pod')} move{'s' * (report.moved == 1)}"
+        verdict_text += (
+            f", saving {format_price(report.cost - report.cost_after)} "
+            f"of {format_price(report.cost)} per hour"
+        )
+    verdict_text += f"; {plural(report.moved, 'pod')} move{'s' * (report.moved == 1)}"
     if report.moves > report.moved:
-        return f"{text} ({report.moves} evictions)"
-    return text
+        return f"{verdict_text} ({report.moves} evictions)"
+    return verdict_text
 
 
 def _lower_bound_lines(report: Consolidation) -> Iterator[str]:
@@ -116,14 +121,14 @@ def _lower_bound_lines(report: Consolidation) -> Iterator[str]:
 def _blocks(report: Consolidation) -> Iterator[Block]:
     yield FactList.from_pairs([*not_created_rows(report.not_created), *quota_fixes(report.not_created)])
     if report.failed:
-        command = failure_command(
+        simulate_command = failure_command(
             report.failed, {node_capacity.zone for node_capacity in report.rooms}, report.fail_mode
         )
-        yield FactList.from_pairs([("next step", FAILURE_ADVICE), ("", command)])
+        yield FactList.from_pairs([("next step", FAILURE_ADVICE), ("", simulate_command)])
     if report.nodes:
-        yield MediaSpecificBlock(_NARROW_MEDIA, lambda: _removals_table(report, wide=False))
+        yield MediaSpecificBlock(_NARROW_MEDIA, lambda: _removals_table(report, is_wide=False))
         yield MediaSpecificBlock(
-            frozenset(OutputMedium) - _NARROW_MEDIA, lambda: _removals_table(report, wide=True)
+            frozenset(OutputMedium) - _NARROW_MEDIA, lambda: _removals_table(report, is_wide=True)
         )
     yield from placement_blocks(report.lacking, [])
     if report.stays:
@@ -139,8 +144,8 @@ class _KeepReasonRow(Struct, frozen=True):
     nodes: list[str]
 
 
-def _removals_table(report: Consolidation, *, wide: bool) -> Table:
-    """Tabulate the removals. With cloud node names, the `wide` columns do not fit in 80 characters."""
+def _removals_table(report: Consolidation, *, is_wide: bool) -> Table:
+    """Tabulate the removals. With cloud node names, the `is_wide` columns do not fit in 80 characters."""
     has_node_types = any(node.shape for node in report.nodes)
     has_pools = not has_node_types and any(node.pool for node in report.nodes)
     has_zones = any(node.zone for node in report.nodes)
@@ -152,25 +157,29 @@ def _removals_table(report: Consolidation, *, wide: bool) -> Table:
         *([Column("pool", CellKind.NAME_CUT)] if has_pools else []),
         *([Column("zone", CellKind.NAME_CUT)] if has_zones else []),
         *([Column("saves", CellKind.NUMBER)] if report.priced else []),
-        *([Column("total", CellKind.NUMBER)] if report.priced and wide else []),
+        *([Column("total", CellKind.NUMBER)] if report.priced and is_wide else []),
         Column("pods", CellKind.NUMBER),
-        *([Column("waves", CellKind.NUMBER), Column("to", CellKind.NAMES)] if wide else []),
+        *([Column("waves", CellKind.NUMBER), Column("to", CellKind.NAMES)] if is_wide else []),
     ]
 
-    def row(step: int, node: RemovedNode) -> Row:
+    def removal_row(step_index: int, node: RemovedNode) -> Row:
         cells: list[str | int | NodeNames] = [node.round] if report.rounds > 1 else []
-        cells += [step, node.name]
+        cells += [step_index, node.name]
         cells += [node.shape or ""] if has_node_types else []
         cells += [node.pool or ""] if has_pools else []
         cells += [node.zone or ""] if has_zones else []
         cells += [format_price(node.price_per_hour)] if report.priced else []
-        cells += [format_price(node.saved)] if report.priced and wide else []
-        destinations = NodeNames([(name, f":{count}") for name, count in node.destinations.items()])
-        cells += [node.pods, node.waves, destinations] if wide else [node.pods]
+        cells += [format_price(node.saved)] if report.priced and is_wide else []
+        destinations = NodeNames(
+            [(destination_node, f":{pod_count}") for destination_node, pod_count in node.destinations.items()]
+        )
+        cells += [node.pods, node.waves, destinations] if is_wide else [node.pods]
         return Row(cells)
 
     return Table(
-        columns, [row(step_number, node) for step_number, node in enumerate(report.nodes, 1)], row_noun="node"
+        columns,
+        [removal_row(step_number, node) for step_number, node in enumerate(report.nodes, 1)],
+        row_noun="node",
     )
 
 
@@ -181,15 +190,18 @@ def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
             "next step",
             f"Cordon {nodes_text}, then drain them one at a time in the order shown",
         )
-        freed = (
-            f"{format_resource_amount(name, amount)} {name}" for name, amount in report.given_back.items()
+        freed_amount_texts = (
+            f"{format_resource_amount(resource_name, amount)} {resource_name}"
+            for resource_name, amount in report.given_back.items()
         )
-        yield "frees", ", ".join(freed)
-        delaying_pdbs = {budget for node in report.nodes for budget in node.waited_for}
+        yield "frees", ", ".join(freed_amount_texts)
+        delaying_pdbs = {pdb_name for node in report.nodes for pdb_name in node.waited_for}
         if delaying_pdbs:
             yield "PDBs", f"Some evictions wait for {join_names(sorted(delaying_pdbs), 4)}"
     tolerated_failures = [
-        plural(count, kind.removesuffix("s")) for kind, count in report.survives.items() if count
+        plural(failure_count, domain_kind.removesuffix("s"))
+        for domain_kind, failure_count in report.survives.items()
+        if failure_count
     ]
     if tolerated_failures and report.possible:
         yield (

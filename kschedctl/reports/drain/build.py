@@ -44,7 +44,7 @@ def drain_report(
     node_capacities = node_capacities_before_after(
         drain_result.utilization_before, drain_result.utilization_after, drain_result.session.cluster
     )
-    blocked_pods = {drained.pod.full_name: drained for drained in drain_result.pdb_blocked_pods}
+    blocked_pods = {drained_pod.pod.full_name: drained_pod for drained_pod in drain_result.pdb_blocked_pods}
     return Drain(
         scheduler=header.scheduler,
         cluster=header.cluster,
@@ -53,12 +53,12 @@ def drain_report(
         possible=drain_result.succeeds,
         effects=drain_result.effects.value,
         waves=drain_result.waves,
-        pods=[_drained_pod_report(drained) for drained in drain_result.pods],
+        pods=[_drained_pod_report(drained_pod) for drained_pod in drain_result.pods],
         workloads=with_blockers(
             workload_placements(_tasks(drain_result), {}, _other_reasons(drain_result)), header.cluster
         ),
         deadlocks=[
-            _blocking_pdb_report(blocking_pdb, [blocked_pods[name] for name in blocking_pdb.pods])
+            _blocking_pdb_report(blocking_pdb, [blocked_pods[pod_name] for pod_name in blocking_pdb.pods])
             for blocking_pdb in drain_result.blocking_pdbs
         ],
         groups=pod_group_reports(
@@ -67,12 +67,12 @@ def drain_report(
         pending=pending_groups(drain_result.unscheduled),
         waits_for_removal=[
             WaitsForRemoval(
-                pod=entry.pod,
-                node=entry.node,
-                topology_keys=list(entry.topology_keys),
-                avoided_by_honor=entry.fits_when_honoring_taints,
+                pod=waiting_pod.pod,
+                node=waiting_pod.node,
+                topology_keys=list(waiting_pod.topology_keys),
+                avoided_by_honor=waiting_pod.fits_when_honoring_taints,
             )
-            for entry in after_removal
+            for waiting_pod in after_removal
         ],
         not_created=not_created_groups(drain_result.unscheduled),
         refused=kubelet_rejected_groups(drain_result.tasks),
@@ -92,63 +92,90 @@ def drain_report(
     )
 
 
-def _tasks(plan: DrainSimulation) -> list[TrackedPod]:
+def _tasks(drain_result: DrainSimulation) -> list[TrackedPod]:
     """Return the pods that count for the verdict."""
-    unscheduled = set(plan.unscheduled)
-    return [task for task in plan.tasks if task.placed or task in unscheduled]
+    unscheduled_pods = set(drain_result.unscheduled)
+    return [
+        tracked_pod
+        for tracked_pod in drain_result.tasks
+        if tracked_pod.placed or tracked_pod in unscheduled_pods
+    ]
 
 
-def _other_reasons(plan: DrainSimulation) -> dict[WorkloadKey, BlockReason]:
+def _other_reasons(drain_result: DrainSimulation) -> dict[WorkloadKey, BlockReason]:
     """Return what blocks workloads even if every new pod is bound. Later entries take precedence."""
-    reasons = stuck_reasons(plan.stuck_rollouts)
-    for task in plan.returning_pods:
-        node, text = (
-            WorkloadKey("Node", "", task.node or ""),
-            f"{task.name} returns to the drained node {task.node}",
+    reason_by_workload = stuck_reasons(drain_result.stuck_rollouts)
+    for tracked_pod in drain_result.returning_pods:
+        node_key, block_message = (
+            WorkloadKey("Node", "", tracked_pod.node or ""),
+            f"{tracked_pod.name} returns to the drained node {tracked_pod.node}",
         )
-        reasons[task.workload] = BlockReason(Stage.SCHEDULE, BlockCode.RETURNS_TO_NODE, node, text)
-    for drained in plan.unmanaged_pods:
-        pod = WorkloadKey("Pod", drained.pod.namespace, drained.pod.name)
-        text = f"{drained.pod.full_name} has no controller; --force would delete it permanently"
-        reasons[drained.workload] = BlockReason(Stage.EVICT, BlockCode.NO_CONTROLLER, pod, text)
-    for drained in plan.pdb_blocked_pods:
-        for budget in drained.blocking_pdbs[:1]:
-            pdb = WorkloadKey("PodDisruptionBudget", budget.source.namespace, budget.source.name)
-            text = SEVERAL_BUDGETS if drained.blocking_pdbs[1:] else f"PDB {budget.name} allows no disruption"
-            reasons[drained.workload] = BlockReason(Stage.EVICT, BlockCode.DISRUPTION_BUDGET, pdb, text)
-    return reasons
+        reason_by_workload[tracked_pod.workload] = BlockReason(
+            Stage.SCHEDULE, BlockCode.RETURNS_TO_NODE, node_key, block_message
+        )
+    for drained_pod in drain_result.unmanaged_pods:
+        pod_key = WorkloadKey("Pod", drained_pod.pod.namespace, drained_pod.pod.name)
+        block_message = f"{drained_pod.pod.full_name} has no controller; --force would delete it permanently"
+        reason_by_workload[drained_pod.workload] = BlockReason(
+            Stage.EVICT, BlockCode.NO_CONTROLLER, pod_key, block_message
+        )
+    for drained_pod in drain_result.pdb_blocked_pods:
+        for blocking_pdb_state in drained_pod.blocking_pdbs[:1]:
+            pdb_key = WorkloadKey(
+                "PodDisruptionBudget", blocking_pdb_state.source.namespace, blocking_pdb_state.source.name
+            )
+            block_message = (
+                SEVERAL_BUDGETS
+                if drained_pod.blocking_pdbs[1:]
+                else f"PDB {blocking_pdb_state.name} allows no disruption"
+            )
+            reason_by_workload[drained_pod.workload] = BlockReason(
+                Stage.EVICT, BlockCode.DISRUPTION_BUDGET, pdb_key, block_message
+            )
+    return reason_by_workload
 
 
-def _drained_pod_report(drained: PodOnDrainedNode) -> DrainedPod:
+def _drained_pod_report(drained_pod: PodOnDrainedNode) -> DrainedPod:
     return DrainedPod(
-        namespace=drained.pod.namespace,
-        name=drained.pod.name,
-        workload=str(drained.workload),
-        node=drained.node,
-        treatment=drained.action.value,
-        wave=drained.wave or None,
-        waited_for=[pdb_state.name for pdb_state in drained.blocking_pdbs],
-        placed_on=drained.task.node if drained.task else None,
-        not_created=drained.task is not None and drained.task.not_created,
-        refused=drained.task is not None and drained.task.kubelet_rejection is not None,
+        namespace=drained_pod.pod.namespace,
+        name=drained_pod.pod.name,
+        workload=str(drained_pod.workload),
+        node=drained_pod.node,
+        treatment=drained_pod.action.value,
+        wave=drained_pod.wave or None,
+        waited_for=[pdb_state.name for pdb_state in drained_pod.blocking_pdbs],
+        placed_on=drained_pod.task.node if drained_pod.task else None,
+        not_created=drained_pod.task is not None and drained_pod.task.not_created,
+        refused=drained_pod.task is not None and drained_pod.task.kubelet_rejection is not None,
     )
 
 
 def _blocking_pdb_report(blocking_pdb: BlockingPdb, blocked_pods: Sequence[PodOnDrainedNode]) -> HeldByBudget:
-    reason = f"allows no disruption: {blocking_pdb.status_text}"
+    block_text = f"allows no disruption: {blocking_pdb.status_text}"
     pdb_state, owner = (
-        next(b for b in blocked_pods[0].blocking_pdbs if b.name == blocking_pdb.pdb_name),
+        next(
+            covering_pdb
+            for covering_pdb in blocked_pods[0].blocking_pdbs
+            if covering_pdb.name == blocking_pdb.pdb_name
+        ),
         blocked_pods[0].pod.metadata.controller,
     )
     if pdb_state.needs_scale and not pdb_state.expected_pods:
-        source = f"their owner, {owner.kind} {owner.name}, reports none" if owner else "they have no owner"
-        reason += f". That rule needs the pods' replica count (scale subresource), but {source}"
-    if unready := [drained.pod.name for drained in blocked_pods if not is_ready(drained.pod)]:
-        reason += f". {format_names(unready)} {'are' if unready[1:] else 'is'} not ready, but still protected"
+        owner_clause = (
+            f"their owner, {owner.kind} {owner.name}, reports none" if owner else "they have no owner"
+        )
+        block_text += f". That rule needs the pods' replica count (scale subresource), but {owner_clause}"
+    if unready_pod_names := [
+        drained_pod.pod.name for drained_pod in blocked_pods if not is_ready(drained_pod.pod)
+    ]:
+        block_text += (
+            f". {format_names(unready_pod_names)} {'are' if unready_pod_names[1:] else 'is'} "
+            "not ready, but still protected"
+        )
     return HeldByBudget(
         budget=blocking_pdb.pdb_name,
         pods=list(blocking_pdb.pods),
-        why=SEVERAL_BUDGETS if blocking_pdb.overlaps_other_pdbs else reason,
+        why=SEVERAL_BUDGETS if blocking_pdb.overlaps_other_pdbs else block_text,
         waits_for=list(blocking_pdb.pending_pods),
         overlapping=blocking_pdb.overlaps_other_pdbs,
         next_step=_pdb_next_step(blocking_pdb, blocked_pods[0].blocking_pdbs),
@@ -158,23 +185,26 @@ def _blocking_pdb_report(blocking_pdb: BlockingPdb, blocked_pods: Sequence[PodOn
 def _pdb_next_step(blocking_pdb: BlockingPdb, covering_pdbs: Sequence[PdbState]) -> str:
     if blocking_pdb.overlaps_other_pdbs:
         return (
-            f"Change PDBs {format_names([b.name for b in covering_pdbs])} so that only one selects each pod"
+            f"Change PDBs {format_names([covering_pdb.name for covering_pdb in covering_pdbs])} "
+            "so that only one selects each pod"
         )
     pdb_state = next(pdb_state for pdb_state in covering_pdbs if pdb_state.name == blocking_pdb.pdb_name)
-    spec, pdb = pdb_state.source.spec, f"PDB {pdb_state.name}"
+    pdb_spec, pdb_title = pdb_state.source.spec, f"PDB {pdb_state.name}"
     if blocking_pdb.pending_pods:
         return "Before draining, fix what would keep pods pending; their PDBs then allow the other evictions"
-    if spec.min_available is None and spec.max_unavailable is None:
-        return f"Ask the owner of {pdb} to set minAvailable or maxUnavailable"
+    if pdb_spec.min_available is None and pdb_spec.max_unavailable is None:
+        return f"Ask the owner of {pdb_title} to set minAvailable or maxUnavailable"
     if not pdb_state.expected_pods:
-        return f"Ask the owner of {pdb} to check its events, and to set minAvailable to a number of pods"
+        return (
+            f"Ask the owner of {pdb_title} to check its events, and to set minAvailable to a number of pods"
+        )
     if pdb_state.healthy > pdb_state.desired_healthy:
-        return f"Check the status of {pdb} for recent evictions, then try again"
+        return f"Check the status of {pdb_title} for recent evictions, then try again"
     if pdb_state.healthy < pdb_state.expected_pods:
-        return f"Find out why some pods of {pdb} are missing or not ready, and repair them first"
+        return f"Find out why some pods of {pdb_title} are missing or not ready, and repair them first"
     if pdb_state.expected_pods == 1:
         return (
-            f"{pdb} protects a single pod. If it is a primary, switch over to a replica on another node first. "
+            f"{pdb_title} protects a single pod. If it is a primary, switch over to a replica on another node first. "
             "Otherwise, agree on downtime with its owner"
         )
-    return f"Ask the owner of {pdb} whether it can allow one disruption"
+    return f"Ask the owner of {pdb_title} whether it can allow one disruption"

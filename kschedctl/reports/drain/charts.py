@@ -30,26 +30,36 @@ def build_charts(report: Drain) -> list[Chart]:
             *upgrade_charts(report, report.upgrade),
             *timeline_charts(report.timeline or [], report.seconds),
         ]
-    incoming = _pods_by_node((pod.placed_on, pod.full_name) for pod in report.evicted)
-    problems = _problem_nodes(report)
-    outgoing = _pods_by_node((pod.node, pod.full_name) for pod in report.evicted)
-    targets = set(report.nodes)
-    unblocked_nodes = targets.difference(*problems.values())
-    groups = [
-        *problems.items(),
+    arriving_pods_by_node = _pods_by_node((pod.placed_on, pod.full_name) for pod in report.evicted)
+    nodes_by_problem = _problem_nodes(report)
+    evicted_pods_by_node = _pods_by_node((pod.node, pod.full_name) for pod in report.evicted)
+    drained_nodes = set(report.nodes)
+    unblocked_nodes = drained_nodes.difference(*nodes_by_problem.values())
+    node_groups = [
+        *nodes_by_problem.items(),
         (
             "drained" if report.possible else "no blocker on this node",
-            {name: f"evicts {_pod_names_text(outgoing, name)}" for name in unblocked_nodes},
+            {
+                node_name: f"evicts {_pod_names_text(evicted_pods_by_node, node_name)}"
+                for node_name in unblocked_nodes
+            },
         ),
         (
             "receives pods",
-            {name: f"receives {_pod_names_text(incoming, name)}" for name in incoming.keys() - targets},
+            {
+                node_name: f"receives {_pod_names_text(arriving_pods_by_node, node_name)}"
+                for node_name in arriving_pods_by_node.keys() - drained_nodes
+            },
         ),
     ]
-    eligible = eligible_for_any_pod(report.pending)
+    eligible_node_names = eligible_for_any_pod(report.pending)
     return [
         *capacity_charts(
-            "Nodes by drain result", groups, report.rooms, bad_labels=problems, eligible=eligible
+            "Nodes by drain result",
+            node_groups,
+            report.rooms,
+            bad_labels=nodes_by_problem,
+            eligible=eligible_node_names,
         ),
         *([_waves_chart(report)] if report.evicted else []),
         *timeline_charts(report.timeline or [], report.seconds),
@@ -60,28 +70,35 @@ def build_charts(report: Drain) -> list[Chart]:
 def _problem_nodes(report: Drain) -> dict[str, dict[str, str]]:
     """Group the nodes that cannot be drained safely by their first problem, and name the affected pods."""
     blocked_pods = {pod for blocking_pdb in report.deadlocks for pod in blocking_pdb.pods}
-    targets = set(report.nodes)
-    pending = {pod for group in report.pending for pod in group.pods}
-    preemptors = {victim.by for victim in report.evictions if victim.pod in pending}
+    drained_nodes = set(report.nodes)
+    pending_pod_names = {pod for group in report.pending for pod in group.pods}
+    preemptors = {victim.by for victim in report.evictions if victim.pod in pending_pod_names}
     for victim in reversed(report.evictions):
         if victim.pod in preemptors:
             preemptors.add(victim.by)
-    movable = [*report.treated("evict"), *report.treated("delete")]
-    problems = {
-        "blocked by a PodDisruptionBudget": [pod for pod in movable if pod.full_name in blocked_pods],
+    evictable_pods = [*report.treated("evict"), *report.treated("delete")]
+    pods_by_problem = {
+        "blocked by a PodDisruptionBudget": [pod for pod in evictable_pods if pod.full_name in blocked_pods],
         "blocked by a pod that kubectl drain refuses to evict": report.treated("refuse"),
-        "pods are not evicted": [pod for pod in movable if pod.wave is None],
+        "pods are not evicted": [pod for pod in evictable_pods if pod.wave is None],
         "replacement pods are not scheduled": [pod for pod in report.treated("evict") if not pod.placed_on],
-        "replacement pods return to a cordoned node": [pod for pod in movable if pod.placed_on in targets],
-        "preempted pods are not rescheduled": [pod for pod in movable if pod.full_name in preemptors],
+        "replacement pods return to a cordoned node": [
+            pod for pod in evictable_pods if pod.placed_on in drained_nodes
+        ],
+        "preempted pods are not rescheduled": [pod for pod in evictable_pods if pod.full_name in preemptors],
     }
-    groups: dict[str, dict[str, str]] = {}
-    seen: set[str] = set()
-    for label, pods in () if report.possible else problems.items():
-        by_node = _pods_by_node((pod.node, pod.full_name) for pod in pods if pod.node not in seen)
-        groups[label] = {node: f"{label}: {_pod_names_text(by_node, node)}" for node in by_node}
-        seen.update(by_node)
-    return groups
+    nodes_by_problem: dict[str, dict[str, str]] = {}
+    grouped_nodes: set[str] = set()
+    for problem_label, pods in () if report.possible else pods_by_problem.items():
+        problem_pods_by_node = _pods_by_node(
+            (pod.node, pod.full_name) for pod in pods if pod.node not in grouped_nodes
+        )
+        nodes_by_problem[problem_label] = {
+            node: f"{problem_label}: {_pod_names_text(problem_pods_by_node, node)}"
+            for node in problem_pods_by_node
+        }
+        grouped_nodes.update(problem_pods_by_node)
+    return nodes_by_problem
 
 
 def _pods_by_node(pods: Iterable[tuple[str | None, str]]) -> dict[str, list[str]]:
@@ -98,24 +115,27 @@ def _pod_names_text(pods: Mapping[str, Sequence[str]], node: str) -> str:
 
 def _waves_chart(report: Drain) -> StackedBars:
     """Chart the evictions per wave and workload."""
-    sizes = Counter(pod.workload for pod in report.evicted)
+    evictions_by_workload = Counter(pod.workload for pod in report.evicted)
     named_workloads = (
-        {workload for workload, _ in sizes.most_common(_MAX_COLORS)}
-        if len(sizes) > _MAX_COLORS + 1
-        else set(sizes)
+        {workload for workload, _ in evictions_by_workload.most_common(_MAX_COLORS)}
+        if len(evictions_by_workload) > _MAX_COLORS + 1
+        else set(evictions_by_workload)
     )
-    others_label = plural(len(sizes) - len(named_workloads), "other workload")
-    counts = Counter(
+    others_label = plural(len(evictions_by_workload) - len(named_workloads), "other workload")
+    count_by_wave_workload = Counter(
         (pod.wave, pod.workload if pod.workload in named_workloads else others_label)
         for pod in report.evicted
     )
-    parts = [
-        *(workload for workload in sizes if workload in named_workloads),
-        *([others_label] if len(sizes) > len(named_workloads) else []),
+    workload_labels = [
+        *(workload for workload in evictions_by_workload if workload in named_workloads),
+        *([others_label] if len(evictions_by_workload) > len(named_workloads) else []),
     ]
     waves = sorted({pod.wave for pod in report.evicted if pod.wave is not None})
-    bars = [(f"wave {wave}", [counts[wave, part] for part in parts]) for wave in waves]
-    return StackedBars("Evicted pods by wave", parts, bars)
+    wave_bars = [
+        (f"wave {wave}", [count_by_wave_workload[wave, workload_label] for workload_label in workload_labels])
+        for wave in waves
+    ]
+    return StackedBars("Evicted pods by wave", workload_labels, wave_bars)
 
 
 def _eviction_tree(report: Drain) -> TreeChart:
@@ -124,21 +144,21 @@ def _eviction_tree(report: Drain) -> TreeChart:
     for victim in report.evictions:
         victims_by_preemptor.setdefault(victim.by, []).append(victim)
     other_scheduler_pod_names = frozenset(other_scheduler_pods(report.pending))
-    pods: dict[str, list[DrainedPod]] = {}
+    evicted_pods_by_node: dict[str, list[DrainedPod]] = {}
     for pod in report.evicted[:_MAX_TREE_PODS]:
-        pods.setdefault(pod.node, []).append(pod)
-    branches = [
+        evicted_pods_by_node.setdefault(pod.node, []).append(pod)
+    tree_branches = [
         TreeBranch(
             node,
             f"{plural(len(node_pods), 'pod')} evicted",
             Tone.PLAIN,
             [_pod_branch(pod, victims_by_preemptor, other_scheduler_pod_names) for pod in node_pods],
         )
-        for node, node_pods in pods.items()
+        for node, node_pods in evicted_pods_by_node.items()
     ]
     if (omitted_count := len(report.evicted) - _MAX_TREE_PODS) > 0:
-        branches.append(TreeBranch(plural(omitted_count, "more pod")))
-    return TreeChart("Evicted pods and their replacements", branches)
+        tree_branches.append(TreeBranch(plural(omitted_count, "more pod")))
+    return TreeChart("Evicted pods and their replacements", tree_branches)
 
 
 def _pod_branch(
@@ -157,18 +177,18 @@ def _pod_branch(
 
 
 def _victim_branches(
-    pod: str, victims_by_preemptor: Mapping[str, Sequence[EvictedVictim]], seen: set[str]
+    pod: str, victims_by_preemptor: Mapping[str, Sequence[EvictedVictim]], visited_pods: set[str]
 ) -> list[TreeBranch]:
-    """List a pod's victims recursively. `seen` breaks cycles."""
-    branches = []
+    """List a pod's victims recursively. `visited_pods` breaks cycles."""
+    tree_branches = []
     for victim in victims_by_preemptor.get(pod, ()):
-        children = (
+        child_branches = (
             []
-            if victim.pod in seen
-            else _victim_branches(victim.pod, victims_by_preemptor, {*seen, victim.pod})
+            if victim.pod in visited_pods
+            else _victim_branches(victim.pod, victims_by_preemptor, {*visited_pods, victim.pod})
         )
         description = f"evicted from {victim.node}, {replacement_outcome_text(victim)}"
-        branches.append(
-            TreeBranch(victim.pod, description, Tone.YES if victim.placed_on else Tone.NO, children)
+        tree_branches.append(
+            TreeBranch(victim.pod, description, Tone.YES if victim.placed_on else Tone.NO, child_branches)
         )
-    return branches
+    return tree_branches

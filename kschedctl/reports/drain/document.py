@@ -57,7 +57,7 @@ def names(reports: Iterable[Drain]) -> Iterator[str]:
 
 def document(report: Drain, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    layout = ReportDocument(
+    report_document = ReportDocument(
         Headline(Tone.YES if report.possible else Tone.NO, sentences.verdict(report)),
         header_line=header_line(report, context.now),
         nodes=report.rooms,
@@ -66,19 +66,19 @@ def document(report: Drain, context: DocumentContext) -> ReportDocument:
         key_figures=drain_key_figures(report),
         blocks=list(_blocks(report)),
     )
-    return with_findings(with_autoscaler(layout, report.cluster), report.cluster.caveats)
+    return with_findings(with_autoscaler(report_document, report.cluster), report.cluster.caveats)
 
 
 def _blocks(report: Drain) -> Iterator[Block]:
-    upgrade = list(upgrade_facts(report.upgrade))
+    upgrade_rows = list(upgrade_facts(report.upgrade))
     yield MediaSpecificBlock(
-        BRIEF_MEDIA, lambda: FactList.from_pairs([*upgrade, *sentences.blocker_rows(report, brief=True)])
+        BRIEF_MEDIA, lambda: FactList.from_pairs([*upgrade_rows, *sentences.blocker_rows(report, brief=True)])
     )
     yield MediaSpecificBlock(
-        FULL_MEDIA, lambda: FactList.from_pairs([*upgrade, *sentences.blocker_rows(report)])
+        FULL_MEDIA, lambda: FactList.from_pairs([*upgrade_rows, *sentences.blocker_rows(report)])
     )
     yield from group_blocks(report.groups)
-    yield from pending_reasons(report.pending, {entry.pod for entry in report.waits_for_removal})
+    yield from pending_reasons(report.pending, {waiting_pod.pod for waiting_pod in report.waits_for_removal})
     yield FactList.from_pairs([*upgrade_outlook(report.upgrade), *drain_fixes(report)])
     yield FactList.from_pairs(sentences.notes(report))
     if report.scale_down:
@@ -103,33 +103,33 @@ def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
     yield from admission_fixes(report.not_created)
     yield from rejection_fixes(report.refused)
     yield from group_fixes(report.groups)
-    yield from (("next step", text) for text in sentences.next_steps(report))
+    yield from (("next step", step_text) for step_text in sentences.next_steps(report))
     # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
-    waiting_pods = {entry.pod for entry in report.waits_for_removal if not report.deadlocks}
+    waiting_pods = {waiting_pod.pod for waiting_pod in report.waits_for_removal if not report.deadlocks}
     yield from pending_fixes(
         [
-            _with_before_drain_hint(group)
-            for group in report.pending
-            if not waiting_pods.issuperset(group.pods)
+            _with_before_drain_hint(pending_group)
+            for pending_group in report.pending
+            if not waiting_pods.issuperset(pending_group.pods)
         ]
     )
 
 
-def _with_before_drain_hint(group: PendingGroup) -> PendingGroup:
+def _with_before_drain_hint(pending_group: PendingGroup) -> PendingGroup:
     """Say that a spread constraint has to change first, as pods that are already pending keep the old one."""
     fixes = [
         replace(fix, text=f"{fix.text} before draining")
         if any(change.kind in ("spread-relax", "spread-drop") for change in fix.changes)
         else fix
-        for fix in group.suggestions
+        for fix in pending_group.suggestions
     ]
-    return replace(group, suggestions=fixes)
+    return replace(pending_group, suggestions=fixes)
 
 
 def _waves_table(report: Drain) -> Table:
     """Tabulate evictions by wave and workload."""
-    moves = sentences.eviction_groups(report)
-    has_pdb_delays = any(move.delaying_pdbs for move in moves)
+    eviction_groups = sentences.eviction_groups(report)
+    has_pdb_delays = any(eviction_group.delaying_pdbs for eviction_group in eviction_groups)
     columns = [
         Column("wave", CellKind.NUMBER, merge_repeats=True),
         Column("workload", CellKind.NAME_CUT),
@@ -141,15 +141,15 @@ def _waves_table(report: Drain) -> Table:
     rows = [
         Row(
             [
-                move.wave,
-                move.workload,
-                move.pods,
-                NodeNames(move.origins),
-                NodeNames(move.destinations),
-                *([", ".join(move.delaying_pdbs)] if has_pdb_delays else []),
+                eviction_group.wave,
+                eviction_group.workload,
+                eviction_group.pods,
+                NodeNames(eviction_group.origins),
+                NodeNames(eviction_group.destinations),
+                *([", ".join(eviction_group.delaying_pdbs)] if has_pdb_delays else []),
             ]
         )
-        for move in moves
+        for eviction_group in eviction_groups
     ]
     return Table(columns, rows, limits=_ROW_LIMITS)
 

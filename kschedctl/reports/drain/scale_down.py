@@ -63,12 +63,12 @@ class ScaleDownReport(ReportObject, frozen=True):
     assumptions: Annotated[list[str], doc("What could not be checked.")]
 
 
-def scale_down_report(result: NodeScaleDown) -> ScaleDownReport:
+def scale_down_report(scale_down: NodeScaleDown) -> ScaleDownReport:
     """Return the report for one node."""
     return ScaleDownReport(
-        node=result.node,
-        autoscaler=result.autoscaler.value,
-        pool=result.pool,
+        node=scale_down.node,
+        autoscaler=scale_down.autoscaler.value,
+        pool=scale_down.pool,
         blockers=[
             ScaleDownReason(
                 code=blocker.code.value,
@@ -80,9 +80,9 @@ def scale_down_report(result: NodeScaleDown) -> ScaleDownReport:
                 condition=blocker.condition,
                 pods=list(blocker.pods),
             )
-            for blocker in result.blockers
+            for blocker in scale_down.blockers
         ],
-        assumptions=list(result.assumptions),
+        assumptions=list(scale_down.assumptions),
     )
 
 
@@ -92,24 +92,26 @@ def scale_down_facts(reports: Sequence[ScaleDownReport], drained_count: int) -> 
 
 
 def _scale_down_rows(reports: Sequence[ScaleDownReport], drained_count: int) -> Iterator[tuple[str, str]]:
-    nodes: dict[tuple[str, ...], list[str]] = {}
+    nodes_by_blockers: dict[tuple[str, ...], list[str]] = {}
     for report in reports:
-        nodes.setdefault((report.autoscaler, *map(_blocker_line, report.blockers)), []).append(report.node)
-    for (autoscaler, *lines), names in nodes.items():
-        nodes_text = format_names(names, _MAX_NAMES)
-        if lines:
+        nodes_by_blockers.setdefault((report.autoscaler, *map(_blocker_line, report.blockers)), []).append(
+            report.node
+        )
+    for (autoscaler, *blocker_lines), node_names in nodes_by_blockers.items():
+        nodes_text = format_names(node_names, _MAX_NAMES)
+        if blocker_lines:
             yield "Scale-down", f"{autoscaler} keeps {nodes_text}:"
-            yield from (("", line) for line in lines)
+            yield from (("", blocker_line) for blocker_line in blocker_lines)
         else:
-            separately_note = ", each considered alone" if len(names) > 1 else ""
+            separately_note = ", each considered alone" if len(node_names) > 1 else ""
             yield (
                 "Scale-down",
                 f"Found nothing that keeps {autoscaler} from removing {nodes_text}{separately_note}",
             )
-    codes = {blocker.code for report in reports for blocker in report.blockers}
-    yield from (("hint", hint) for code, hint in _HINTS.items() if code in codes)
-    for text in dict.fromkeys(text for report in reports for text in report.assumptions):
-        yield "note", text[0].upper() + text[1:]
+    blocker_codes = {blocker.code for report in reports for blocker in report.blockers}
+    yield from (("hint", hint) for code, hint in _HINTS.items() if code in blocker_codes)
+    for assumption in dict.fromkeys(assumption for report in reports for assumption in report.assumptions):
+        yield "note", assumption[0].upper() + assumption[1:]
     if drained_count > len(reports):
         yield "note", f"Scale-down was checked for {len(reports)} of {plural(drained_count, 'node')}"
 

@@ -16,17 +16,19 @@ if TYPE_CHECKING:
 
 def rollout_notes(predecessors: Predecessors) -> Iterator[str]:
     """Yield the cause, and what the workload's update strategy does about it."""
-    noun, verb = ("predecessor", "is") if len(predecessors.pods) == 1 else ("predecessors", "are")
-    yield (
-        f"This {'new' if predecessors.max_surge == 0 else 'surge'} pod is blocked by its own {noun}: "
-        f"it fits on {predecessors.node} once {join_names(predecessors.pods, 2)} {verb} gone."
+    predecessor_noun, be_verb = (
+        ("predecessor", "is") if len(predecessors.pods) == 1 else ("predecessors", "are")
     )
-    workload = f"{predecessors.kind} {predecessors.name}"
+    yield (
+        f"This {'new' if predecessors.max_surge == 0 else 'surge'} pod is blocked by its own {predecessor_noun}: "
+        f"it fits on {predecessors.node} once {join_names(predecessors.pods, 2)} {be_verb} gone."
+    )
+    workload_title = f"{predecessors.kind} {predecessors.name}"
     if predecessors.terminating:
-        yield f"The {noun} {verb} already terminating, so waiting is enough."
+        yield f"The {predecessor_noun} {be_verb} already terminating, so waiting is enough."
     elif predecessors.max_unavailable:
         yield (
-            f"{workload} may remove {predecessors.max_unavailable} of "
+            f"{workload_title} may remove {predecessors.max_unavailable} of "
             f"{predecessors.replicas} replicas first, so this may be "
             "temporary. Check the whole rollout with kschedctl simulate."
         )
@@ -40,24 +42,24 @@ def rollout_notes(predecessors: Predecessors) -> Iterator[str]:
         )
         yield (
             "To remove old pods first, set maxSurge: 0 and maxUnavailable: "
-            f"{len(predecessors.pods)} on {workload}{downtime_note}."
+            f"{len(predecessors.pods)} on {workload_title}{downtime_note}."
         )
 
 
 def predecessors_report(old_pods: OldPods) -> Predecessors:
     """Describe the blocking pods and their workload's update limits."""
-    surge, unavailable = (
+    max_surge, max_unavailable = (
         _surge_limits(old_pods.workload) if isinstance(old_pods.workload, Deployment) else (None, None)
     )
     return Predecessors(
         kind=old_pods.key.kind,
         name=old_pods.key.name,
-        pods=sorted(record.name for record in old_pods.pods),
+        pods=sorted(pod_record.name for pod_record in old_pods.pods),
         node=old_pods.node,
-        terminating=all(record.pod.is_terminating for record in old_pods.pods),
+        terminating=all(pod_record.pod.is_terminating for pod_record in old_pods.pods),
         replicas=None if old_pods.workload is None else replica_count(old_pods.workload),
-        max_surge=surge,
-        max_unavailable=unavailable,
+        max_surge=max_surge,
+        max_unavailable=max_unavailable,
     )
 
 

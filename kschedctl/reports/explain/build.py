@@ -38,39 +38,50 @@ _MAX_NODES_WITH_CONSUMERS: Final = 8
 
 def compare_with_runner_up(decision: Decision) -> Comparison | None:
     """Compare the selected node with the best node that scores lower, if there is one."""
-    score_phase, selected, framework = decision.scores, decision.selected, decision.framework
+    score_phase, selected_row, framework = decision.scores, decision.selected, decision.framework
     if (
         score_phase is None
         or framework is None
-        or selected is None
+        or selected_row is None
         or len(score_phase.feasible) < 2
         or decision.unknown_nodes  # plugins never saw the nodes that an extender introduced
     ):
         return None
-    names = decision.cluster.nodes.names
-    rows, totals = score_phase.feasible.tolist(), score_phase.totals.tolist()
-    best = rows.index(selected)
+    node_names = decision.cluster.nodes.names
+    feasible_rows, total_scores = score_phase.feasible.tolist(), score_phase.totals.tolist()
+    selected_position = feasible_rows.index(selected_row)
     lower_positions = [
-        position for position in range(len(rows)) if position != best and totals[position] < totals[best]
+        position
+        for position in range(len(feasible_rows))
+        if position != selected_position and total_scores[position] < total_scores[selected_position]
     ]
     if not lower_positions:
         return None
-    next_best = min(
-        lower_positions, key=lambda position: (-totals[position], natural_key(names[rows[position]]))
+    runner_up_position = min(
+        lower_positions,
+        key=lambda position: (-total_scores[position], natural_key(node_names[feasible_rows[position]])),
     )
-    gaps = []
-    for column in score_phase.columns:
-        score_gap = int(column.weighted[best] - column.weighted[next_best])
+    score_gaps = []
+    for score_column in score_phase.columns:
+        score_gap = int(score_column.weighted[selected_position] - score_column.weighted[runner_up_position])
         if score_gap:
-            reason = ""  # extenders do not explain their scores
-            if framework.has_plugin(column.plugin):
-                plugin = framework.plugin(column.plugin)
-                reason = plugin.score_gap(
-                    decision.pod, decision.cluster, score_phase.feasible, selected, rows[next_best]
+            gap_reason = ""  # extenders do not explain their scores
+            if framework.has_plugin(score_column.plugin):
+                plugin = framework.plugin(score_column.plugin)
+                gap_reason = plugin.score_gap(
+                    decision.pod,
+                    decision.cluster,
+                    score_phase.feasible,
+                    selected_row,
+                    feasible_rows[runner_up_position],
                 )
-            gaps.append(ScoreGap(plugin=column.plugin, points=score_gap, why=reason))
-    gaps.sort(key=lambda gap: -gap.points)
-    return Comparison(selected=names[selected], runner_up=names[rows[next_best]], gaps=gaps)
+            score_gaps.append(ScoreGap(plugin=score_column.plugin, points=score_gap, why=gap_reason))
+    score_gaps.sort(key=lambda gap: -gap.points)
+    return Comparison(
+        selected=node_names[selected_row],
+        runner_up=node_names[feasible_rows[runner_up_position]],
+        gaps=score_gaps,
+    )
 
 
 class ReportHeader(Struct, frozen=True):
@@ -83,7 +94,7 @@ class ReportHeader(Struct, frozen=True):
 def build_explanation(decision: Decision, header: ReportHeader, pod: PodSummary) -> Explanation:
     """Build the report for a decision. Call this before the cluster changes."""
     nodes = node_reports(decision)
-    rejected = [node for node in nodes if not node.feasible]
+    rejected_nodes = [node for node in nodes if not node.feasible]
     is_unschedulable = decision.outcome is Outcome.UNSCHEDULABLE
     return Explanation(
         scheduler=header.scheduler,
@@ -97,19 +108,19 @@ def build_explanation(decision: Decision, header: ReportHeader, pod: PodSummary)
         selected_node=decision.selected_node,
         ties=_tie_report(decision, header.scheduler),
         comparison=compare_with_runner_up(decision),
-        feasible=len(nodes) - len(rejected),
+        feasible=len(nodes) - len(rejected_nodes),
         scored=decision.scores is not None,
         nodes=nodes,
-        reasons=with_field_paths(group_reasons(rejected), decision.pod.pod),
+        reasons=with_field_paths(group_reasons(rejected_nodes), decision.pod.pod),
         background=[background_report(background) for background in decision.plugin_tables()],
-        requests=request_breakdowns(decision.pod.pod, rejected),
-        closest=closest_node(rejected) if is_unschedulable else None,
-        holders=resource_consumers(decision, nearest_nodes(rejected, _MAX_NODES_WITH_CONSUMERS))
+        requests=request_breakdowns(decision.pod.pod, rejected_nodes),
+        closest=closest_node(rejected_nodes) if is_unschedulable else None,
+        holders=resource_consumers(decision, nearest_nodes(rejected_nodes, _MAX_NODES_WITH_CONSUMERS))
         if is_unschedulable
         else [],
-        device_holders=device_consumers(decision, rejected) if is_unschedulable else [],
+        device_holders=device_consumers(decision, rejected_nodes) if is_unschedulable else [],
         unrequested_devices=unrequested_devices(decision) if is_unschedulable else [],
-        room=resource_shortages(decision, rejected) if is_unschedulable else [],
+        room=resource_shortages(decision, rejected_nodes) if is_unschedulable else [],
         surprises=implicit_behavior_notes(decision),
         advice=decision.advice(),
         event=scheduler_event(decision),
@@ -122,20 +133,22 @@ def build_explanation(decision: Decision, header: ReportHeader, pod: PodSummary)
 
 
 def invalid_pod_explanation(
-    invalid: AdmissionRejection, header: ReportHeader, pod: PodSummary
+    admission_rejection: AdmissionRejection, header: ReportHeader, pod: PodSummary
 ) -> Explanation:
     """Build the report for a pod that the API server would reject."""
-    problems = [str(problem) for problem in invalid.errors]
+    validation_errors = [str(problem) for problem in admission_rejection.errors]
     report = _explanation_without_nodes(Outcome.INVALID, header, pod)
-    return replace(report, message=str(invalid), problems=problems, advice=invalid.hint)
+    return replace(
+        report, message=str(admission_rejection), problems=validation_errors, advice=admission_rejection.hint
+    )
 
 
-def bound_explanation(state: NotStarted, header: ReportHeader, pod: PodSummary) -> Explanation:
+def bound_explanation(not_started_state: NotStarted, header: ReportHeader, pod: PodSummary) -> Explanation:
     """Build the report for a pod that is bound but has not started."""
     return replace(
         _explanation_without_nodes(Outcome.SCHEDULED, header, pod),
-        selected_node=state.node,
-        not_started=state,
+        selected_node=not_started_state.node,
+        not_started=not_started_state,
     )
 
 
@@ -180,16 +193,16 @@ def _known_bug_report(fault: UpstreamBug | None) -> FaultReport | None:
 def _tie_report(decision: Decision, scheduler: SchedulerSummary) -> Ties | None:
     if len(decision.ties) < 2 or decision.framework is None:
         return None
-    names = [decision.node_names[row] for row in decision.ties]
+    tied_node_names = [decision.node_names[row] for row in decision.ties]
     version_facts = decision.framework.version.facts
-    columns = () if decision.scores is None else decision.scores.columns
+    score_columns = () if decision.scores is None else decision.scores.columns
     # With extender scores, every version breaks ties at random.
     is_random = version_facts.ties_are_random or any(
-        c.scored is not None and bool(c.scored.all()) for c in columns
+        score_column.scored is not None and bool(score_column.scored.all()) for score_column in score_columns
     )
     return Ties(
-        nodes=names,
+        nodes=tied_node_names,
         random=is_random or version_facts.node_order_is_random,
-        chance=1 / len(names) if is_random else None,
+        chance=1 / len(tied_node_names) if is_random else None,
         rule=str(scheduler.options.get("tieBreak", TieBreak.UPSTREAM)),
     )

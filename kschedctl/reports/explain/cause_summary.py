@@ -48,59 +48,77 @@ _CLAUSES: Final[Mapping[str, str]] = {
 
 def cause_text(reasons: Sequence[ReasonGroup], *, with_cordons: bool = True) -> str:
     """Say what stops the pod on the eligible nodes, or else on all. Empty if a reason has no known code."""
-    by_reason = hardest_reasons(reasons)
-    eligible = [
-        (reason, nodes) for reason, nodes in by_reason if reason.cause.code not in NODE_EXCLUDING_CAUSES
+    nodes_by_hardest_reason = hardest_reasons(reasons)
+    eligible_node_reasons = [
+        (reason, nodes)
+        for reason, nodes in nodes_by_hardest_reason
+        if reason.cause.code not in NODE_EXCLUDING_CAUSES
     ]
-    counts = [sum(len(nodes) for _, nodes in part) for part in (eligible, by_reason)]
-    groups: dict[tuple[str, str], list[str]] = {}
-    for hardest, nodes in eligible or by_reason:
-        if (template := _CLAUSES.get(hardest.cause.code)) is None:
+    node_counts = [
+        sum(len(nodes) for _, nodes in reason_node_pairs)
+        for reason_node_pairs in (eligible_node_reasons, nodes_by_hardest_reason)
+    ]
+    nodes_by_clause: dict[tuple[str, str], list[str]] = {}
+    for hardest_reason, nodes in eligible_node_reasons or nodes_by_hardest_reason:
+        if (clause_template := _CLAUSES.get(hardest_reason.cause.code)) is None:
             return ""
-        if hardest.too_large and hardest.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
-            template = _TOO_LARGE_CLAUSE
-        uses_key = any(field in template for field in ("{key}", "{domain}", "{together}"))
-        groups.setdefault((template, hardest.cause.key if uses_key else ""), []).extend(nodes)
-    clauses = []
-    if with_cordons and eligible and (cordoned := _nodes_rejected_only_by_cordon(reasons)):
-        clauses.append(f"only a cordon keeps it off {nodes_phrase(cordoned)}")
-    for (template, key), nodes in list(groups.items())[:_MAX_CLAUSES]:
-        all_nodes_text, any_node_text = _node_phrases(nodes, *counts)
-        if template == _CLAUSES[CauseCode.INSUFFICIENT_RESOURCE]:
-            key = " and ".join(sorted(r.cause.key for r in reasons if _is_short_on_all(r, nodes)))
-        clauses.append(
-            template.format(
-                key=key,
+        if hardest_reason.too_large and hardest_reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
+            clause_template = _TOO_LARGE_CLAUSE
+        uses_key = any(placeholder in clause_template for placeholder in ("{key}", "{domain}", "{together}"))
+        nodes_by_clause.setdefault(
+            (clause_template, hardest_reason.cause.key if uses_key else ""), []
+        ).extend(nodes)
+    cause_clauses = []
+    if with_cordons and eligible_node_reasons and (cordoned_nodes := _nodes_rejected_only_by_cordon(reasons)):
+        cause_clauses.append(f"only a cordon keeps it off {nodes_phrase(cordoned_nodes)}")
+    for (clause_template, cause_key), nodes in list(nodes_by_clause.items())[:_MAX_CLAUSES]:
+        all_nodes_text, any_node_text = _node_phrases(nodes, *node_counts)
+        if clause_template == _CLAUSES[CauseCode.INSUFFICIENT_RESOURCE]:
+            cause_key = " and ".join(
+                sorted(
+                    reason_group.cause.key
+                    for reason_group in reasons
+                    if _is_short_on_all(reason_group, nodes)
+                )
+            )
+        cause_clauses.append(
+            clause_template.format(
+                key=cause_key,
                 nodes=all_nodes_text,
                 any=any_node_text,
-                domain=_DOMAIN_NOUNS.get(key, f"{key} domains"),
-                together=_SAME_DOMAIN_PHRASES.get(key, f'whose node has the same "{key}" label'),
+                domain=_DOMAIN_NOUNS.get(cause_key, f"{cause_key} domains"),
+                together=_SAME_DOMAIN_PHRASES.get(cause_key, f'whose node has the same "{cause_key}" label'),
             )
         )
     return "; ".join(
-        [*clauses, "other nodes fail for other reasons"] if len(groups) > _MAX_CLAUSES else clauses
+        [*cause_clauses, "other nodes fail for other reasons"]
+        if len(nodes_by_clause) > _MAX_CLAUSES
+        else cause_clauses
     )
 
 
 def _nodes_rejected_only_by_cordon(reasons: Sequence[ReasonGroup]) -> list[str]:
-    cordoned = [
+    cordoned_nodes = [
         node for reason in reasons if reason.cause.code == CauseCode.CORDONED for node in reason.nodes
     ]
-    others = set[str]().union(
+    otherwise_rejected = set[str]().union(
         *(reason.nodes for reason in reasons if reason.cause.code != CauseCode.CORDONED)
     )
-    return [node for node in cordoned if node not in others]
+    return [node for node in cordoned_nodes if node not in otherwise_rejected]
 
 
-def _node_phrases(nodes: Sequence[str], eligible: int, total: int) -> tuple[str, str]:
+def _node_phrases(nodes: Sequence[str], eligible_node_count: int, total_node_count: int) -> tuple[str, str]:
     """Name the nodes for a positive and for a negative statement."""
-    if len(nodes) == total > 1:
+    if len(nodes) == total_node_count > 1:
         return "every node", "any node"
-    if len(nodes) != eligible or eligible == total:
+    if len(nodes) != eligible_node_count or eligible_node_count == total_node_count:
         return nodes_phrase(nodes), nodes_phrase(nodes).replace(" and ", " or ")
     if len(nodes) == 1:
         return (f"{nodes[0]}, the only otherwise eligible node",) * 2
-    return f"the {eligible} otherwise eligible nodes", f"any of the {eligible} otherwise eligible nodes"
+    return (
+        f"the {eligible_node_count} otherwise eligible nodes",
+        f"any of the {eligible_node_count} otherwise eligible nodes",
+    )
 
 
 def _is_short_on_all(reason: ReasonGroup, nodes: Sequence[str]) -> bool:
@@ -109,26 +127,26 @@ def _is_short_on_all(reason: ReasonGroup, nodes: Sequence[str]) -> bool:
 
 def hardest_reasons(reasons: Sequence[ReasonGroup]) -> list[tuple[ReasonGroup, list[str]]]:
     """Pair each reason with the nodes on which it is the hardest, if there are any. The easiest comes first."""
-    pairs, seen = [], set[str]()
+    reason_node_pairs, assigned_nodes = [], set[str]()
     for reason in sorted(reasons, key=reason_difficulty, reverse=True):
-        if nodes := list(filterfalse(seen.__contains__, reason.nodes)):
-            pairs.append((reason, nodes))
-            seen.update(nodes)
-    return sorted(pairs, key=lambda pair: reason_difficulty(pair[0]))
+        if nodes := list(filterfalse(assigned_nodes.__contains__, reason.nodes)):
+            reason_node_pairs.append((reason, nodes))
+            assigned_nodes.update(nodes)
+    return sorted(reason_node_pairs, key=lambda pair: reason_difficulty(pair[0]))
 
 
 def reasons_by_node(reasons: Sequence[ReasonGroup]) -> dict[str, list[ReasonGroup]]:
     """List each node's reasons, the hardest first."""
-    by_node: dict[str, list[ReasonGroup]] = {}
+    node_reasons: dict[str, list[ReasonGroup]] = {}
     for reason in sorted(reasons, key=reason_difficulty, reverse=True):
         for node in reason.nodes:
-            by_node.setdefault(node, []).append(reason)
-    return by_node
+            node_reasons.setdefault(node, []).append(reason)
+    return node_reasons
 
 
 def reason_difficulty(reason: ReasonGroup) -> int:
     """Rank how hard a reason is to resolve: a shortage, a request that is too large, a constraint, an exclusion."""
-    code = reason.cause.code
-    if code in NODE_EXCLUDING_CAUSES:
-        return 2 + len(NODE_EXCLUDING_CAUSES) - NODE_EXCLUDING_CAUSES.index(code)
-    return int(reason.too_large) if code in SHORTAGE_CODES else 2
+    cause_code = reason.cause.code
+    if cause_code in NODE_EXCLUDING_CAUSES:
+        return 2 + len(NODE_EXCLUDING_CAUSES) - NODE_EXCLUDING_CAUSES.index(cause_code)
+    return int(reason.too_large) if cause_code in SHORTAGE_CODES else 2

@@ -39,19 +39,23 @@ def build_charts(report: Explanation, registry: Registry, group: GroupReport | N
     """Build the charts. Pass `group` only if the pod's group is shown with this report."""
     charts: list[Chart] = [*_free_capacity_curves(report)]
     if report.nodes:
-        grid = capacity_grid(
+        node_grid = capacity_grid(
             "Nodes by filter result", list(_node_groups(report)), "main reason", report.rooms
         )
-        charts.append(replace(grid, colorings=[_color_by_verdict(report), _color_by_first_reason(report)]))
+        charts.append(
+            replace(node_grid, colorings=[_color_by_verdict(report), _color_by_first_reason(report)])
+        )
     if report.scored:
-        best = ranked_nodes(report)[:_MAX_SCORED_NODES]
-        plugins = list(best[0].scores)
-        bars = [(node.name, [node.scores[plugin].weighted for plugin in plugins]) for node in best]
+        top_scored_nodes = ranked_nodes(report)[:_MAX_SCORED_NODES]
+        plugins = list(top_scored_nodes[0].scores)
+        bars = [
+            (node.name, [node.scores[plugin].weighted for plugin in plugins]) for node in top_scored_nodes
+        ]
         charts.append(
             StackedBars("Score by plugin", [registry.score_title(plugin) for plugin in plugins], bars)
         )
     if (comparison := report.comparison) is not None and comparison.gaps:
-        gaps = [
+        score_gap_bars = [
             Bar(
                 registry.score_title(gap.plugin),
                 gap.points,
@@ -60,74 +64,88 @@ def build_charts(report: Explanation, registry: Registry, group: GroupReport | N
             )
             for gap in comparison.gaps
         ]
-        charts.append(BarChart(f"Score of {comparison.selected} minus score of {comparison.runner_up}", gaps))
+        charts.append(
+            BarChart(f"Score of {comparison.selected} minus score of {comparison.runner_up}", score_gap_bars)
+        )
     panels = [] if group is None else group_panels(group)
     return [*charts, *_spread_domain_charts(report), *panels]
 
 
 def _free_capacity_curves(report: Explanation) -> Iterator[CurveChart]:
     """Chart each scarce resource's free amount against the request, on the nodes that the pod could use."""
-    eligible = eligible_nodes(report.reasons) | {node.name for node in report.nodes if node.feasible}
-    node_capacities = [node_capacity for node_capacity in report.rooms if node_capacity.name in eligible]
+    eligible_node_names = eligible_nodes(report.reasons) | {
+        node.name for node in report.nodes if node.feasible
+    }
+    node_capacities = [
+        node_capacity for node_capacity in report.rooms if node_capacity.name in eligible_node_names
+    ]
     for shortage in report.room:
-        free = sorted(
+        free_amounts = sorted(
             (node_capacity.free(shortage.resource) for node_capacity in node_capacities), reverse=True
         )
-        if len(free) < _MIN_NODES or free[-1] >= shortage.needs:
+        if len(free_amounts) < _MIN_NODES or free_amounts[-1] >= shortage.needs:
             continue
-        points = [
+        curve_points = [
             (float(index), float(amount))
-            for index, amount in enumerate(free)
-            if not index or free[index - 1] != amount
+            for index, amount in enumerate(free_amounts)
+            if not index or free_amounts[index - 1] != amount
         ]
-        curves = [Curve("free", points), Curve("pod request", [(0.0, float(shortage.needs))])]
-        title = f"Free {shortage.resource} on the {len(free)} otherwise eligible nodes"
-        yield CurveChart(title, "nodes, most free first", len(free), curves, resource=shortage.resource)
+        curves = [Curve("free", curve_points), Curve("pod request", [(0.0, float(shortage.needs))])]
+        title = f"Free {shortage.resource} on the {len(free_amounts)} otherwise eligible nodes"
+        yield CurveChart(
+            title, "nodes, most free first", len(free_amounts), curves, resource=shortage.resource
+        )
 
 
 def _spread_domain_charts(report: Explanation) -> Iterator[BarChart]:
     """Chart the pods per domain of each topology spread constraint."""
-    for table in report.background:
-        if table.asked != "Filter" or not {"pods", "fits", "skew"} <= set(table.columns):
+    for background_table in report.background:
+        if background_table.asked != "Filter" or not {"pods", "fits", "skew"} <= set(
+            background_table.columns
+        ):
             continue
         bars = [
             Bar(
-                str(row[table.columns[0]]),
+                str(row[background_table.columns[0]]),
                 int(row["pods"] or 0),
                 f"{'fits' if row['fits'] else 'does not fit'}: skew would be {row['skew']}",
                 Tone.YES if row["fits"] else Tone.NO,
             )
-            for row in table.rows[:_MAX_DOMAINS]
+            for row in background_table.rows[:_MAX_DOMAINS]
         ]
-        omitted_count = len(table.rows) - len(bars)
+        omitted_count = len(background_table.rows) - len(bars)
         yield BarChart(
-            f"{table.title}; {plural(omitted_count, 'more domain')} not shown"
+            f"{background_table.title}; {plural(omitted_count, 'more domain')} not shown"
             if omitted_count
-            else table.title,
+            else background_table.title,
             bars,
         )
 
 
 def _color_by_verdict(report: Explanation) -> NodeColoring:
-    kinds = [("selected", True), ("feasible", True), ("rejected", False), ("not evaluated", False)]
+    color_categories = [("selected", True), ("feasible", True), ("rejected", False), ("not evaluated", False)]
 
-    def kind(node: NodeReport) -> int:
+    def category_index(node: NodeReport) -> int:
         if node.feasible:
             return 0 if node.name == report.selected_node else 1
         return 2 if node.examined else 3
 
-    return NodeColoring("verdict", kinds, {node.name: kind(node) for node in report.nodes})
+    return NodeColoring(
+        "verdict", color_categories, {node.name: category_index(node) for node in report.nodes}
+    )
 
 
 def _color_by_first_reason(report: Explanation) -> NodeColoring:
     """Color nodes by the reason that kube-scheduler reports."""
-    reasons = {node.name: ", ".join(node.status.reasons) for node in report.nodes if node.status is not None}
-    kinds = [reason for reason, _ in Counter(reasons.values()).most_common()]
-    index_by_reason = {reason: index for index, reason in enumerate(kinds)}
+    first_reason_by_node = {
+        node.name: ", ".join(node.status.reasons) for node in report.nodes if node.status is not None
+    }
+    color_categories = [reason for reason, _ in Counter(first_reason_by_node.values()).most_common()]
+    index_by_reason = {reason: index for index, reason in enumerate(color_categories)}
     return NodeColoring(
         "first reason",
-        [(reason or "no reason", False) for reason in kinds],
-        {name: index_by_reason[reason] for name, reason in reasons.items()},
+        [(reason or "no reason", False) for reason in color_categories],
+        {node_name: index_by_reason[reason] for node_name, reason in first_reason_by_node.items()},
     )
 
 
@@ -136,17 +154,17 @@ def _node_groups(report: Explanation) -> Iterator[NodeGroup]:
 
     Insufficient resources come last, since freeing them does not help on a node that fails another filter.
     """
-    remaining = {node.name: node for node in report.nodes}
-    feasible = [node for node in report.nodes if node.feasible]
-    chosen = [node for node in feasible if node.name == report.selected_node]
-    others = [node for node in feasible if node.name != report.selected_node]
-    for label, nodes in (("selected", chosen), ("feasible", others)):
+    ungrouped_nodes = {node.name: node for node in report.nodes}
+    feasible_nodes = [node for node in report.nodes if node.feasible]
+    selected_nodes = [node for node in feasible_nodes if node.name == report.selected_node]
+    other_feasible_nodes = [node for node in feasible_nodes if node.name != report.selected_node]
+    for label, nodes in (("selected", selected_nodes), ("feasible", other_feasible_nodes)):
         if nodes:
             yield NodeGroup(label, True, [(node.name, _score_text(node)) for node in nodes])
-    for node in feasible:
-        del remaining[node.name]
+    for node in feasible_nodes:
+        del ungrouped_nodes[node.name]
     for reason in sorted(report.reasons, key=lambda reason: reason.plugin == NodeResourcesFit.spec.name):
-        nodes = [remaining.pop(name) for name in reason.nodes if name in remaining]
+        nodes = [ungrouped_nodes.pop(node_name) for node_name in reason.nodes if node_name in ungrouped_nodes]
         if nodes:
             # The amounts in the full text may come from nodes that are now in another group.
             is_partial = reason.needs is not None and len(nodes) < len(reason.nodes)
@@ -155,8 +173,10 @@ def _node_groups(report: Explanation) -> Iterator[NodeGroup]:
                 False,
                 [(node.name, _failures_text(node)) for node in nodes],
             )
-    if remaining:
-        yield NodeGroup("not evaluated", False, [(name, "") for name in remaining], is_neutral=True)
+    if ungrouped_nodes:
+        yield NodeGroup(
+            "not evaluated", False, [(node_name, "") for node_name in ungrouped_nodes], is_neutral=True
+        )
 
 
 def _score_text(node: NodeReport) -> str:
@@ -165,7 +185,7 @@ def _score_text(node: NodeReport) -> str:
 
 def _failures_text(node: NodeReport) -> str:
     return "; ".join(
-        text
+        failure_text
         for failure in node.all_failures
-        for text in ([detail.text for detail in failure.details] or failure.reasons)
+        for failure_text in ([detail.text for detail in failure.details] or failure.reasons)
     )

@@ -15,18 +15,18 @@ def closest_node(nodes: Sequence[NodeReport]) -> Closest | None:
     """Describe the closest of the rejected nodes, or return None if there are fewer than two."""
     if len([node for node in nodes if node.all_failures]) < 2:
         return None
-    (best,) = nearest_nodes(nodes, 1)
-    return Closest(node=best.name, text=_missing_text(best.all_failures))
+    (nearest_node,) = nearest_nodes(nodes, 1)
+    return Closest(node=nearest_node.name, text=_missing_text(nearest_node.all_failures))
 
 
 def nearest_nodes(nodes: Sequence[NodeReport], max_nodes: int) -> list[NodeReport]:
     """Return up to `max_nodes` nodes, closest first. Ties keep their order."""
     rejected_nodes = [node for node in nodes if node.all_failures]
     # Nodes with identical rejections share one list of failures.
-    distances = {
+    distance_by_failures = {
         id(failures): _distance_from_fitting(failures) for failures, _ in group_by_failures(rejected_nodes)
     }
-    return sorted(rejected_nodes, key=lambda node: distances[id(node.all_failures)])[:max_nodes]
+    return sorted(rejected_nodes, key=lambda node: distance_by_failures[id(node.all_failures)])[:max_nodes]
 
 
 def _distance_from_fitting(failures: Sequence[Failure]) -> tuple[int, int, float]:
@@ -34,13 +34,23 @@ def _distance_from_fitting(failures: Sequence[Failure]) -> tuple[int, int, float
 
     A cordon and its taint count as one failure.
     """
-    details_by_failure = [[d for d in f.details if not is_cordon_taint(d, failures)] for f in failures]
+    details_by_failure = [
+        [
+            failure_detail
+            for failure_detail in filter_failure.details
+            if not is_cordon_taint(failure_detail, failures)
+        ]
+        for filter_failure in failures
+    ]
     shortages = [
-        detail for details in details_by_failure for detail in details if _is_resource_shortage(detail)
+        detail
+        for failure_details in details_by_failure
+        for detail in failure_details
+        if _is_resource_shortage(detail)
     ]
     constraint_failures = sum(
-        (len(details) if failure.details else 1) - sum(map(_is_resource_shortage, details))
-        for failure, details in zip(failures, details_by_failure, strict=True)
+        (len(failure_details) if failure.details else 1) - sum(map(_is_resource_shortage, failure_details))
+        for failure, failure_details in zip(failures, details_by_failure, strict=True)
     )
     return (
         constraint_failures,
@@ -54,41 +64,65 @@ def _is_resource_shortage(detail: FailureDetail) -> bool:
 
 
 def _relative_shortfall(detail: FailureDetail) -> float:
-    needs, free = detail.needs or 0, detail.free or 0
+    requested_amount, free_amount = detail.needs or 0, detail.free or 0
     # No eviction makes the node larger.
-    too_large_penalty = 1.0 if detail.total is not None and detail.total < needs else 0.0
-    return too_large_penalty + (needs - free) / max(needs, 1)
+    too_large_penalty = 1.0 if detail.total is not None and detail.total < requested_amount else 0.0
+    return too_large_penalty + (requested_amount - free_amount) / max(requested_amount, 1)
 
 
 def _missing_text(failures: Sequence[Failure]) -> str:
-    details = [d for failure in failures for d in failure.details if not is_cordon_taint(d, failures)]
-    if details and all(map(_is_resource_shortage, details)):
-        return " and ".join(map(_shortage_text, details))
-    texts = [detail.text for detail in details] or [r for f in failures for r in f.reasons]
-    return f"fails {plural(len(texts), 'check')}: {'; '.join(texts)}"
+    failure_details = [
+        failure_detail
+        for failure in failures
+        for failure_detail in failure.details
+        if not is_cordon_taint(failure_detail, failures)
+    ]
+    if failure_details and all(map(_is_resource_shortage, failure_details)):
+        return " and ".join(map(_shortage_text, failure_details))
+    failure_texts = [detail.text for detail in failure_details] or [
+        reason_text for filter_failure in failures for reason_text in filter_failure.reasons
+    ]
+    return f"fails {plural(len(failure_texts), 'check')}: {'; '.join(failure_texts)}"
 
 
 def _shortage_text(detail: FailureDetail) -> str:
-    resource, needs, free, total = detail.subject, detail.needs or 0, detail.free or 0, detail.total
-    limit, state = (total, "allocatable") if total is not None and total < needs else (free, "free")
-    if limit > 0 and (exact := format_subtraction(resource, needs, limit)) != format_distinct_amounts(
-        resource, (needs, limit)
-    ):
-        return f"needs {amount_phrase(resource, needs - limit, more=True)} (requests {exact[0]}, {exact[1]} {state})"
-    if total is None:
-        missing, free_text = format_distinct_amounts(resource, (needs - free, free))
-        return f"needs {missing} more {resource} ({free_text} free)"
-    if detail.cause.code == CauseCode.TOO_MANY_PODS:
-        return f"is at its limit of {plural(total, 'pod')}"
-    if total < needs:
-        allocatable_text, missing = format_distinct_amounts(resource, (total, needs - total))
-        return f"needs {missing} more {resource} (only {allocatable_text} allocatable)"
-    if free < 0:
-        missing, requested_text, allocatable_text = format_distinct_amounts(
-            resource, (needs - free, total - free, total)
+    resource, requested_amount, free_amount, allocatable_amount = (
+        detail.subject,
+        detail.needs or 0,
+        detail.free or 0,
+        detail.total,
+    )
+    available_amount, availability_word = (
+        (allocatable_amount, "allocatable")
+        if allocatable_amount is not None and allocatable_amount < requested_amount
+        else (free_amount, "free")
+    )
+    if available_amount > 0 and (
+        exact_amount_texts := format_subtraction(resource, requested_amount, available_amount)
+    ) != format_distinct_amounts(resource, (requested_amount, available_amount)):
+        return (
+            f"needs {amount_phrase(resource, requested_amount - available_amount, more=True)} (requests "
+            f"{exact_amount_texts[0]}, {exact_amount_texts[1]} {availability_word})"
         )
-        return f"needs {missing} more {resource} (its pods request {requested_text} of {allocatable_text})"
-    free_text, allocatable_text = format_distinct_amounts(resource, (free, total))
+    if allocatable_amount is None:
+        shortfall_text, free_text = format_distinct_amounts(
+            resource, (requested_amount - free_amount, free_amount)
+        )
+        return f"needs {shortfall_text} more {resource} ({free_text} free)"
+    if detail.cause.code == CauseCode.TOO_MANY_PODS:
+        return f"is at its limit of {plural(allocatable_amount, 'pod')}"
+    if allocatable_amount < requested_amount:
+        allocatable_text, shortfall_text = format_distinct_amounts(
+            resource, (allocatable_amount, requested_amount - allocatable_amount)
+        )
+        return f"needs {shortfall_text} more {resource} (only {allocatable_text} allocatable)"
+    if free_amount < 0:
+        shortfall_text, requested_text, allocatable_text = format_distinct_amounts(
+            resource, (requested_amount - free_amount, allocatable_amount - free_amount, allocatable_amount)
+        )
+        return f"needs {shortfall_text} more {resource} (its pods request {requested_text} of {allocatable_text})"
+    free_text, allocatable_text = format_distinct_amounts(resource, (free_amount, allocatable_amount))
     return (
-        f"needs {amount_phrase(resource, needs - free, more=True)} ({free_text} of {allocatable_text} free)"
+        f"needs {amount_phrase(resource, requested_amount - free_amount, more=True)} "
+        f"({free_text} of {allocatable_text} free)"
     )

@@ -62,34 +62,39 @@ _DOMAIN_ROW_LIMITS: Final = MappingProxyType({OutputMedium.WIDE: 40})
 
 def documents(reports: Iterable[Explanation], context: DocumentContext) -> Iterator[ReportDocument]:
     """Yield one document per report, a total if there are several, and then the pods that have not started."""
-    count = pods = scheduled = preempting = 0
-    groups: list[GroupReport] = []
+    report_count = pod_count = scheduled_pod_count = preempting_pod_count = 0
+    printed_groups: list[GroupReport] = []
     printed_caveats: set[str] = set()
-    not_started: list[Explanation] = []
-    files: dict[str, None] = {}
+    not_started_reports: list[Explanation] = []
+    manifest_files: dict[str, None] = {}
     for report in reports:
         if report.not_started is not None:
-            not_started.append(report)
+            not_started_reports.append(report)
             continue
-        yield document(_without_repeated_group_caveat(report, printed_caveats), context, groups)
-        count += 1
-        pods += report.pod.count
-        scheduled += report.pod.count if report.scheduled and report.verdict != "no" else 0
-        preempting += report.pod.count if report.needs_preemption else 0
+        yield document(_without_repeated_group_caveat(report, printed_caveats), context, printed_groups)
+        report_count += 1
+        pod_count += report.pod.count
+        scheduled_pod_count += report.pod.count if report.scheduled and report.verdict != "no" else 0
+        preempting_pod_count += report.pod.count if report.needs_preemption else 0
         cluster, source = report.cluster, report.pod.source
         if source is not None and source.file and source.file != ", ".join(cluster.source):
-            files[source.file] = None
-    if count > 1:
-        command = follow_up_command(" -f ".join(["simulate", *map(quote, files)]), cluster)
-        note = f"Each pod{' or pod group' if groups else ''} was evaluated alone. To schedule them together:"
-        preemption_text = f" without preemption, and {preempting} with it" if preempting else ""
+            manifest_files[source.file] = None
+    if report_count > 1:
+        simulate_command = follow_up_command(" -f ".join(["simulate", *map(quote, manifest_files)]), cluster)
+        evaluated_alone_note = (
+            f"Each pod{' or pod group' if printed_groups else ''} was "
+            "evaluated alone. To schedule them together:"
+        )
+        preemption_text = (
+            f" without preemption, and {preempting_pod_count} with it" if preempting_pod_count else ""
+        )
         yield ReportDocument(
-            Headline(Tone.PLAIN, schedulable_count_text(scheduled, pods) + preemption_text),
-            lead_lines=[note, command],
+            Headline(Tone.PLAIN, schedulable_count_text(scheduled_pod_count, pod_count) + preemption_text),
+            lead_lines=[evaluated_alone_note, simulate_command],
             is_summary=True,
         )
-    if not_started:
-        yield not_started_document(not_started, context)
+    if not_started_reports:
+        yield not_started_document(not_started_reports, context)
 
 
 def _without_repeated_group_caveat(report: Explanation, printed_caveats: set[str]) -> Explanation:
@@ -97,8 +102,8 @@ def _without_repeated_group_caveat(report: Explanation, printed_caveats: set[str
     caveats = []
     for caveat in report.cluster.caveats:
         if caveat.code in _WITHOUT_GROUP and caveat.message in printed_caveats:
-            text = f"The pod group caveat above also applies to {report.pod.full_name}"
-            caveat = replace(caveat, message=text)
+            short_message = f"The pod group caveat above also applies to {report.pod.full_name}"
+            caveat = replace(caveat, message=short_message)
         elif caveat.code in _WITHOUT_GROUP:
             printed_caveats.add(caveat.message)
         caveats.append(caveat)
@@ -125,7 +130,7 @@ def document(
         else:
             printed_groups.append(group)
     registry, cause = context.registry or IN_TREE, sentences.cause_sentence(report)
-    layout = ReportDocument(
+    report_document = ReportDocument(
         Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
         lead_lines=[sentences.score_summary(report)]
         if report.scheduled
@@ -137,13 +142,17 @@ def document(
         key_figures=explain_key_figures(report),
         blocks=list(_blocks(report, group, registry)),
     )
-    return with_findings(with_autoscaler(layout, report.cluster, name_pods=False), report.cluster.caveats)
+    return with_findings(
+        with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats
+    )
 
 
 def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) -> Iterator[Block]:
-    if lines := report.problems or [report.message] * bool(report.message and report.outcome != "NoProfile"):
+    if problem_lines := report.problems or [report.message] * bool(
+        report.message and report.outcome != "NoProfile"
+    ):
         location_text = f"{report.pod.source}:" if report.problems and report.pod.source else ""
-        yield TextLines(lines, heading=location_text)
+        yield TextLines(problem_lines, heading=location_text)
     if group is not None:
         yield group_block(group)
     if report.stories:
@@ -154,9 +163,9 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
         yield _scores_table(report, registry)
     if report.reasons:
         title = "filtered out" if report.scheduled else "reason"
-        table = partial(ReasonsTable.single_group, title, total_nodes=report.cluster.nodes)
-        yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: table(eligible_first(report.reasons)))
-        yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: table(report.reasons))
+        build_reasons_table = partial(ReasonsTable.single_group, title, total_nodes=report.cluster.nodes)
+        yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: build_reasons_table(eligible_first(report.reasons)))
+        yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: build_reasons_table(report.reasons))
     yield MediaSpecificBlock(BRIEF_MEDIA, lambda: FactList.from_pairs(notes(report)))
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs(notes(report, show_all=True)))
     if report.searched == "fully":
@@ -182,8 +191,8 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
 
 def _scores_table(report: Explanation, registry: Registry) -> Table:
     """Tabulate the best nodes' weighted scores."""
-    ranked = sentences.ranked_nodes(report)
-    scores = ranked[0].scores
+    nodes_by_score = sentences.ranked_nodes(report)
+    scores = nodes_by_score[0].scores
     columns = [
         Column(
             registry.score_title(plugin),
@@ -195,7 +204,7 @@ def _scores_table(report: Explanation, registry: Registry) -> Table:
         for plugin, score in scores.items()
     ]
 
-    def row(node: NodeReport) -> Row:
+    def score_row(node: NodeReport) -> Row:
         weighted_scores = [node.scores[plugin].weighted for plugin in scores]
         return Row(
             [node.name, node.total or 0, *weighted_scores], is_highlighted=node.name == report.selected_node
@@ -203,7 +212,7 @@ def _scores_table(report: Explanation, registry: Registry) -> Table:
 
     return Table(
         [Column("node", CellKind.NAME_CUT), Column("total", CellKind.NUMBER), *columns],
-        LazyRows(ranked, row),
+        LazyRows(nodes_by_score, score_row),
         row_noun="node",
         limits=_SCORE_ROW_LIMITS,
         notes=["Weighted scores by plugin (x is the weight); the highest total wins."],
@@ -212,11 +221,13 @@ def _scores_table(report: Explanation, registry: Registry) -> Table:
 
 def _failures_table(report: Explanation) -> Table:
     """Tabulate every failure of every node, starting with the one that kube-scheduler reports."""
-    rejected = [node for node in report.nodes if not node.feasible]
+    rejected_nodes = [node for node in report.nodes if not node.feasible]
     rows = []
-    for node in sorted(rejected, key=lambda node: natural_key(node.name)):
+    for node in sorted(rejected_nodes, key=lambda node: natural_key(node.name)):
         for failure in node.all_failures:
-            rows += [Row([node.name, failure.plugin, text]) for text in _failure_texts(failure)]
+            rows += [
+                Row([node.name, failure.plugin, failure_text]) for failure_text in _failure_texts(failure)
+            ]
         if not node.all_failures:
             rows.append(Row([node.name, "", "not evaluated"]))
     columns = [
@@ -234,22 +245,29 @@ def _failure_texts(failure: Failure) -> list[str]:
 def _background_section(background: BackgroundReport) -> Section:
     blocks: list[Block] = []
     if background.rows:
-        first = background.rows[0]
+        first_row = background.rows[0]
         numeric_flags = [
-            isinstance(first[n], int | float) and not isinstance(first[n], bool) for n in background.columns
+            isinstance(first_row[column_name], int | float) and not isinstance(first_row[column_name], bool)
+            for column_name in background.columns
         ]
         columns = [
-            Column("score" if name == "points" else name, CellKind.NUMBER if is_numeric else CellKind.TEXT)
-            for name, is_numeric in zip(background.columns, numeric_flags, strict=True)
+            Column(
+                "score" if column_name == "points" else column_name,
+                CellKind.NUMBER if is_numeric else CellKind.TEXT,
+            )
+            for column_name, is_numeric in zip(background.columns, numeric_flags, strict=True)
         ]
-        rows = [Row([cell_text(row[name]) for name in background.columns]) for row in background.rows]
+        rows = [
+            Row([cell_text(row[column_name]) for column_name in background.columns])
+            for row in background.rows
+        ]
         blocks.append(Table(columns, rows, row_noun=background.columns[0], limits=_DOMAIN_ROW_LIMITS))
     if background.notes:
         blocks.append(TextLines(background.notes, dim=True))
     return Section(background.title, blocks)
 
 
-def _resource_consumers_table(holders: Sequence[Holder]) -> Table:
+def _resource_consumers_table(consumers: Sequence[Holder]) -> Table:
     """Tabulate the pods that use the scarce resources on the closest nodes."""
     columns = [
         Column("node", CellKind.NAME_CUT, merge_repeats=True),
@@ -261,34 +279,35 @@ def _resource_consumers_table(holders: Sequence[Holder]) -> Table:
         Column("notes"),
     ]
 
-    def row(holder: Holder) -> Row:
-        amount = format_resource_amount(holder.resource, holder.amount)
+    def consumer_row(consumer: Holder) -> Row:
+        amount_text = format_resource_amount(consumer.resource, consumer.amount)
         return Row(
             [
-                holder.node,
-                holder.resource,
-                holder.pod,
-                amount,
-                holder.priority,
-                holder.owner or "none",
-                consumer_remarks_text(holder),
+                consumer.node,
+                consumer.resource,
+                consumer.pod,
+                amount_text,
+                consumer.priority,
+                consumer.owner or "none",
+                consumer_remarks_text(consumer),
             ]
         )
 
-    return Table(columns, LazyRows(holders, row), row_noun="pod", limits=UNLIMITED)
+    return Table(columns, LazyRows(consumers, consumer_row), row_noun="pod", limits=UNLIMITED)
 
 
 def _candidates_table(candidates: Sequence[PreemptionCandidate], nominated: str | None) -> Table:
     """Tabulate the preemption candidates."""
     rows = []
     for candidate in candidates:
-        victims = ", ".join(
-            f"{v.namespace}/{v.name} (priority {v.priority}{', violates a PDB' if v.breaks_budget else ''})"
-            for v in candidate.victims
+        victims_text = ", ".join(
+            f"{victim.namespace}/{victim.name} (priority "
+            f"{victim.priority}{', violates a PDB' if victim.breaks_budget else ''})"
+            for victim in candidate.victims
         )
-        chosen = "chosen" if candidate.node == nominated else "tied"
-        verdict = f"loses on {candidate.lost_by}" if candidate.lost_by else chosen
-        rows.append(Row([candidate.node, victims, verdict]))
+        selection_label = "chosen" if candidate.node == nominated else "tied"
+        verdict = f"loses on {candidate.lost_by}" if candidate.lost_by else selection_label
+        rows.append(Row([candidate.node, victims_text, verdict]))
     columns = [
         Column("preempt on", CellKind.NAME_CUT),
         Column("victims"),

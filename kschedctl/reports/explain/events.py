@@ -13,22 +13,34 @@ _TRUNCATION_SUFFIX: Final = " ..."
 
 def scheduler_event(decision: Decision) -> Event | None:
     """Build the event. There is none for gated or terminating pods, or those of another scheduler."""
-    source = decision.pod.pod.spec.scheduler_name
+    scheduler_name = decision.pod.pod.spec.scheduler_name
     match decision.outcome:
         case Outcome.SCHEDULED:
-            text = f"Successfully assigned {decision.pod.full_name} to {decision.selected_node}"
-            return Event(type="Normal", reason="Scheduled", source=source, note=text, message=text)
+            event_message = f"Successfully assigned {decision.pod.full_name} to {decision.selected_node}"
+            return Event(
+                type="Normal",
+                reason="Scheduled",
+                source=scheduler_name,
+                note=event_message,
+                message=event_message,
+            )
         case Outcome.UNSCHEDULABLE | Outcome.ERROR:
-            text = decision.event or decision.message
-            note = truncate_note(text)
-            return Event(type="Warning", reason="FailedScheduling", source=source, note=note, message=text)
+            event_message = decision.event or decision.message
+            truncated_note = truncate_note(event_message)
+            return Event(
+                type="Warning",
+                reason="FailedScheduling",
+                source=scheduler_name,
+                note=truncated_note,
+                message=event_message,
+            )
         case _:
             return None
 
 
-def truncate_note(text: str) -> str:
+def truncate_note(event_message: str) -> str:
     """Truncate a message to the event limit of 1024 bytes, ending in ` ...`."""
-    encoded = text.encode()
-    if len(encoded) <= NOTE_LIMIT:
-        return text
-    return encoded[: NOTE_LIMIT - len(_TRUNCATION_SUFFIX)].decode(errors="ignore") + _TRUNCATION_SUFFIX
+    message_bytes = event_message.encode()
+    if len(message_bytes) <= NOTE_LIMIT:
+        return event_message
+    return message_bytes[: NOTE_LIMIT - len(_TRUNCATION_SUFFIX)].decode(errors="ignore") + _TRUNCATION_SUFFIX

@@ -44,8 +44,8 @@ def implicit_scoring_notes(decision: Decision) -> Iterator[str]:
 
 
 def _score_column(decision: Decision, plugin: str) -> ScoreColumn | None:
-    columns = () if decision.scores is None else decision.scores.columns
-    return next((column for column in columns if column.plugin == plugin), None)
+    score_columns = () if decision.scores is None else decision.scores.columns
+    return next((score_column for score_column in score_columns if score_column.plugin == plugin), None)
 
 
 def _plugin_args(decision: Decision, plugin: str) -> object:
@@ -55,14 +55,14 @@ def _plugin_args(decision: Decision, plugin: str) -> object:
 
 def _default_spread_notes(decision: Decision) -> Iterator[str]:
     """Note default topology spread constraints if they affect the scores."""
-    name = PodTopologySpread.spec.name
-    args, column = _plugin_args(decision, name), _score_column(decision, name)
+    plugin_name = PodTopologySpread.spec.name
+    plugin_args, score_column = _plugin_args(decision, plugin_name), _score_column(decision, plugin_name)
     if (
         decision.pod.pod.spec.topology_spread_constraints
-        or not isinstance(args, PodTopologySpreadArgs)
-        or args.defaulting_type != SYSTEM_DEFAULTING
-        or column is None
-        or not np.ptp(column.weighted)
+        or not isinstance(plugin_args, PodTopologySpreadArgs)
+        or plugin_args.defaulting_type != SYSTEM_DEFAULTING
+        or score_column is None
+        or not np.ptp(score_column.weighted)
     ):
         return
     yield (
@@ -73,21 +73,21 @@ def _default_spread_notes(decision: Decision) -> Iterator[str]:
 
 def _added_affinity_notes(decision: Decision) -> Iterator[str]:
     """Note the profile's addedAffinity."""
-    args = _plugin_args(decision, NodeAffinity.spec.name)
-    added = args.added_affinity if isinstance(args, NodeAffinityArgs) else None
-    if added is None:
+    plugin_args = _plugin_args(decision, NodeAffinity.spec.name)
+    added_affinity = plugin_args.added_affinity if isinstance(plugin_args, NodeAffinityArgs) else None
+    if added_affinity is None:
         return
     nodes = decision.cluster.nodes
-    if added.required is not None:
-        filtered_count = int((~nodes.match_terms(parse_node_selector(added.required))).sum())
+    if added_affinity.required is not None:
+        filtered_count = int((~nodes.match_terms(parse_node_selector(added_affinity.required))).sum())
         if filtered_count:
-            required_text = format_node_selector_terms(added.required.node_selector_terms)
+            required_text = format_node_selector_terms(added_affinity.required.node_selector_terms)
             yield (
                 f"The scheduler profile's addedAffinity requires {required_text}, "
                 f"which filters out {filtered_count} of "
                 f"{nodes.count} nodes"
             )
-    for preferred_term in added.preferred if decision.scores is not None else ():
+    for preferred_term in added_affinity.preferred if decision.scores is not None else ():
         yield (
             "The scheduler profile's addedAffinity prefers nodes with "
             f"{format_node_selector_terms((preferred_term.preference,))} "
@@ -97,66 +97,88 @@ def _added_affinity_notes(decision: Decision) -> Iterator[str]:
 
 def _assumed_request_notes(decision: Decision) -> Iterator[str]:
     """Note if the default requests assumed for scoring decided the winner."""
-    name = NodeResourcesFit.spec.name
-    phase, column, args = decision.scores, _score_column(decision, name), _plugin_args(decision, name)
+    plugin_name = NodeResourcesFit.spec.name
+    score_phase, score_column, plugin_args = (
+        decision.scores,
+        _score_column(decision, plugin_name),
+        _plugin_args(decision, plugin_name),
+    )
     if (
-        phase is None
-        or column is None
+        score_phase is None
+        or score_column is None
         or decision.unknown_nodes
-        or not isinstance(args, NodeResourcesFitArgs)
+        or not isinstance(plugin_args, NodeResourcesFitArgs)
     ):
         return
-    sign = _STRATEGY_SIGNS.get(args.scoring_strategy.type)
-    if sign is None or len(phase.feasible) < 2:
+    strategy_sign = _STRATEGY_SIGNS.get(plugin_args.scoring_strategy.type)
+    if strategy_sign is None or len(score_phase.feasible) < 2:
         return
-    chosen = int(np.flatnonzero(phase.feasible == decision.selected)[0])
-    runner_up = int(
-        next(position for position in np.argsort(-phase.totals, kind="stable") if position != chosen)
+    selected_position = int(np.flatnonzero(score_phase.feasible == decision.selected)[0])
+    runner_up_position = int(
+        next(
+            position
+            for position in np.argsort(-score_phase.totals, kind="stable")
+            if position != selected_position
+        )
     )
-    rows = phase.feasible[[chosen, runner_up]]
+    compared_node_rows = score_phase.feasible[[selected_position, runner_up_position]]
     usage, allocatable = decision.cluster.usage, decision.cluster.nodes.allocatable
-    assumed = np.maximum(usage.non_zero - usage.requested[:, _DEFAULTED_RESOURCES], 0)[rows]
-    shares = (assumed / np.maximum(allocatable[rows][:, _DEFAULTED_RESOURCES], 1)).mean(axis=1)
-    score_effect = sign * float(shares[1] - shares[0]) * MAX_NODE_SCORE * column.weight
-    score_lead = int(phase.totals[chosen] - phase.totals[runner_up])
-    if 0 < score_lead < score_effect + column.weight:  # scores are cut to whole numbers
-        fuller_index = int(shares.argmax())
-        pods, classes = decision.cluster.pods, decision.cluster.pods.classes
-        names = [
+    assumed_requests = np.maximum(usage.non_zero - usage.requested[:, _DEFAULTED_RESOURCES], 0)[
+        compared_node_rows
+    ]
+    assumed_fractions = (
+        assumed_requests / np.maximum(allocatable[compared_node_rows][:, _DEFAULTED_RESOURCES], 1)
+    ).mean(axis=1)
+    score_effect = (
+        strategy_sign
+        * float(assumed_fractions[1] - assumed_fractions[0])
+        * MAX_NODE_SCORE
+        * score_column.weight
+    )
+    score_lead = int(score_phase.totals[selected_position] - score_phase.totals[runner_up_position])
+    if 0 < score_lead < score_effect + score_column.weight:  # scores are cut to whole numbers
+        fuller_index = int(assumed_fractions.argmax())
+        pods, pod_classes = decision.cluster.pods, decision.cluster.pods.classes
+        pods_without_requests = [
             pods.records[pod].full_name
-            for pod in usage.pods[rows[fuller_index]]
+            for pod in usage.pods[compared_node_rows[fuller_index]]
             if (
-                classes.non_zero[pods.pod_class[pod]]
-                > classes.requests[pods.pod_class[pod], _DEFAULTED_RESOURCES]
+                pod_classes.non_zero[pods.pod_class[pod]]
+                > pod_classes.requests[pods.pod_class[pod], _DEFAULTED_RESOURCES]
             ).any()
         ]
         yield (
-            f"{decision.node_names[int(rows[fuller_index])]} scores as fuller than "
+            f"{decision.node_names[int(compared_node_rows[fuller_index])]} scores as fuller than "
             "kubectl describe node shows, which decided "
-            f"this choice. It runs containers without requests (in {format_names(sorted(names), 2)}), and "
+            "this choice. It runs containers without requests (in "
+            f"{format_names(sorted(pods_without_requests), 2)}), and "
             "kube-scheduler counts each as 0.1 cpu and 200Mi: "
-            f"{_cpu_and_memory_text(assumed[fuller_index].tolist())} in total. "
+            f"{_cpu_and_memory_text(assumed_requests[fuller_index].tolist())} in total. "
             "This is normal and needs no action"
         )
 
 
 def _cpu_and_memory_text(amounts: list[int]) -> str:
     cpu, memory = amounts
-    parts = [f"{format_resource_amount('cpu', cpu)} cpu"] * bool(cpu) + [
+    amount_texts = [f"{format_resource_amount('cpu', cpu)} cpu"] * bool(cpu) + [
         format_resource_amount("memory", memory)
     ] * bool(memory)
-    return " and ".join(parts) or "nothing"
+    return " and ".join(amount_texts) or "nothing"
 
 
 def _image_locality_notes(decision: Decision) -> Iterator[str]:
     """Note a cached image that is too small or too rare to score."""
-    column = _score_column(decision, ImageLocality.spec.name)
-    if column is None or column.weighted.any():
+    score_column = _score_column(decision, ImageLocality.spec.name)
+    if score_column is None or score_column.weighted.any():
         return
     node_images = decision.cluster.nodes.images
     spec = decision.pod.pod.spec
-    names = {c.image for c in (*spec.init_containers, *spec.containers) if c.image}
-    cached_images = sorted(name for name in names if _with_default_tag(name) in node_images)
+    image_names = {
+        container.image for container in (*spec.init_containers, *spec.containers) if container.image
+    }
+    cached_images = sorted(
+        image_name for image_name in image_names if _with_default_tag(image_name) in node_images
+    )
     if cached_images:
         yield (
             f"Image {format_names(cached_images, _MAX_NAMES)} is cached but "
@@ -171,13 +193,15 @@ def _with_default_tag(image: str) -> str:
 
 def _unscored_resource_notes(decision: Decision) -> Iterator[str]:
     """Note a scoring strategy that covers none of the pod's requests."""
-    name = NodeResourcesFit.spec.name
-    args, column = _plugin_args(decision, name), _score_column(decision, name)
-    if column is None or len(column.weighted) < 2 or column.weighted.any():
+    plugin_name = NodeResourcesFit.spec.name
+    plugin_args, score_column = _plugin_args(decision, plugin_name), _score_column(decision, plugin_name)
+    if score_column is None or len(score_column.weighted) < 2 or score_column.weighted.any():
         return
-    if not isinstance(args, NodeResourcesFitArgs):
+    if not isinstance(plugin_args, NodeResourcesFitArgs):
         return
-    scored = [resource.name for resource in args.scoring_strategy.resources]
-    if scored and not any(resource in decision.pod.pod_class.requests for resource in scored):
-        resources_text = format_names(scored, _MAX_NAMES)
-        yield f"{name} scores all nodes 0: the pod requests none of the scored resources ({resources_text})"
+    scored_resources = [resource.name for resource in plugin_args.scoring_strategy.resources]
+    if scored_resources and not any(
+        resource in decision.pod.pod_class.requests for resource in scored_resources
+    ):
+        resources_text = format_names(scored_resources, _MAX_NAMES)
+        yield f"{plugin_name} scores all nodes 0: the pod requests none of the scored resources ({resources_text})"

@@ -437,8 +437,8 @@ class Explanation(Report, frozen=True, kw_only=True):
     def brief(self) -> Explanation:
         """Return a copy without per-node data. Node names remain in `reasons`."""
         preemption = self.preemption
-        brief = None if preemption is None else replace(preemption, candidates=[], failed=[])
-        return replace(self, nodes=[], preemption=brief, rooms=[])
+        brief_preemption = None if preemption is None else replace(preemption, candidates=[], failed=[])
+        return replace(self, nodes=[], preemption=brief_preemption, rooms=[])
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""

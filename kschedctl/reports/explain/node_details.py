@@ -42,85 +42,101 @@ class NodeStory(ReportObject, frozen=True, kw_only=True):
 
 
 def build_node_details(
-    decision: Decision, name: str, compared_node: str | None, fixes: list[SuggestionReport]
+    decision: Decision, node_name: str, compared_node: str | None, fixes: list[SuggestionReport]
 ) -> NodeStory:
     """Build the details for a node. Call this before the cluster changes."""
     cluster = decision.cluster
-    row = cluster.nodes.row_of[name]
-    feasible = decision.feasible is not None and row in decision.feasible.tolist()
-    scores = decision.scores
-    rank = total = None
+    node_row = cluster.nodes.row_of[node_name]
+    is_feasible = decision.feasible is not None and node_row in decision.feasible.tolist()
+    score_phase = decision.scores
+    rank = total_score = None
     plugin_scores: list[PluginPoints] = []
-    if feasible and scores is not None:
-        position = scores.feasible.tolist().index(row)
-        total = int(scores.totals[position])
-        rank = 1 + int((scores.totals > total).sum())
-        plugin_scores = _plugin_scores(decision, row, compared_node)
+    if is_feasible and score_phase is not None:
+        feasible_position = score_phase.feasible.tolist().index(node_row)
+        total_score = int(score_phase.totals[feasible_position])
+        rank = 1 + int((score_phase.totals > total_score).sum())
+        plugin_scores = _plugin_scores(decision, node_row, compared_node)
     return NodeStory(
-        node=name,
-        verdict=_node_verdict_text(decision, name, rank, total, feasible=feasible),
-        reasons=[] if feasible else list(_rejection_reasons(decision, row)),
+        node=node_name,
+        verdict=_node_verdict_text(decision, node_name, rank, total_score, feasible=is_feasible),
+        reasons=[] if is_feasible else list(_rejection_reasons(decision, node_row)),
         rank=rank,
-        total=total,
+        total=total_score,
         beside=compared_node,
         points=plugin_scores,
         helps=fixes,
     )
 
 
-def _plugin_scores(decision: Decision, row: int, compared_node: str | None) -> list[PluginPoints]:
-    scores, framework = decision.scores, decision.framework
-    assert scores is not None
+def _plugin_scores(decision: Decision, node_row: int, compared_node: str | None) -> list[PluginPoints]:
+    score_phase, framework = decision.scores, decision.framework
+    assert score_phase is not None
     assert framework is not None
-    rows = scores.feasible.tolist()
-    position = rows.index(row)
+    feasible_rows = score_phase.feasible.tolist()
+    feasible_position = feasible_rows.index(node_row)
     other_row = decision.cluster.nodes.row_of.get(compared_node or "", -1)
-    other_position = rows.index(other_row) if other_row in rows and other_row != row else None
+    other_position = (
+        feasible_rows.index(other_row) if other_row in feasible_rows and other_row != node_row else None
+    )
     plugin_scores = []
-    for column in scores.columns:
-        own_score = int(column.weighted[position])
-        other_score = None if other_position is None else int(column.weighted[other_position])
-        reason = ""
-        if other_score is not None and other_score != own_score and framework.has_plugin(column.plugin):
-            plugin = framework.plugin(column.plugin)
-            reason = plugin.score_gap(decision.pod, decision.cluster, scores.feasible, row, other_row)
+    for score_column in score_phase.columns:
+        own_score = int(score_column.weighted[feasible_position])
+        other_score = None if other_position is None else int(score_column.weighted[other_position])
+        gap_reason = ""
+        if other_score is not None and other_score != own_score and framework.has_plugin(score_column.plugin):
+            plugin = framework.plugin(score_column.plugin)
+            gap_reason = plugin.score_gap(
+                decision.pod, decision.cluster, score_phase.feasible, node_row, other_row
+            )
         plugin_scores.append(
-            PluginPoints(plugin=column.plugin, points=own_score, other=other_score, why=reason)
+            PluginPoints(plugin=score_column.plugin, points=own_score, other=other_score, why=gap_reason)
         )
-    return sorted(plugin_scores, key=lambda p: -abs(p.points - (p.points if p.other is None else p.other)))
+    return sorted(
+        plugin_scores,
+        key=lambda plugin_score: (
+            -abs(
+                plugin_score.points
+                - (plugin_score.points if plugin_score.other is None else plugin_score.other)
+            )
+        ),
+    )
 
 
 def _node_verdict_text(
-    decision: Decision, name: str, rank: int | None, total: int | None, *, feasible: bool
+    decision: Decision, node_name: str, rank: int | None, total_score: int | None, *, feasible: bool
 ) -> str:
     if not feasible:
-        row = decision.cluster.nodes.row_of[name]
-        examined = decision.examined is not None and bool(decision.examined[row])
-        if not examined and decision.pre_filter_phase is not None and decision.pre_filter_phase.narrowed_by:
+        node_row = decision.cluster.nodes.row_of[node_name]
+        was_examined = decision.examined is not None and bool(decision.examined[node_row])
+        if (
+            not was_examined
+            and decision.pre_filter_phase is not None
+            and decision.pre_filter_phase.narrowed_by
+        ):
             plugins_text = " and ".join(sorted(decision.pre_filter_phase.narrowed_by))
-            return f"{name} is excluded by {plugins_text} before filtering"
-        if not examined:
-            return f"{name} was not evaluated: the pod was rejected before filtering"
-        return f"{name} cannot run the pod"
-    if decision.selected_node == name:
-        return f"{name} is selected"
+            return f"{node_name} is excluded by {plugins_text} before filtering"
+        if not was_examined:
+            return f"{node_name} was not evaluated: the pod was rejected before filtering"
+        return f"{node_name} cannot run the pod"
+    if decision.selected_node == node_name:
+        return f"{node_name} is selected"
     if rank is None:
-        return f"{name} is feasible but was not scored"
-    tied = " and tied for first" if decision.cluster.nodes.row_of[name] in decision.ties else ""
-    scored = 0 if decision.scores is None else len(decision.scores.feasible)
-    return f"{name} is feasible{tied}: score {total}, rank {rank} of {scored}"
+        return f"{node_name} is feasible but was not scored"
+    tie_clause = " and tied for first" if decision.cluster.nodes.row_of[node_name] in decision.ties else ""
+    scored_node_count = 0 if decision.scores is None else len(decision.scores.feasible)
+    return f"{node_name} is feasible{tie_clause}: score {total_score}, rank {rank} of {scored_node_count}"
 
 
-def _rejection_reasons(decision: Decision, row: int) -> Iterator[str]:
+def _rejection_reasons(decision: Decision, node_row: int) -> Iterator[str]:
     """Yield every reason, starting with the one that kube-scheduler reports."""
-    details = decision.row_details(row)
+    details = decision.row_details(node_row)
     if details:
         causes = [detail.cause for detail in details]
         for detail in details:
             if not is_redundant_cordon_taint(detail.cause, causes):
                 yield detail.text
         return
-    for status in decision.row_failures(row):
+    for status in decision.row_failures(node_row):
         yield from status.reasons
 
 
@@ -147,8 +163,12 @@ def _plugin_scores_table(details: NodeStory) -> Table:
     columns = [Column("plugin"), Column(details.node, CellKind.NUMBER, keep_title_case=True)]
     if has_comparison:
         columns += [Column(details.beside or "", CellKind.NUMBER, keep_title_case=True), Column("reason")]
-    rows = [
-        Row([p.plugin, p.points, p.other or 0, p.why] if has_comparison else [p.plugin, p.points])
-        for p in details.points
+    plugin_rows = [
+        Row(
+            [plugin_score.plugin, plugin_score.points, plugin_score.other or 0, plugin_score.why]
+            if has_comparison
+            else [plugin_score.plugin, plugin_score.points]
+        )
+        for plugin_score in details.points
     ]
-    return Table(columns, rows, row_noun="plugin")
+    return Table(columns, plugin_rows, row_noun="plugin")

@@ -31,21 +31,27 @@ def group_node_rejections(decision: Decision) -> list[RejectedNode]:
     """Group the infeasible nodes, in order of first appearance."""
     if decision.outcome not in (Outcome.SCHEDULED, Outcome.UNSCHEDULABLE):
         return []
-    feasible = set() if decision.feasible is None else set(decision.feasible.tolist())
-    details: _Details = {}
+    feasible_rows = set() if decision.feasible is None else set(decision.feasible.tolist())
+    details_by_plugin: _Details = {}
     if (
         decision.filters is not None
         and decision.pre_filter_phase is not None
         and decision.examined is not None
     ):
-        details = decision.filters.details_by_plugin(decision.examined, decision.pre_filter_phase.states)
-    result_keys, rows_by_key = _filter_result_keys(decision, details), defaultdict[Hashable, list[int]](list)
-    for row, result_key in enumerate(result_keys):
-        if row not in feasible:
-            by_extender = decision.extender_result and decision.extender_rejection(row)
-            rows_by_key[by_extender or result_key].append(row)
+        details_by_plugin = decision.filters.details_by_plugin(
+            decision.examined, decision.pre_filter_phase.states
+        )
+    result_keys, rows_by_key = (
+        _filter_result_keys(decision, details_by_plugin),
+        defaultdict[Hashable, list[int]](list),
+    )
+    for node_row, result_key in enumerate(result_keys):
+        if node_row not in feasible_rows:
+            extender_rejection = decision.extender_result and decision.extender_rejection(node_row)
+            rows_by_key[extender_rejection or result_key].append(node_row)
     return [
-        RejectedNode(*_rejection_for_row(decision, details, rows[0]), rows) for rows in rows_by_key.values()
+        RejectedNode(*_rejection_for_row(decision, details_by_plugin, rows[0]), rows)
+        for rows in rows_by_key.values()
     ]
 
 
@@ -57,35 +63,45 @@ def examined_rows(decision: Decision) -> list[bool]:
     return is_examined
 
 
-def _filter_result_keys(decision: Decision, details: _Details) -> list[Hashable]:
+def _filter_result_keys(decision: Decision, details_by_plugin: _Details) -> list[Hashable]:
     """Return a key per row that is equal for equal filter results, or None if filters did not run."""
-    columns: list[Sequence[Hashable]] = []
-    if details:
+    key_columns: list[Sequence[Hashable]] = []
+    if details_by_plugin:
         assert decision.filters is not None
-        columns.append(decision.filters.equivalence_keys())
-    columns += [list(map(id, map(by_row.get, range(len(columns[0]))))) for by_row in details.values()]
-    keys = chain(zip(*columns, strict=True), repeat(()))
-    return [key if examined else None for examined, key in zip(examined_rows(decision), keys, strict=False)]
+        key_columns.append(decision.filters.equivalence_keys())
+    key_columns += [
+        list(map(id, map(details_by_row.get, range(len(key_columns[0])))))
+        for details_by_row in details_by_plugin.values()
+    ]
+    result_keys = chain(zip(*key_columns, strict=True), repeat(()))
+    return [
+        result_key if was_examined else None
+        for was_examined, result_key in zip(examined_rows(decision), result_keys, strict=False)
+    ]
 
 
 def _rejection_for_row(
-    decision: Decision, details: _Details, row: int
+    decision: Decision, details_by_plugin: _Details, node_row: int
 ) -> tuple[NodeVerdict | None, list[Failure]]:
-    status = decision.row_status(row)
-    by_extender = decision.extender_rejection(row)
-    if by_extender is not None:
-        failures = [_failure_report(by_extender, ())]
-    elif decision.examined is None or not decision.examined[row]:
-        failures = _failures_without_filtering(decision, row)
+    status = decision.row_status(node_row)
+    extender_rejection = decision.extender_rejection(node_row)
+    if extender_rejection is not None:
+        failures = [_failure_report(extender_rejection, ())]
+    elif decision.examined is None or not decision.examined[node_row]:
+        failures = _failures_without_filtering(decision, node_row)
     else:
-        row_details = [detail for by_row in details.values() for detail in by_row.get(row, ())]
-        if not any(row in by_row for by_row in details.values()):
-            row_details = list(decision.row_details(row))  # rejected only because of nominated pods
-        failures = [_failure_report(failure, row_details) for failure in decision.row_failures(row)]
+        row_details = [
+            detail
+            for details_by_row in details_by_plugin.values()
+            for detail in details_by_row.get(node_row, ())
+        ]
+        if not any(node_row in details_by_row for details_by_row in details_by_plugin.values()):
+            row_details = list(decision.row_details(node_row))  # rejected only because of nominated pods
+        failures = [_failure_report(failure, row_details) for failure in decision.row_failures(node_row)]
     return None if status is None else _node_verdict(status), failures
 
 
-def _failures_without_filtering(decision: Decision, row: int) -> list[Failure]:
+def _failures_without_filtering(decision: Decision, node_row: int) -> list[Failure]:
     """Return the failures of a node on which filters did not run."""
     if decision.absent_nodes_status is not None:
         return [_pre_filter_exclusion(decision, decision.absent_nodes_status)]
@@ -93,10 +109,17 @@ def _failures_without_filtering(decision: Decision, row: int) -> list[Failure]:
     if status is not None and (cause := _pre_filter_cause(decision, status.plugin)).code:
         return [
             _failure_report(
-                status, [Detail(status.plugin, text, text, text, cause=cause) for text in status.reasons]
+                status,
+                [
+                    Detail(status.plugin, reason_text, reason_text, reason_text, cause=cause)
+                    for reason_text in status.reasons
+                ],
             )
         ]
-    return [_failure_report(failure, decision.row_details(row)) for failure in decision.row_failures(row)]
+    return [
+        _failure_report(failure, decision.row_details(node_row))
+        for failure in decision.row_failures(node_row)
+    ]
 
 
 def _pre_filter_cause(decision: Decision, plugin: str) -> Cause:
@@ -109,27 +132,30 @@ def _node_verdict(status: Status) -> NodeVerdict:
     return NodeVerdict(plugin=status.plugin, code=rejection_code(status.code), reasons=list(status.reasons))
 
 
-def _failure_report(failure: Status, details: Sequence[Detail]) -> Failure:
+def _failure_report(failure: Status, row_details: Sequence[Detail]) -> Failure:
     return Failure(
         plugin=failure.plugin,
         code=rejection_code(failure.code),
         reasons=list(failure.reasons),
-        details=[failure_detail(detail) for detail in details if detail.plugin == failure.plugin],
+        details=[failure_detail(detail) for detail in row_details if detail.plugin == failure.plugin],
     )
 
 
 def _pre_filter_exclusion(decision: Decision, status: Status) -> Failure:
     """Describe a node that PreFilter excluded."""
-    phase = decision.pre_filter_phase
-    assert phase is not None
+    pre_filter_phase = decision.pre_filter_phase
+    assert pre_filter_phase is not None
     row_of = decision.cluster.nodes.row_of
     allowed_nodes = [
-        n if n in row_of else f"{n}, which is not in the cluster" for n in sorted(phase.nodes or ())
+        node_name if node_name in row_of else f"{node_name}, which is not in the cluster"
+        for node_name in sorted(pre_filter_phase.nodes or ())
     ]
-    phrases = [_narrowing_phrase(decision, plugin) for plugin in sorted(phase.narrowed_by)]
-    text = f"{' and '.join(phrases)} {join_names(allowed_nodes)}"
-    cause = _pre_filter_cause(decision, min(phase.narrowed_by, default=""))
-    detail = failure_detail(Detail(status.plugin, status.message, text, text, cause=cause))
+    narrowing_phrases = [
+        _narrowing_phrase(decision, plugin) for plugin in sorted(pre_filter_phase.narrowed_by)
+    ]
+    reason_text = f"{' and '.join(narrowing_phrases)} {join_names(allowed_nodes)}"
+    cause = _pre_filter_cause(decision, min(pre_filter_phase.narrowed_by, default=""))
+    detail = failure_detail(Detail(status.plugin, status.message, reason_text, reason_text, cause=cause))
     return Failure(
         plugin=status.plugin,
         code=rejection_code(status.code),

@@ -22,29 +22,31 @@ def node_reports(decision: Decision) -> list[NodeReport]:
     """
     if decision.outcome not in (Outcome.SCHEDULED, Outcome.UNSCHEDULABLE):
         return []
-    scores = _scores_by_row(decision.scores)
-    feasible = set() if decision.feasible is None else set(decision.feasible.tolist())
+    scores_by_row = _scores_by_row(decision.scores)
+    feasible_rows = set() if decision.feasible is None else set(decision.feasible.tolist())
     no_failures: list[Failure] = []
-    verdicts: dict[int, tuple[NodeVerdict | None, list[Failure]]] = {
+    verdict_by_row: dict[int, tuple[NodeVerdict | None, list[Failure]]] = {
         row: (rejection.status, rejection.failures)
         for rejection in group_node_rejections(decision)
         for row in rejection.rows
     }
     reports = []
-    locations = _pool_and_zone_by_node(decision.cluster.nodes)
-    for row, (name, examined) in enumerate(zip(decision.node_names, examined_rows(decision), strict=True)):
-        status, failures = verdicts.get(row, (None, no_failures))
-        by_plugin, total = scores.get(row, ({}, None))
-        pool, zone = locations.get(name, (None, None))
+    pool_zone_by_node = _pool_and_zone_by_node(decision.cluster.nodes)
+    for row, (node_name, was_examined) in enumerate(
+        zip(decision.node_names, examined_rows(decision), strict=True)
+    ):
+        status, failures = verdict_by_row.get(row, (None, no_failures))
+        scores_by_plugin, total_score = scores_by_row.get(row, ({}, None))
+        pool, zone = pool_zone_by_node.get(node_name, (None, None))
         reports.append(
             NodeReport(
-                name=name,
-                feasible=row in feasible,
-                examined=examined,
+                name=node_name,
+                feasible=row in feasible_rows,
+                examined=was_examined,
                 status=status,
                 all_failures=failures,
-                scores=by_plugin,
-                total=total,
+                scores=scores_by_plugin,
+                total=total_score,
                 pool=pool,
                 zone=zone,
             )
@@ -52,24 +54,35 @@ def node_reports(decision: Decision) -> list[NodeReport]:
     return reports
 
 
-def _scores_by_row(phase: ScorePhase | None) -> dict[int, tuple[dict[str, PluginScore], int]]:
+def _scores_by_row(score_phase: ScorePhase | None) -> dict[int, tuple[dict[str, PluginScore], int]]:
     """Map each row to its scores by plugin and its total."""
-    if phase is None:
+    if score_phase is None:
         return {}
-    columns = [
-        (c.plugin, c.weight, c.raw.tolist(), c.normalized.tolist(), c.weighted.tolist())
-        for c in phase.columns
+    plugin_score_lists = [
+        (
+            score_column.plugin,
+            score_column.weight,
+            score_column.raw.tolist(),
+            score_column.normalized.tolist(),
+            score_column.weighted.tolist(),
+        )
+        for score_column in score_phase.columns
     ]
-    totals = phase.totals.tolist()
+    total_scores = score_phase.totals.tolist()
     return {
         row: (
             {
-                plugin: PluginScore(raw=raw[i], normalized=normalized[i], weight=weight, weighted=weighted[i])
-                for plugin, weight, raw, normalized, weighted in columns
+                plugin: PluginScore(
+                    raw=raw_scores[i],
+                    normalized=normalized_scores[i],
+                    weight=weight,
+                    weighted=weighted_scores[i],
+                )
+                for plugin, weight, raw_scores, normalized_scores, weighted_scores in plugin_score_lists
             },
-            totals[i],
+            total_scores[i],
         )
-        for i, row in enumerate(phase.feasible.tolist())
+        for i, row in enumerate(score_phase.feasible.tolist())
     }
 
 

@@ -40,10 +40,10 @@ def is_not_started(pod: AdmittedPod) -> bool:
     return pod.status.phase == "Pending" and bool(pod.node_name) and not pod.is_terminating
 
 
-def not_started_report(record: PodRecord, cluster: ClusterState, claim_users: ClaimUsers) -> NotStarted:
+def not_started_report(pod_record: PodRecord, cluster: ClusterState, claim_users: ClaimUsers) -> NotStarted:
     """Collect what the input shows about why a bound pod has not started."""
-    status, row = record.pod.status, int(cluster.pods.node[record.id])
-    waiting = [
+    status, node_row = pod_record.pod.status, int(cluster.pods.node[pod_record.id])
+    waiting_containers = [
         WaitingContainer(name=container.name, reason=container.waiting_reason, init=is_init)
         for is_init, containers in (
             (True, status.init_container_statuses),
@@ -52,54 +52,59 @@ def not_started_report(record: PodRecord, cluster: ClusterState, claim_users: Cl
         for container in containers
         if container.waiting_reason
     ]
-    conflict = claim_users.attached_elsewhere(record, row) if row >= 0 else None
+    attach_conflict = claim_users.attached_elsewhere(pod_record, node_row) if node_row >= 0 else None
     return NotStarted(
-        node=record.pod.node_name,
-        node_found=row >= 0,
+        node=pod_record.pod.node_name,
+        node_found=node_row >= 0,
         # PodInitializing only says that a container waits for an earlier one.
-        containers=[container for container in waiting if container.reason != _INITIALIZING] or waiting[:1],
-        pvc=conflict[0] if conflict else None,
-        pvc_user=conflict[1].full_name if conflict else None,
+        containers=[container for container in waiting_containers if container.reason != _INITIALIZING]
+        or waiting_containers[:1],
+        pvc=attach_conflict[0] if attach_conflict else None,
+        pvc_user=attach_conflict[1].full_name if attach_conflict else None,
     )
 
 
 def not_started_document(reports: Sequence[Explanation], context: DocumentContext) -> ReportDocument:
     """Describe one such pod in full, or several in a table."""
     pods = [(report.pod, report.not_started) for report in reports if report.not_started is not None]
-    pod, state = pods[0]
-    facts = [("cause", "Scheduling succeeded. The problem is on the node (kubelet).")]
+    pod, not_started_state = pods[0]
+    fact_rows = [("cause", "Scheduling succeeded. The problem is on the node (kubelet).")]
     tables = []
     if len(pods) == 1:
-        verdict = f"{pod.full_name} is bound to {state.node} but has not started"
-        facts += _waiting_detail_rows(state)
+        verdict = f"{pod.full_name} is bound to {not_started_state.node} but has not started"
+        fact_rows += _waiting_detail_rows(not_started_state)
     else:
         verdict = f"{len(pods):,} Pending pods are bound to a node but have not started"
         tables.append(_not_started_table(pods))
-    facts.append(("next step", f"kubectl describe pod {quote(pod.name)} -n {quote(pod.namespace)}"))
-    facts += caveat_facts(caveat for caveat in reports[0].cluster.caveats if caveat.may_change_answer)
-    layout = ReportDocument(
+    fact_rows.append(("next step", f"kubectl describe pod {quote(pod.name)} -n {quote(pod.namespace)}"))
+    fact_rows += caveat_facts(caveat for caveat in reports[0].cluster.caveats if caveat.may_change_answer)
+    report_document = ReportDocument(
         Headline(Tone.MIXED, verdict),
         header_line=header_line(reports[0], context.now),
         changes=reports[0].cluster.changes,
-        blocks=[*tables, FactList.from_pairs(facts)],
-        nodes=[NamedNode(state.node) for _, state in pods],
+        blocks=[*tables, FactList.from_pairs(fact_rows)],
+        nodes=[NamedNode(not_started_state.node) for _, not_started_state in pods],
     )
-    return with_findings(layout, reports[0].cluster.caveats)
+    return with_findings(report_document, reports[0].cluster.caveats)
 
 
-def _waiting_detail_rows(state: NotStarted) -> Iterator[tuple[str, str]]:
-    for container in state.containers:
-        text = f"{container.reason} ({'init ' if container.init else ''}container {container.name})"
-        yield "waiting", f"{text}: {_HINTS[container.reason]}" if container.reason in _HINTS else text
-    if not state.node_found:
-        yield "note", f"Node {state.node} is not in the input; it may have been deleted"
-    elif not state.containers:
+def _waiting_detail_rows(not_started_state: NotStarted) -> Iterator[tuple[str, str]]:
+    for container in not_started_state.containers:
+        waiting_text = f"{container.reason} ({'init ' if container.init else ''}container {container.name})"
+        yield (
+            "waiting",
+            f"{waiting_text}: {_HINTS[container.reason]}" if container.reason in _HINTS else waiting_text,
+        )
+    if not not_started_state.node_found:
+        yield "note", f"Node {not_started_state.node} is not in the input; it may have been deleted"
+    elif not not_started_state.containers:
         yield "waiting", "The input has no waiting reason; check that the node is Ready"
-    if state.pvc is not None:
+    if not_started_state.pvc is not None:
         yield (
             "volume",
             (
-                f"PVC {state.pvc} is ReadWriteOnce and in use by {state.pvc_user} on another node (Multi-Attach). "
+                f"PVC {not_started_state.pvc} is ReadWriteOnce and in use by "
+                f"{not_started_state.pvc_user} on another node (Multi-Attach). "
                 "If this pod replaces that one, use the Recreate strategy, which causes downtime."
             ),
         )
@@ -108,7 +113,13 @@ def _waiting_detail_rows(state: NotStarted) -> Iterator[tuple[str, str]]:
 def _not_started_table(pods: Sequence[tuple[PodSummary, NotStarted]]) -> Table:
     columns = [Column("pod", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("reason")]
     rows = [
-        Row([pod.full_name, state.node, state.containers[0].reason if state.containers else "<unknown>"])
-        for pod, state in pods
+        Row(
+            [
+                pod.full_name,
+                not_started_state.node,
+                not_started_state.containers[0].reason if not_started_state.containers else "<unknown>",
+            ]
+        )
+        for pod, not_started_state in pods
     ]
     return Table(columns, rows, row_noun="pod")

@@ -32,36 +32,46 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
 
     An empty label continues the previous entry. `show_all` adds the detail of `-o wide`.
     """
-    rows: list[tuple[str, str]] = []
+    note_rows: list[tuple[str, str]] = []
     if report.predecessors is not None:
-        rows += [("" if i else "rollout", text) for i, text in enumerate(rollout_notes(report.predecessors))]
-    rows += _comparison_rows(report)
-    if (tie_text := sentences.tie_break_text(report)) is not None:
-        rows.append(("tie", tie_text))
-    rows += [("" if i else "request", text) for i, text in enumerate(report.requests)]
-    if show_all or report.predecessors is None:
-        rows += _obstacle_rows(report, show_all=show_all)
-    if report.fault is not None:
-        rows.append(("known bug", sentences.known_bug_text(report.fault)))
-    if report.advice is not None:
-        rows.append(("hint", report.advice))
-    if report.preemption is not None and (show_all or _preemption_matters(report.preemption)):
-        rows.append(("preemption", sentences.preemption_text(report.preemption)))
-        remarks = [*sentences.preemption_remarks(report.preemption), *sentences.victim_order_notes(report)]
-        rows += [("", text) for text in remarks]
-        rows += [
-            ("" if i else "effect", text)
-            for i, text in enumerate(sentences.preemption_effects(report.preemption))
+        note_rows += [
+            ("" if i else "rollout", note_text)
+            for i, note_text in enumerate(rollout_notes(report.predecessors))
         ]
-    rows += [("" if i else "note", text) for i, text in enumerate(report.surprises)]
-    blocking_caveats = [c for c in report.cluster.caveats if report.scheduled and caveat_steps([c])]
-    rows += caveat_facts(blocking_caveats)
-    rows += _action_rows(report)
+    note_rows += _comparison_rows(report)
+    if (tie_text := sentences.tie_break_text(report)) is not None:
+        note_rows.append(("tie", tie_text))
+    note_rows += [("" if i else "request", note_text) for i, note_text in enumerate(report.requests)]
+    if show_all or report.predecessors is None:
+        note_rows += _obstacle_rows(report, show_all=show_all)
+    if report.fault is not None:
+        note_rows.append(("known bug", sentences.known_bug_text(report.fault)))
+    if report.advice is not None:
+        note_rows.append(("hint", report.advice))
+    if report.preemption is not None and (show_all or _preemption_matters(report.preemption)):
+        note_rows.append(("preemption", sentences.preemption_text(report.preemption)))
+        preemption_remarks = [
+            *sentences.preemption_remarks(report.preemption),
+            *sentences.victim_order_notes(report),
+        ]
+        note_rows += [("", note_text) for note_text in preemption_remarks]
+        note_rows += [
+            ("" if i else "effect", note_text)
+            for i, note_text in enumerate(sentences.preemption_effects(report.preemption))
+        ]
+    note_rows += [("" if i else "note", note_text) for i, note_text in enumerate(report.surprises)]
+    blocking_caveats = [
+        cluster_caveat
+        for cluster_caveat in report.cluster.caveats
+        if report.scheduled and caveat_steps([cluster_caveat])
+    ]
+    note_rows += caveat_facts(blocking_caveats)
+    note_rows += _action_rows(report)
     if report.queue is not None and (show_all or report.outcome != "Unschedulable"):
-        rows.append(("queue", report.queue.text))
-    rows += pod_notes(report.pod, report.cluster, show_all=show_all, in_group=report.group is not None)
-    rows += caveat_facts(caveat for caveat in report.cluster.caveats if caveat not in blocking_caveats)
-    return rows
+        note_rows.append(("queue", report.queue.text))
+    note_rows += pod_notes(report.pod, report.cluster, show_all=show_all, in_group=report.group is not None)
+    note_rows += caveat_facts(caveat for caveat in report.cluster.caveats if caveat not in blocking_caveats)
+    return note_rows
 
 
 def _action_rows(report: Explanation) -> list[tuple[str, str]]:
@@ -73,18 +83,22 @@ def _action_rows(report: Explanation) -> list[tuple[str, str]]:
             if not fix.preempts and all(change.kind not in _EVICTING_FIX_KINDS for change in fix.changes)
         ]
         timing_text = "the pod is created" if report.queue is None else "kube-scheduler next tries the pod"
-        clause = f"Decide whether that eviction is acceptable. If not, before {timing_text}"
-        if rows := list(with_leading_clause(fix_rows(fixes_without_eviction[:_MAX_SUGGESTIONS]), clause)):
-            return rows
-    fixes, steps = (
+        leading_clause = f"Decide whether that eviction is acceptable. If not, before {timing_text}"
+        if note_rows := list(
+            with_leading_clause(fix_rows(fixes_without_eviction[:_MAX_SUGGESTIONS]), leading_clause)
+        ):
+            return note_rows
+    fixes, next_step_rows = (
         report.suggestions[:_MAX_SUGGESTIONS],
-        [("next step", text) for text in _next_steps(report)],
+        [("next step", note_text) for note_text in _next_steps(report)],
     )
     return [
-        *steps,
+        *next_step_rows,
         *with_leading_clause(
             fix_rows(fixes),
-            fallback_clause(report.reasons) if steps and is_alternative(report.reasons, fixes) else "",
+            fallback_clause(report.reasons)
+            if next_step_rows and is_alternative(report.reasons, fixes)
+            else "",
         ),
     ]
 
@@ -99,10 +113,10 @@ def _next_steps(report: Explanation) -> list[str]:
         return [f"Check {blocker.kind} {blocker.name}, which keeps the pod from the scheduler"]
     if report.outcome in ADVICE_BY_OUTCOME and not report.suggestions:
         return [ADVICE_BY_OUTCOME[report.outcome]]
-    holder = sentences.pod_spared_by_never_policy(report)
-    if holder is not None and holder.priority < 0:  # the convention for overprovisioning
+    spared_pod = sentences.pod_spared_by_never_policy(report)
+    if spared_pod is not None and spared_pod.priority < 0:  # the convention for overprovisioning
         return [
-            f"If {holder.pod} is a placeholder that reserves capacity, give {report.pod.full_name} "
+            f"If {spared_pod.pod} is a placeholder that reserves capacity, give {report.pod.full_name} "
             "a PriorityClass with preemptionPolicy: PreemptLowerPriority. It can then evict any lower-priority pod"
         ]
     if decimal_quantity := next(filter(None, map(request_with_decimal_suffix, report.room)), ""):
@@ -130,59 +144,75 @@ def event_notes(report: Explanation, *, show_all: bool = True) -> list[tuple[str
     """Return the simulated event and how it compares with the recorded one."""
     if report.event is None:
         return _recorded_event_rows(report)
-    rows = [(EVENT_LABEL, report.event.note)]
+    note_rows = [(EVENT_LABEL, report.event.note)]
     if report.event.truncated:
-        rows.append(("", "Truncated to 1024 bytes, as kube-scheduler does; -o json has the whole text."))
+        note_rows.append(("", "Truncated to 1024 bytes, as kube-scheduler does; -o json has the whole text."))
     if show_all and not report.scheduled and (note := sentences.event_count_note(report)) is not None:
-        rows.append(("", note))
-    return rows + _recorded_event_rows(report)
+        note_rows.append(("", note))
+    return note_rows + _recorded_event_rows(report)
 
 
 def _recorded_event_rows(report: Explanation) -> list[tuple[str, str]]:
-    comparison = report.written
-    if comparison is None:
+    event_comparison = report.written
+    if event_comparison is None:
         return []
     other_rows = []
-    if comparison.others:
-        other_rows.append(("", f"It reported a different message for {join_names(comparison.others)}."))
-    if comparison.same:
+    if event_comparison.others:
+        other_rows.append(("", f"It reported a different message for {join_names(event_comparison.others)}."))
+    if event_comparison.same:
         pods_text = (
-            report.pod.name if comparison.others else "these pods" if report.pod.equal_pods else "this pod"
+            report.pod.name
+            if event_comparison.others
+            else "these pods"
+            if report.pod.equal_pods
+            else "this pod"
         )
         return [(RECORDED_LABEL, f"kube-scheduler reported the same message for {pods_text}."), *other_rows]
-    rows = [(RECORDED_LABEL, f"kube-scheduler reported a different message: {comparison.written}")]
-    if comparison.nodes is not None:
-        rows.append(("", f"It saw {comparison.nodes.written} nodes; the input has {comparison.nodes.ours}."))
-    rows += [("", f"{r.reason}: {r.written} then, {r.ours} now") for r in comparison.reasons]
-    return rows + other_rows
+    note_rows = [(RECORDED_LABEL, f"kube-scheduler reported a different message: {event_comparison.written}")]
+    if event_comparison.nodes is not None:
+        note_rows.append(
+            (
+                "",
+                f"It saw {event_comparison.nodes.written} nodes; the input has {event_comparison.nodes.ours}.",
+            )
+        )
+    note_rows += [
+        ("", f"{reason_difference.reason}: {reason_difference.written} then, {reason_difference.ours} now")
+        for reason_difference in event_comparison.reasons
+    ]
+    return note_rows + other_rows
 
 
 def _comparison_rows(report: Explanation) -> list[tuple[str, str]]:
     """List the score differences from the runner-up."""
     if report.comparison is None:
         return []
-    lead = ("why here", f"Compared with the next best node, {report.comparison.runner_up}:")
-    return [lead, *(("", text) for text in sentences.score_gap_texts(report))]
+    heading_row = ("why here", f"Compared with the next best node, {report.comparison.runner_up}:")
+    return [heading_row, *(("", note_text) for note_text in sentences.score_gap_texts(report))]
 
 
 def _obstacle_rows(report: Explanation, *, show_all: bool) -> list[tuple[str, str]]:
     """Describe the closest node, the pods that occupy it, and the remaining capacity."""
-    rows = [] if show_all else [("context", note) for note in _constraint_notes(report)[:_MAX_CONTEXT_NOTES]]
+    note_rows = (
+        [] if show_all else [("context", note) for note in _constraint_notes(report)[:_MAX_CONTEXT_NOTES]]
+    )
     if show_all or not _fix_uses_another_node(report):
         if report.closest is not None and (show_all or _closest_adds_detail(report, report.closest.node)):
-            rows.append(("closest", f"{report.closest.node} {report.closest.text}"))
-        rows += blocked_by_rows(report)
-    rows += device_consumer_rows(report.device_holders, [node.name for node in report.nodes])
-    return rows + [("" if i else "capacity", text) for i, text in enumerate(shortage_texts(report.room))]
+            note_rows.append(("closest", f"{report.closest.node} {report.closest.text}"))
+        note_rows += blocked_by_rows(report)
+    note_rows += device_consumer_rows(report.device_holders, [node.name for node in report.nodes])
+    return note_rows + [
+        ("" if i else "capacity", note_text) for i, note_text in enumerate(shortage_texts(report.room))
+    ]
 
 
 def _constraint_notes(report: Explanation) -> list[str]:
     """Collect the notes on the constraints that block the pod. Their tables are left to `-o wide`."""
     rejecting_plugins = set() if report.scheduled else {group.plugin for group in report.reasons}
-    tables = (
+    background_tables = (
         table for table in report.background if table.asked == "Filter" and table.plugin in rejecting_plugins
     )
-    return list(dict.fromkeys(note for table in tables for note in table.notes))
+    return list(dict.fromkeys(note for table in background_tables for note in table.notes))
 
 
 def _fix_uses_another_node(report: Explanation) -> bool:
@@ -193,13 +223,13 @@ def _fix_uses_another_node(report: Explanation) -> bool:
     return any(node.name == fix.node for node in report.nodes)
 
 
-def _closest_adds_detail(report: Explanation, closest: str) -> bool:
+def _closest_adds_detail(report: Explanation, closest_node_name: str) -> bool:
     """Check whether describing the closest node would do more than repeat the reasons table."""
-    failures = next(node.all_failures for node in report.nodes if node.name == closest)
-    shown = {reason.eligible_text or reason.text for reason in report.reasons}
+    failures = next(node.all_failures for node in report.nodes if node.name == closest_node_name)
+    shown_reason_texts = {reason.eligible_text or reason.text for reason in report.reasons}
     return bool(report.holders) or (
         any(node.all_failures != failures for node in report.nodes)
-        and any(detail.text not in shown for failure in failures for detail in failure.details)
+        and any(detail.text not in shown_reason_texts for failure in failures for detail in failure.details)
     )
 
 
@@ -208,5 +238,5 @@ def _preemption_matters(preemption: PreemptionReport) -> bool:
     return (
         not preemption.eligible
         or preemption.nominated is not None
-        or any(f.plugin for f in preemption.failed)
+        or any(preemption_failure.plugin for preemption_failure in preemption.failed)
     )

@@ -51,8 +51,10 @@ class MainReason(Struct, frozen=True):
     @property
     def pods_text(self) -> str:
         """The first pod and the count of others."""
-        first = self.pod_outcomes[0]
-        return PodOutcome(first.pod, self.pods, first.outcome, first.main_reason).pods_text
+        first_outcome = self.pod_outcomes[0]
+        return PodOutcome(
+            first_outcome.pod, self.pods, first_outcome.outcome, first_outcome.main_reason
+        ).pods_text
 
 
 class PendingOverview(Struct, frozen=True):
@@ -72,11 +74,14 @@ class PendingOverview(Struct, frozen=True):
     @property
     def reasons(self) -> list[MainReason]:
         """The main reasons, most common first."""
-        by_reason: dict[str, list[PodOutcome]] = {}
+        outcomes_by_reason: dict[str, list[PodOutcome]] = {}
         for pod_outcome in self.pod_outcomes:
             if pod_outcome.main_reason:
-                by_reason.setdefault(pod_outcome.main_reason, []).append(pod_outcome)
-        reasons = [MainReason(text, tuple(pod_outcomes)) for text, pod_outcomes in by_reason.items()]
+                outcomes_by_reason.setdefault(pod_outcome.main_reason, []).append(pod_outcome)
+        reasons = [
+            MainReason(reason_text, tuple(pod_outcomes))
+            for reason_text, pod_outcomes in outcomes_by_reason.items()
+        ]
         return sorted(reasons, key=lambda reason: -reason.pods)
 
 
@@ -93,13 +98,13 @@ def overview_document(overview: PendingOverview, headline: str, cluster: Cluster
     reasons = overview.reasons
     columns = [Column(_REASON_COLUMN_TITLE), Column("count", CellKind.NUMBER), Column("pods")]
     rows = [Row([reason.text, reason.pods, reason.pods_text]) for reason in reasons]
-    layout = ReportDocument(
+    report_document = ReportDocument(
         Headline(Tone.NO if reasons else Tone.YES, headline),
         lead_lines=[_EVALUATED_ALONE_NOTE, follow_up_command("simulate", cluster)],
         blocks=[Table(columns, rows, row_noun="reason", limits=SHORT_ROW_LIMITS)] if reasons else [],
         is_summary=True,
     )
-    return with_findings(layout, cluster.caveats)
+    return with_findings(report_document, cluster.caveats)
 
 
 def explain_headline(overview: PendingOverview) -> str:
@@ -121,16 +126,16 @@ def preempt_headline(overview: PendingOverview) -> str:
 
 
 def _schedulable_text(overview: PendingOverview) -> str:
-    placed, pods = overview.count("Scheduled"), overview.pods
-    if placed == pods:
-        return f"All {pods} pending pods are schedulable"
-    return f"{placed} of {pods} pending pods are schedulable"
+    schedulable_count, pending_pod_count = overview.count("Scheduled"), overview.pods
+    if schedulable_count == pending_pod_count:
+        return f"All {pending_pod_count} pending pods are schedulable"
+    return f"{schedulable_count} of {pending_pod_count} pending pods are schedulable"
 
 
 def _unscheduled_phrases(overview: PendingOverview, *outcomes: str) -> list[str]:
     unschedulable_count, unevaluated_count = overview.count(*outcomes), overview.count(*_UNEVALUATED_REASONS)
-    phrases = [f"{unschedulable_count} unschedulable"] if unschedulable_count else []
-    return phrases + ([f"{unevaluated_count} not evaluated"] if unevaluated_count else [])
+    count_phrases = [f"{unschedulable_count} unschedulable"] if unschedulable_count else []
+    return count_phrases + ([f"{unevaluated_count} not evaluated"] if unevaluated_count else [])
 
 
 _UNEVALUATED_REASONS: Final[Mapping[str, str]] = MappingProxyType(
@@ -167,16 +172,16 @@ def _main_reason(decision: Decision) -> str:
         return decision.pre_filter.message
     if decision.filters is None or decision.examined is None:
         return decision.event
-    by_extender = {} if decision.extender_result is None else decision.extender_result.statuses
-    extender_rows = [row for row in map(decision.cluster.row_of, by_extender) if row is not None]
-    examined = decision.examined.copy()
-    examined[extender_rows] = False
-    counts = decision.filters.reason_counts(examined)
-    for status in by_extender.values():
-        counts[status.message] = counts.get(status.message, 0) + 1
+    extender_statuses = {} if decision.extender_result is None else decision.extender_result.statuses
+    extender_rows = [row for row in map(decision.cluster.row_of, extender_statuses) if row is not None]
+    examined_mask = decision.examined.copy()
+    examined_mask[extender_rows] = False
+    node_count_by_reason = decision.filters.reason_counts(examined_mask)
+    for status in extender_statuses.values():
+        node_count_by_reason[status.message] = node_count_by_reason.get(status.message, 0) + 1
     unexamined_count = int((~decision.examined).sum())
     if decision.absent_nodes_status is not None and unexamined_count:
-        counts[decision.absent_nodes_status.message] = (
-            counts.get(decision.absent_nodes_status.message, 0) + unexamined_count
+        node_count_by_reason[decision.absent_nodes_status.message] = (
+            node_count_by_reason.get(decision.absent_nodes_status.message, 0) + unexamined_count
         )
-    return max(counts, key=lambda reason: counts[reason], default=decision.event)
+    return max(node_count_by_reason, key=lambda reason: node_count_by_reason[reason], default=decision.event)

@@ -11,39 +11,48 @@ from kschedctl.reports.explain.pod_group_sentences import group_headline, short_
 from kschedctl.reports.tone import Tone
 
 
-def group_panels(group: GroupReport) -> list[PanelChart]:
+def group_panels(pod_group: GroupReport) -> list[PanelChart]:
     """Build one panel per placement, listing the members by node in the chosen one."""
-    if not group.members:
+    if not pod_group.members:
         return []
-    members_by_node = _members_by_node(member for member in group.members if member.node is not None)
-    unscheduled = [member for member in group.members if member.node is None]
-    group_fits = group.outcome in ("Scheduled", "WaitingForPreemption")
-    if group.topology_key is not None and group.placements:
-        panels = [_placement_panel(placement, group, members_by_node) for placement in group.placements]
+    members_by_node = _members_by_node(member for member in pod_group.members if member.node is not None)
+    unscheduled_members = [member for member in pod_group.members if member.node is None]
+    group_fits = pod_group.outcome in ("Scheduled", "WaitingForPreemption")
+    if pod_group.topology_key is not None and pod_group.placements:
+        panels = [
+            _placement_panel(placement, pod_group, members_by_node) for placement in pod_group.placements
+        ]
     else:
-        description = f"{plural(len(group.members) - len(unscheduled), 'member')} of {len(group.members)} fit"
+        description = (
+            f"{plural(len(pod_group.members) - len(unscheduled_members), 'member')} "
+            f"of {len(pod_group.members)} fit"
+        )
         panels = [
             Panel(
                 "on nodes", description, Tone.YES if group_fits else Tone.MIXED, members_by_node, group_fits
             )
         ]
-    if unscheduled:
+    if unscheduled_members:
         members_by_reason: dict[str, list[str]] = {}
-        for member in unscheduled:
-            members_by_reason.setdefault(unscheduled_reason(member, group), []).append(short_name(member.pod))
+        for member in unscheduled_members:
+            members_by_reason.setdefault(unscheduled_reason(member, pod_group), []).append(
+                short_name(member.pod)
+            )
         panels.append(Panel("unschedulable", "", Tone.NO, list(members_by_reason.items())))
-    return [PanelChart(group_headline(group), panels)]
+    return [PanelChart(group_headline(pod_group), panels)]
 
 
 def _placement_panel(
-    placement: GroupPlacement, group: GroupReport, members_by_node: list[tuple[str, list[str]]]
+    placement: GroupPlacement, pod_group: GroupReport, members_by_node: list[tuple[str, list[str]]]
 ) -> Panel:
-    is_chosen = placement.name == (group.placement or "")
+    is_chosen = placement.name == (pod_group.placement or "")
     score_text = f"score {placement.total}" if placement.total is not None else ""
-    title = f"{group.topology_key}={placement.name}" if placement.name else "all nodes"
-    description = "; ".join(text for text in (score_text, placement.message) if text)
+    panel_title = f"{pod_group.topology_key}={placement.name}" if placement.name else "all nodes"
+    description = "; ".join(
+        description_part for description_part in (score_text, placement.message) if description_part
+    )
     return Panel(
-        title,
+        panel_title,
         description,
         Tone.YES if placement.feasible else Tone.NO,
         members_by_node if is_chosen else [],

@@ -19,18 +19,18 @@ from kschedctl.reports.table import CellKind, Column, Row, Table
 _MEMBER_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 8, OutputMedium.MARKDOWN: 20})
 
 
-def group_block(group: GroupReport) -> Block:
+def group_block(pod_group: GroupReport) -> Block:
     """Build the group's headline, placements and members."""
     blocks: list[Block] = []
-    if group.topology_key is not None and group.placements:
-        blocks.append(_placements_table(group, group.topology_key))
-    if group.members:
-        blocks.append(_members_table(group))
-    return Section(group_headline(group), blocks) if blocks else TextLines([group_headline(group)])
+    if pod_group.topology_key is not None and pod_group.placements:
+        blocks.append(_placements_table(pod_group, pod_group.topology_key))
+    if pod_group.members:
+        blocks.append(_members_table(pod_group))
+    return Section(group_headline(pod_group), blocks) if blocks else TextLines([group_headline(pod_group)])
 
 
-def _placements_table(group: GroupReport, key: str) -> Table:
-    has_scores = any(placement.total is not None for placement in group.placements)
+def _placements_table(pod_group: GroupReport, topology_key: str) -> Table:
+    has_scores = any(placement.total is not None for placement in pod_group.placements)
     score_columns = [Column("score", CellKind.NUMBER)] if has_scores else []
     rows = [
         Row(
@@ -40,12 +40,12 @@ def _placements_table(group: GroupReport, key: str) -> Table:
                 *([placement_score_text(placement)] if has_scores else []),
                 placement.message,
             ],
-            is_highlighted=placement.name == group.placement,
+            is_highlighted=placement.name == pod_group.placement,
         )
-        for placement in group.placements
+        for placement in pod_group.placements
     ]
     columns = [
-        Column(key, CellKind.NAME_CUT, keep_title_case=True),
+        Column(topology_key, CellKind.NAME_CUT, keep_title_case=True),
         Column("fits"),
         *score_columns,
         Column("reason"),
@@ -53,19 +53,23 @@ def _placements_table(group: GroupReport, key: str) -> Table:
     return Table(columns, rows, row_noun="placement")
 
 
-def _members_table(group: GroupReport) -> Table:
-    has_several_groups = len({member.group for member in group.members}) > 1
-    has_failures = any(unscheduled_reason(group_member, group) for group_member in group.members)
+def _members_table(pod_group: GroupReport) -> Table:
+    has_several_groups = len({member.group for member in pod_group.members}) > 1
+    has_failures = any(unscheduled_reason(group_member, pod_group) for group_member in pod_group.members)
     columns = [Column("member", CellKind.NAME_CUT)]
     columns += [Column("group", CellKind.NAME_CUT)] if has_several_groups else []
     columns += [Column("node", CellKind.NAME_CUT)]
     columns += [Column("reason")] if has_failures else []
     rows = []
-    for group_member in group.members:
-        cells = [
+    for group_member in pod_group.members:
+        member_cells = [
             short_name(group_member.pod),
             *([short_name(group_member.group)] if has_several_groups else []),
             group_member.node or "",
         ]
-        rows.append(Row([*cells, unscheduled_reason(group_member, group)] if has_failures else cells))
+        rows.append(
+            Row(
+                [*member_cells, unscheduled_reason(group_member, pod_group)] if has_failures else member_cells
+            )
+        )
     return Table(columns, rows, row_noun="member", limits=_MEMBER_ROW_LIMITS)

@@ -15,44 +15,46 @@ _KIND_TITLES: Final[Mapping[GroupKindName, str]] = MappingProxyType(
 )
 
 
-def group_headline(group: GroupReport) -> str:
+def group_headline(pod_group: GroupReport) -> str:
     """Summarize the group's outcome."""
-    match group.outcome:
+    match pod_group.outcome:
         case "Gated":
-            return _gated_text(group)
+            return _gated_text(pod_group)
         case "Error":
-            return f"{_group_title(group)} cannot be scheduled: {group.message}"
+            return f"{_group_title(pod_group)} cannot be scheduled: {pod_group.message}"
         case "WaitingForPreemption":
-            return f"{_group_title(group)} fits after preempting {_victims_text(group)}"
+            return f"{_group_title(pod_group)} fits after preempting {_victims_text(pod_group)}"
         case "Scheduled":
-            placed = sum(member.placed for member in group.members)
-            topology_text = f", all with {group.topology_key}={group.placement}" if group.placement else ""
-            minimum_text = f" ({_minimum_text(group)})" if group.minimum is not None else ""
+            placed_member_count = sum(member.placed for member in pod_group.members)
+            topology_text = (
+                f", all with {pod_group.topology_key}={pod_group.placement}" if pod_group.placement else ""
+            )
+            minimum_text = f" ({_minimum_text(pod_group)})" if pod_group.minimum is not None else ""
             return (
-                f"{_group_title(group)}: {placed} of {plural(len(group.members), 'pod')} "
+                f"{_group_title(pod_group)}: {placed_member_count} of {plural(len(pod_group.members), 'pod')} "
                 f"scheduled{topology_text}{minimum_text}"
             )
         case "Unschedulable":
-            return f"{_group_title(group)} is unschedulable: {_unschedulable_text(group)}"
+            return f"{_group_title(pod_group)} is unschedulable: {_unschedulable_text(pod_group)}"
 
 
-def member_verdict(pod: str, group: GroupReport, feasible: int) -> str | None:
+def member_verdict(pod: str, pod_group: GroupReport, feasible_node_count: int) -> str | None:
     """Return the verdict for a pod that is pending because of its group, or None for any other cause."""
-    member = next((candidate for candidate in group.members if candidate.pod == pod), None)
+    member = next((candidate for candidate in pod_group.members if candidate.pod == pod), None)
     if member is None or member.placed:
         return None
-    if group.outcome == "WaitingForPreemption":
+    if pod_group.outcome == "WaitingForPreemption":
         return "is waiting for its group to preempt other pods"
     if not member.tried:
         return "was not evaluated: its group had already failed"
-    return "fits, but its group is unschedulable" if feasible else None
+    return "fits, but its group is unschedulable" if feasible_node_count else None
 
 
-def unscheduled_reason(member: GroupMember, group: GroupReport) -> str:
+def unscheduled_reason(member: GroupMember, pod_group: GroupReport) -> str:
     """Return a short reason why a member is not scheduled. Empty if it is."""
     if member.placed:
         return ""
-    if group.outcome == "WaitingForPreemption" and member.node is not None:
+    if pod_group.outcome == "WaitingForPreemption" and member.node is not None:
         return "waiting for preemption"
     if not member.tried:
         return "not evaluated"
@@ -69,37 +71,41 @@ def short_name(pod: str) -> str:
     return pod.partition("/")[2]
 
 
-def _group_title(group: GroupReport) -> str:
-    return f"{_KIND_TITLES[group.kind]} {group.name}"
+def _group_title(pod_group: GroupReport) -> str:
+    return f"{_KIND_TITLES[pod_group.kind]} {pod_group.name}"
 
 
-def _minimum_text(group: GroupReport) -> str:
-    running_text = f", {group.running} already running" if group.running else ""
-    field_name = "minGroupCount" if group.kind == "CompositePodGroup" else "minCount"
-    return f"{field_name} {group.minimum}{running_text}"
+def _minimum_text(pod_group: GroupReport) -> str:
+    running_text = f", {pod_group.running} already running" if pod_group.running else ""
+    field_name = "minGroupCount" if pod_group.kind == "CompositePodGroup" else "minCount"
+    return f"{field_name} {pod_group.minimum}{running_text}"
 
 
-def _unschedulable_text(group: GroupReport) -> str:
-    if group.minimum is None:
+def _unschedulable_text(pod_group: GroupReport) -> str:
+    if pod_group.minimum is None:
         return "none of its pods fits"
-    tried = [member for member in group.members if member.tried]
-    fitting_count = sum(member.node is not None for member in tried)
-    text = f"{_minimum_text(group)}, but {fitting_count} of {plural(len(group.members), 'pod')} fit"
-    if len(tried) < len(group.members) and tried:
-        return f"{text}; stopped at {short_name(tried[-1].pod)}"
-    return text
+    tried_members = [member for member in pod_group.members if member.tried]
+    fitting_count = sum(member.node is not None for member in tried_members)
+    fit_summary = (
+        f"{_minimum_text(pod_group)}, but {fitting_count} of {plural(len(pod_group.members), 'pod')} fit"
+    )
+    if len(tried_members) < len(pod_group.members) and tried_members:
+        return f"{fit_summary}; stopped at {short_name(tried_members[-1].pod)}"
+    return fit_summary
 
 
-def _victims_text(group: GroupReport) -> str:
-    if not group.victims:
+def _victims_text(pod_group: GroupReport) -> str:
+    if not pod_group.victims:
         return "pods that are already terminating"
-    return f"{plural(len(group.victims), 'pod')}: {format_names(group.victims, _MAX_NAMES)}"
+    return f"{plural(len(pod_group.victims), 'pod')}: {format_names(pod_group.victims, _MAX_NAMES)}"
 
 
-def _gated_text(group: GroupReport) -> str:
-    if not group.exists:
-        return f"{_group_title(group)} not found: its pods stay pending until it is created"
-    if group.kind == "PodGroup" and group.minimum is not None and group.known < group.minimum:
-        created_text = f"{group.known} created"
-        return f"{_group_title(group)} is waiting for more pods: {_minimum_text(group)}, {created_text}"
-    return f"{_group_title(group)} is not queued yet: {group.message}"
+def _gated_text(pod_group: GroupReport) -> str:
+    if not pod_group.exists:
+        return f"{_group_title(pod_group)} not found: its pods stay pending until it is created"
+    if pod_group.kind == "PodGroup" and pod_group.minimum is not None and pod_group.known < pod_group.minimum:
+        created_text = f"{pod_group.known} created"
+        return (
+            f"{_group_title(pod_group)} is waiting for more pods: {_minimum_text(pod_group)}, {created_text}"
+        )
+    return f"{_group_title(pod_group)} is not queued yet: {pod_group.message}"

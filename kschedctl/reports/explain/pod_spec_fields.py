@@ -39,8 +39,13 @@ _FIXED_FIELDS: Final[Mapping[str, FieldPath]] = MappingProxyType(
 
 def with_field_paths(reasons: Iterable[ReasonGroup], pod: AdmittedPod) -> list[ReasonGroup]:
     """Return the reasons with their field paths in the pod as it was written, before admission."""
-    paths = ((reason, responsible_spec_field(reason.cause, pod.source or pod)) for reason in reasons)
-    return [replace(reason, field_path=["spec", *path]) if path else reason for reason, path in paths]
+    reason_path_pairs = (
+        (reason, responsible_spec_field(reason.cause, pod.source or pod)) for reason in reasons
+    )
+    return [
+        replace(reason, field_path=["spec", *field_path]) if field_path else reason
+        for reason, field_path in reason_path_pairs
+    ]
 
 
 def responsible_spec_field(cause: Cause, pod: Pod | AdmittedPod) -> FieldPath:
@@ -62,32 +67,38 @@ def _matching_fields(cause: Cause, pod: Pod | AdmittedPod) -> Iterator[FieldPath
         case CauseCode.HOST_PORT:
             yield from _host_port_paths(spec, cause.key)
         case _ if cause.kind == "PersistentVolumeClaim":
-            names = {use.volume for use in claim_uses(pod) if use.key.name == cause.name}
-            yield from (("volumes", i) for i, volume in enumerate(spec.volumes) if volume.name in names)
+            volume_names = {
+                claim_use.volume for claim_use in claim_uses(pod) if claim_use.key.name == cause.name
+            }
+            yield from (
+                ("volumes", i) for i, volume in enumerate(spec.volumes) if volume.name in volume_names
+            )
 
 
 def _containers_with_paths(spec: PodSpec) -> Iterator[tuple[FieldPath, Container]]:
-    for field, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
+    for field_name, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
         for index, container in enumerate(containers):
-            yield (field, index), container
+            yield (field_name, index), container
 
 
 def _largest_request_path(spec: PodSpec, resource: str) -> FieldPath:
     """Find the largest request for a resource. A limit stands in for a missing request."""
     if spec.resources is not None and resource in spec.resources.requests:
         return ("resources", "requests", resource)
-    amounts = {}
-    for path, container in _containers_with_paths(spec):
+    amount_by_path = {}
+    for field_path, container in _containers_with_paths(spec):
         requests, limits = container.resources.requests, container.resources.limits
-        field, values = ("requests", requests) if resource in requests else ("limits", limits)
-        if resource in values:
-            amounts[(*path, "resources", field, resource)] = parse_quantities(values)[resource]
-    return max(amounts, key=amounts.__getitem__) if amounts else ()
+        field_name, raw_quantities = ("requests", requests) if resource in requests else ("limits", limits)
+        if resource in raw_quantities:
+            amount_by_path[(*field_path, "resources", field_name, resource)] = parse_quantities(
+                raw_quantities
+            )[resource]
+    return max(amount_by_path, key=amount_by_path.__getitem__) if amount_by_path else ()
 
 
-def _host_port_paths(spec: PodSpec, key: str) -> Iterator[FieldPath]:
-    for path, container in _containers_with_paths(spec):
+def _host_port_paths(spec: PodSpec, port_and_protocol: str) -> Iterator[FieldPath]:
+    for field_path, container in _containers_with_paths(spec):
         for index, port in enumerate(container.ports):
-            number = port.host_port or (port.container_port if spec.host_network else 0)
-            if f"{number}/{port.protocol or 'TCP'}" == key:
-                yield (*path, "ports", index, "hostPort" if port.host_port else "containerPort")
+            host_port = port.host_port or (port.container_port if spec.host_network else 0)
+            if f"{host_port}/{port.protocol or 'TCP'}" == port_and_protocol:
+                yield (*field_path, "ports", index, "hostPort" if port.host_port else "containerPort")

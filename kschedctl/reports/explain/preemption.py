@@ -21,73 +21,90 @@ from kschedctl.scheduler.preemption.result import Candidate, PreemptionResult
 
 def preemption_report(decision: Decision) -> PreemptionReport | None:
     """Convert the preemption result, or return None if preemption did not run."""
-    result = decision.preemption
-    if result is None:
+    preemption_result = decision.preemption
+    if preemption_result is None:
         return None
-    names = decision.cluster.nodes.names
-    tried_rows = sorted({*result.candidates, *result.failed}, key=lambda row: natural_key(names[row]))
+    node_names = decision.cluster.nodes.names
+    tried_rows = sorted(
+        {*preemption_result.candidates, *preemption_result.failed},
+        key=lambda node_row: natural_key(node_names[node_row]),
+    )
     return PreemptionReport(
-        eligible=result.eligible,
-        nominated=None if result.nominated is None else names[result.nominated],
-        chosen=[names[row] for row in result.best_rows],
+        eligible=preemption_result.eligible,
+        nominated=None if preemption_result.nominated is None else node_names[preemption_result.nominated],
+        chosen=[node_names[node_row] for node_row in preemption_result.best_rows],
         candidates=[
             PreemptionCandidate(
-                node=names[row],
+                node=node_names[node_row],
                 victims=_victim_reports(candidate, decision),
                 pdb_violations=candidate.num_pdb_violations,
-                lost_by=result.eliminated_by.get(row),
+                lost_by=preemption_result.eliminated_by.get(node_row),
             )
-            for row in tried_rows
-            if (candidate := result.candidates.get(row)) is not None
+            for node_row in tried_rows
+            if (candidate := preemption_result.candidates.get(node_row)) is not None
         ],
         failed=[
             PreemptionFailure(
-                node=names[row],
+                node=node_names[node_row],
                 plugin=status.plugin,
                 code=rejection_code(status.code),
                 reasons=list(status.reasons),
             )
-            for row in tried_rows
-            if (status := result.failed.get(row)) is not None
+            for node_row in tried_rows
+            if (status := preemption_result.failed.get(node_row)) is not None
         ],
-        message=result.message,
-        spared=list(islice(_pdb_protected_pods(result, decision), 2)),
+        message=preemption_result.message,
+        spared=list(islice(_pdb_protected_pods(preemption_result, decision), 2)),
     )
 
 
 def _victim_reports(candidate: Candidate, decision: Decision) -> list[Victim]:
-    records = [decision.cluster.pods.records[pod] for pod in candidate.victims]
+    victim_records = [decision.cluster.pods.records[pod] for pod in candidate.victims]
     return [
         Victim(
-            namespace=record.namespace,
-            name=record.name,
-            priority=record.priority,
-            breaks_budget=record.id in candidate.violating_victims,
-            unmanaged=record.pod.metadata.controller is None,
-            controller_kind=owner.kind if (owner := record.pod.metadata.controller) else "",
+            namespace=pod_record.namespace,
+            name=pod_record.name,
+            priority=pod_record.priority,
+            breaks_budget=pod_record.id in candidate.violating_victims,
+            unmanaged=pod_record.pod.metadata.controller is None,
+            controller_kind=owner.kind if (owner := pod_record.pod.metadata.controller) else "",
         )
-        for record in records
+        for pod_record in victim_records
     ]
 
 
-def _pdb_protected_pods(result: PreemptionResult, decision: Decision) -> Iterator[SparedPod]:
+def _pdb_protected_pods(preemption_result: PreemptionResult, decision: Decision) -> Iterator[SparedPod]:
     """Yield PDB-protected pods that rank below a victim, starting on the nominated node."""
-    chosen = None if result.nominated is None else result.candidates.get(result.nominated)
-    if chosen is None or not chosen.victims or chosen.num_pdb_violations:
+    nominated_candidate = (
+        None
+        if preemption_result.nominated is None
+        else preemption_result.candidates.get(preemption_result.nominated)
+    )
+    if (
+        nominated_candidate is None
+        or not nominated_candidate.victims
+        or nominated_candidate.num_pdb_violations
+    ):
         return
     cluster = decision.cluster
     pdb_index, pods = PdbIndex.for_cluster(cluster), cluster.pods
-    highest_victim_priority = max(pods.records[pod].priority for pod in chosen.victims)
+    highest_victim_priority = max(pods.records[pod].priority for pod in nominated_candidate.victims)
     pdb_violating_pods = [
-        pod for candidate in result.candidates.values() for pod in sorted(candidate.violating_victims)
+        pod
+        for candidate in preemption_result.candidates.values()
+        for pod in sorted(candidate.violating_victims)
     ]
-    for pod in (*cluster.usage.pods[chosen.row], *pdb_violating_pods):
-        record, node = pods.records[pod], cluster.nodes.names[pods.node[pod]]
-        pdbs = [
-            n
-            for n in pdb_index.matching_pdbs(pods.classes.group[pods.pod_class[pod]])
-            if pdb_index.disruptions_allowed[n] <= 0
+    for pod in (*cluster.usage.pods[nominated_candidate.row], *pdb_violating_pods):
+        pod_record, node = pods.records[pod], cluster.nodes.names[pods.node[pod]]
+        exhausted_pdbs = [
+            pdb_position
+            for pdb_position in pdb_index.matching_pdbs(pods.classes.group[pods.pod_class[pod]])
+            if pdb_index.disruptions_allowed[pdb_position] <= 0
         ]
-        if pdbs and record.priority < highest_victim_priority and pod not in chosen.victims:
-            pdb = pdb_index.pdbs[pdbs[0]].full_name
-            yield SparedPod(pod=record.full_name, node=node, priority=record.priority, pdb=pdb)
+        if (
+            exhausted_pdbs
+            and pod_record.priority < highest_victim_priority
+            and pod not in nominated_candidate.victims
+        ):
+            pdb = pdb_index.pdbs[exhausted_pdbs[0]].full_name
+            yield SparedPod(pod=pod_record.full_name, node=node, priority=pod_record.priority, pdb=pdb)

@@ -47,7 +47,14 @@ def queue_state(decision: Decision) -> QueueState | None:
         return QueueState(
             queue="Gated", certain=True, text=f"Gated; {retry_clause(requeue_events)}", wakes=requeue_events
         )
-    condition = next((c for c in decision.pod.pod.status.conditions if c.type == _POD_SCHEDULED), None)
+    condition = next(
+        (
+            pod_condition
+            for pod_condition in decision.pod.pod.status.conditions
+            if pod_condition.type == _POD_SCHEDULED
+        ),
+        None,
+    )
     if condition is None or condition.status != "False":
         return QueueState(
             queue="Active",
@@ -65,11 +72,13 @@ def queue_state(decision: Decision) -> QueueState | None:
     return _state_after_failure(decision, condition)
 
 
-def under_other_configuration(state: QueueState | None) -> QueueState | None:
+def under_other_configuration(queue_state_report: QueueState | None) -> QueueState | None:
     """Drop the promise of a successful retry, for a cluster whose scheduler is not configured as assumed."""
-    if state is None or state.queue != "Unschedulable":
-        return state
-    return replace(state, text="Rejected by the cluster's scheduler; a retry may fail the same way")
+    if queue_state_report is None or queue_state_report.queue != "Unschedulable":
+        return queue_state_report
+    return replace(
+        queue_state_report, text="Rejected by the cluster's scheduler; a retry may fail the same way"
+    )
 
 
 def _state_after_failure(decision: Decision, condition: Condition) -> QueueState | None:
@@ -77,15 +86,15 @@ def _state_after_failure(decision: Decision, condition: Condition) -> QueueState
         return None
     assert decision.framework is not None
     rejecting_plugins: list[AnyPlugin] = [
-        p for p in decision.framework.plugins if p.name in decision.unschedulable_plugins
+        plugin for plugin in decision.framework.plugins if plugin.name in decision.unschedulable_plugins
     ]
     requeue_events = requeue_event_texts(rejecting_plugins)
     if decision.outcome is Outcome.SCHEDULED:
-        text = "Failed earlier but fits now; retried on the next relevant event, or within 6 min"
-        return QueueState(queue="Unschedulable", certain=False, text=text, wakes=[])
-    text = (
+        state_text = "Failed earlier but fits now; retried on the next relevant event, or within 6 min"
+        return QueueState(queue="Unschedulable", certain=False, text=state_text, wakes=[])
+    state_text = (
         f"Unschedulable; {retry_clause(requeue_events)}, or within 6 min"
         if requeue_events
         else "Unschedulable"
     )
-    return QueueState(queue="Unschedulable", certain=False, text=text, wakes=requeue_events)
+    return QueueState(queue="Unschedulable", certain=False, text=state_text, wakes=requeue_events)

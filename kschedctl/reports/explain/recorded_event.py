@@ -15,19 +15,21 @@ from kschedctl.scheduler.framework.recorded_message import ParsedMessage, parse_
 _TRUNCATION_SUFFIX: Final = " ..."
 
 
-def compare_with_recorded(recorded: str, simulated: str, other_pods: Sequence[str] = ()) -> EventComparison:
+def compare_with_recorded(
+    recorded_message: str, simulated_message: str, other_pods: Sequence[str] = ()
+) -> EventComparison:
     """Compare a recorded message with the simulated one.
 
     Args:
-        recorded: The recorded message, possibly truncated.
-        simulated: The full simulated message. Empty if the pod is scheduled.
+        recorded_message: The recorded message, possibly truncated.
+        simulated_message: The full simulated message. Empty if the pod is scheduled.
         other_pods: Equivalent pods that have a different recorded message.
     """
-    parsed_recorded, parsed_simulated = parse_message(recorded), parse_message(simulated)
+    parsed_recorded, parsed_simulated = parse_message(recorded_message), parse_message(simulated_message)
     return EventComparison(
-        written=recorded,
-        ours=simulated,
-        same=_messages_match(recorded, simulated),
+        written=recorded_message,
+        ours=simulated_message,
+        same=_messages_match(recorded_message, simulated_message),
         nodes=_node_count_difference(parsed_recorded, parsed_simulated),
         reasons=_reason_differences(parsed_recorded, parsed_simulated),
         preemption_differs=parsed_recorded.preemption != parsed_simulated.preemption,
@@ -35,10 +37,10 @@ def compare_with_recorded(recorded: str, simulated: str, other_pods: Sequence[st
     )
 
 
-def _messages_match(recorded: str, simulated: str) -> bool:
-    if len(recorded.encode()) >= NOTE_LIMIT and recorded.endswith(_TRUNCATION_SUFFIX):
-        return simulated.startswith(recorded.removesuffix(_TRUNCATION_SUFFIX))
-    return recorded == simulated
+def _messages_match(recorded_message: str, simulated_message: str) -> bool:
+    if len(recorded_message.encode()) >= NOTE_LIMIT and recorded_message.endswith(_TRUNCATION_SUFFIX):
+        return simulated_message.startswith(recorded_message.removesuffix(_TRUNCATION_SUFFIX))
+    return recorded_message == simulated_message
 
 
 def _node_count_difference(

@@ -21,16 +21,22 @@ _RequestParts = list[tuple[str, Quantity]]
 
 def request_breakdowns(pod: AdmittedPod, nodes: Sequence[NodeReport]) -> list[str]:
     """Explain each unmet request that is not obvious: `cpu 1.2: containers 0.7, sidecars 0.5`."""
-    unmet = sorted(_unmet_requests(nodes).items())
-    return [text for resource, needs in unmet if (text := _breakdown_text(resource, needs, pod)) is not None]
+    unmet_requests = sorted(_unmet_requests(nodes).items())
+    return [
+        breakdown_text
+        for resource, requested_amount in unmet_requests
+        if (breakdown_text := _breakdown_text(resource, requested_amount, pod)) is not None
+    ]
 
 
 def request_parts_text(resource: str, spec: PodSpec) -> str:
     """List the parts of a request. Empty if only regular containers contribute."""
-    parts = list(_request_parts(resource, spec))
-    if [label for label, _ in parts] in ([], ["containers"]):
+    request_parts = list(_request_parts(resource, spec))
+    if [part_label for part_label, _ in request_parts] in ([], ["containers"]):
         return ""
-    return ", ".join(f"{label} {_quantity_text(resource, quantity)}" for label, quantity in parts)
+    return ", ".join(
+        f"{part_label} {_quantity_text(resource, quantity)}" for part_label, quantity in request_parts
+    )
 
 
 def _unmet_requests(nodes: Sequence[NodeReport]) -> dict[str, int]:
@@ -40,23 +46,27 @@ def _unmet_requests(nodes: Sequence[NodeReport]) -> dict[str, int]:
         failure for node_failures in failures for failure in node_failures if failure.plugin == _FIT_PLUGIN
     )
     return {
-        d.cause.key: d.needs
+        failure_detail.cause.key: failure_detail.needs
         for fit_failure in fit_failures
-        for d in fit_failure.details
-        if d.needs is not None
+        for failure_detail in fit_failure.details
+        if failure_detail.needs is not None
     }
 
 
-def _breakdown_text(resource: str, needs: int, pod: AdmittedPod) -> str | None:
-    total = pod_requests(pod.spec).get(resource)
-    if total is None or to_resource_units(resource, total) != needs:
+def _breakdown_text(resource: str, requested_amount: int, pod: AdmittedPod) -> str | None:
+    total_request = pod_requests(pod.spec).get(resource)
+    if total_request is None or to_resource_units(resource, total_request) != requested_amount:
         return None  # during a resize, the request comes from the status
-    parts = list(_request_parts(resource, pod.spec))
-    notes = list(_defaulting_notes(resource, pod))
-    if not notes and [label for label, _ in parts] in ([], ["containers"]):
+    request_parts = list(_request_parts(resource, pod.spec))
+    defaulting_notes = list(_defaulting_notes(resource, pod))
+    if not defaulting_notes and [part_label for part_label, _ in request_parts] in ([], ["containers"]):
         return None
-    part_texts = [f"{label} {_quantity_text(resource, quantity)}" for label, quantity in parts]
-    return f"{resource} {_quantity_text(resource, total)}: {', '.join([*part_texts, *notes])}"
+    part_texts = [
+        f"{part_label} {_quantity_text(resource, quantity)}" for part_label, quantity in request_parts
+    ]
+    return (
+        f"{resource} {_quantity_text(resource, total_request)}: {', '.join([*part_texts, *defaulting_notes])}"
+    )
 
 
 def _request_parts(resource: str, spec: PodSpec) -> Iterator[tuple[str, Quantity]]:
@@ -71,11 +81,11 @@ def _parts_without_overhead(resource: str, spec: PodSpec) -> _RequestParts:
     if pod_level_request is not None:
         return [("pod-level resources", pod_level_request)]
     init_names = {container.name for container in spec.init_containers}
-    parts: dict[str, Quantity] = {}
+    request_parts: dict[str, Quantity] = {}
     for container in _contributing_containers(resource, spec):
-        label = _init_container_label(container) if container.name in init_names else "containers"
-        parts[label] = parts.get(label, ZERO) + _sum_requests(resource, [container])
-    return [(label, amount) for label, amount in parts.items() if amount != ZERO]
+        part_label = _init_container_label(container) if container.name in init_names else "containers"
+        request_parts[part_label] = request_parts.get(part_label, ZERO) + _sum_requests(resource, [container])
+    return [(part_label, amount) for part_label, amount in request_parts.items() if amount != ZERO]
 
 
 def _init_container_label(container: Container) -> str:
@@ -86,15 +96,18 @@ def _contributing_containers(resource: str, spec: PodSpec) -> list[Container]:
     """Return the containers that determine the request: the steady state or the largest init step."""
     if spec.resources and resource in spec.resources.requests:
         return []
-    total = container_totals(spec, _container_requests).get(resource, ZERO)
-    steady_containers = [*spec.containers, *(c for c in spec.init_containers if c.is_sidecar)]
-    if _sum_requests(resource, steady_containers) == total:
+    total_request = container_totals(spec, _container_requests).get(resource, ZERO)
+    steady_containers = [
+        *spec.containers,
+        *(pod_container for pod_container in spec.init_containers if pod_container.is_sidecar),
+    ]
+    if _sum_requests(resource, steady_containers) == total_request:
         return steady_containers
     sidecars: list[Container] = []
     for container in spec.init_containers:
         if container.is_sidecar:
             sidecars.append(container)
-        elif _sum_requests(resource, [container, *sidecars]) == total:
+        elif _sum_requests(resource, [container, *sidecars]) == total_request:
             return [container, *sidecars]
     return []
 
@@ -104,14 +117,21 @@ def _defaulting_notes(resource: str, pod: AdmittedPod) -> Iterator[str]:
     if pod.source is None or pod.mutations:  # the mutation has its own line in the report
         return
     original_spec = pod.source.spec
-    contributing = {container.name for container in _contributing_containers(resource, pod.spec)}
+    contributing_names = {container.name for container in _contributing_containers(resource, pod.spec)}
     for container in _all_containers(original_spec):
-        if resource in container.resources.requests or container.name not in contributing:
+        if resource in container.resources.requests or container.name not in contributing_names:
             continue
         if resource in container.resources.limits:
             yield f"{container.name} sets no request, so its limit applies"
         elif (
-            _sum_requests(resource, [c for c in _all_containers(pod.spec) if c.name == container.name])
+            _sum_requests(
+                resource,
+                [
+                    pod_container
+                    for pod_container in _all_containers(pod.spec)
+                    if pod_container.name == container.name
+                ],
+            )
             != ZERO
         ):
             yield f"{container.name} sets no request, so the LimitRange default applies"
@@ -126,10 +146,10 @@ def _container_requests(container: Container) -> dict[str, Quantity]:
 
 
 def _sum_requests(resource: str, containers: Sequence[Container]) -> Quantity:
-    total = ZERO
+    total_request = ZERO
     for container in containers:
-        total += _container_requests(container).get(resource, ZERO)
-    return total
+        total_request += _container_requests(container).get(resource, ZERO)
+    return total_request
 
 
 def _quantity_text(resource: str, quantity: Quantity) -> str:

@@ -32,13 +32,13 @@ _MAX_SHOWN: Final = 2
 
 def resource_consumers(decision: Decision, nodes: Sequence[NodeReport]) -> list[Holder]:
     """List the pods that use each scarce resource on these nodes, largest first."""
-    return [holder for node in nodes for holder in _consumers_on_node(decision, node)]
+    return [consumer for node in nodes for consumer in _consumers_on_node(decision, node)]
 
 
 def _consumers_on_node(decision: Decision, node: NodeReport) -> Iterator[Holder]:
     cluster = decision.cluster
-    row = cluster.nodes.row_of[node.name]
-    records = [cluster.pods.records[pod] for pod in cluster.usage.pods[row]]
+    node_row = cluster.nodes.row_of[node.name]
+    pod_records = [cluster.pods.records[pod] for pod in cluster.usage.pods[node_row]]
     details = [
         detail
         for failure in node.all_failures
@@ -48,75 +48,90 @@ def _consumers_on_node(decision: Decision, node: NodeReport) -> Iterator[Holder]
         and detail.needs is not None
         and (detail.total or 0) >= detail.needs
     ]
-    affinity_matches = _affinity_matches(decision, records)
+    affinity_matches = _affinity_matches(decision, pod_records)
     for detail in details:
         if detail.cause.code == CauseCode.VOLUME_ATTACH_LIMIT:
-            amounts_by_pod = [(_attached_volume_count(decision, r, detail.cause.key), r) for r in records]
+            amounts_by_pod = [
+                (_attached_volume_count(decision, node_pod_record, detail.cause.key), node_pod_record)
+                for node_pod_record in pod_records
+            ]
         else:
-            amounts_by_pod = [(r.pod_class.requests.get(detail.cause.key, 0), r) for r in records]
-        for amount, record in sorted(amounts_by_pod, key=lambda entry: (-entry[0], entry[1].full_name)):
+            amounts_by_pod = [
+                (node_pod_record.pod_class.requests.get(detail.cause.key, 0), node_pod_record)
+                for node_pod_record in pod_records
+            ]
+        for amount, pod_record in sorted(
+            amounts_by_pod,
+            key=lambda amount_and_record: (-amount_and_record[0], amount_and_record[1].full_name),
+        ):
             if amount:
-                holder = _consumer_report(decision, node.name, detail, amount, record)
-                yield replace(holder, needed_by_affinity=affinity_matches == [holder.pod])
+                consumer = _consumer_report(decision, node.name, detail, amount, pod_record)
+                yield replace(consumer, needed_by_affinity=affinity_matches == [consumer.pod])
 
 
-def _affinity_matches(decision: Decision, records: Sequence[PodRecord]) -> list[str]:
+def _affinity_matches(decision: Decision, pod_records: Sequence[PodRecord]) -> list[str]:
     """Name the pods that match all of the pod's required affinity terms, if it has any."""
-    terms, names = parse_affinity_terms(decision.pod.pod.spec, decision.pod.namespace).required, []
-    for record in records if terms else ():
-        namespace = decision.cluster.objects.find(Namespace, record.namespace)
-        labels = namespace.metadata.labels if namespace else {}
-        if all(term.matches(record.namespace, labels, record.pod.labels) for term in terms):
-            names.append(record.full_name)
-    return names
+    affinity_terms, matching_pod_names = (
+        parse_affinity_terms(decision.pod.pod.spec, decision.pod.namespace).required,
+        [],
+    )
+    for pod_record in pod_records if affinity_terms else ():
+        namespace = decision.cluster.objects.find(Namespace, pod_record.namespace)
+        namespace_labels = namespace.metadata.labels if namespace else {}
+        if all(
+            term.matches(pod_record.namespace, namespace_labels, pod_record.pod.labels)
+            for term in affinity_terms
+        ):
+            matching_pod_names.append(pod_record.full_name)
+    return matching_pod_names
 
 
-def _attached_volume_count(decision: Decision, record: PodRecord, driver: str) -> int:
+def _attached_volume_count(decision: Decision, pod_record: PodRecord, driver: str) -> int:
     """Count a pod's attached volumes for a driver. A shared volume counts for every pod."""
-    if not may_attach(record.pod):
+    if not may_attach(pod_record.pod):
         return 0
-    catalog = ClusterStorage.of(decision.cluster).catalog
+    storage_catalog = ClusterStorage.of(decision.cluster).catalog
     try:
-        attachments = attachable_volumes(record.pod, catalog, COUNTED_PLUGINS, strict=False)
+        attachments = attachable_volumes(pod_record.pod, storage_catalog, COUNTED_PLUGINS, strict=False)
     except AttachmentError:
         return 0
     return sum(attached_driver == driver for attached_driver in attachments.values())
 
 
 def _consumer_report(
-    decision: Decision, node: str, detail: FailureDetail, amount: int, record: PodRecord
+    decision: Decision, node: str, detail: FailureDetail, amount: int, pod_record: PodRecord
 ) -> Holder:
-    owner = record.pod.metadata.controller
+    owner = pod_record.pod.metadata.controller
     return Holder(
         node=node,
         resource=detail.subject,
-        pod=record.full_name,
+        pod=pod_record.full_name,
         amount=amount,
-        priority=record.priority,
+        priority=pod_record.priority,
         owner=f"{owner.kind}/{owner.name}" if owner else None,
-        terminating=record.pod.is_terminating,
-        terminating_seconds=_terminating_seconds(decision, record),
-        stays=is_daemon_set_pod(record.pod) or is_static_pod(record.pod),
-        why=_request_breakdown(detail.cause.key, amount, record)
+        terminating=pod_record.pod.is_terminating,
+        terminating_seconds=_terminating_seconds(decision, pod_record),
+        stays=is_daemon_set_pod(pod_record.pod) or is_static_pod(pod_record.pod),
+        why=_request_breakdown(detail.cause.key, amount, pod_record)
         if detail.cause.code == CauseCode.INSUFFICIENT_RESOURCE
         else "",
     )
 
 
-def _terminating_seconds(decision: Decision, record: PodRecord) -> int | None:
-    deleted_at, now = record.pod.metadata.deletion_timestamp, decision.cluster.looked_at
+def _terminating_seconds(decision: Decision, pod_record: PodRecord) -> int | None:
+    deleted_at, now = pod_record.pod.metadata.deletion_timestamp, decision.cluster.looked_at
     if deleted_at is None or now is None:
         return None
     return max(0, (now - parse_start_time(deleted_at)) // 10**9)
 
 
-def _request_breakdown(resource: str, amount: int, record: PodRecord) -> str:
+def _request_breakdown(resource: str, amount: int, pod_record: PodRecord) -> str:
     """Explain a request that differs from the sum of the pod's containers."""
-    spec_request = pod_requests(record.pod.spec).get(resource)
+    spec_request = pod_requests(pod_record.pod.spec).get(resource)
     if spec_request is not None and to_resource_units(resource, spec_request) != amount:
         request_text = format_resource_amount(resource, to_resource_units(resource, spec_request))
         return f"resize pending, spec requests {request_text}"
-    return request_parts_text(resource, record.pod.spec)
+    return request_parts_text(resource, pod_record.pod.spec)
 
 
 def blocked_by_rows(report: Explanation) -> Iterator[tuple[str, str]]:
@@ -124,105 +139,117 @@ def blocked_by_rows(report: Explanation) -> Iterator[tuple[str, str]]:
     if not report.holders:
         return
     node = report.closest.node if report.closest is not None else report.holders[0].node
-    by_pod: dict[str, list[Holder]] = {}
-    for holder in report.holders:
-        if holder.node == node and not holder.needed_by_affinity:
-            by_pod.setdefault(holder.pod, []).append(holder)
-    pods = list(by_pod.values())
-    if pods[1:] and {g.cause.code for g in report.reasons if node in g.nodes} == {
-        CauseCode.VOLUME_ATTACH_LIMIT
-    }:
+    consumers_by_pod: dict[str, list[Holder]] = {}
+    for consumer in report.holders:
+        if consumer.node == node and not consumer.needed_by_affinity:
+            consumers_by_pod.setdefault(consumer.pod, []).append(consumer)
+    holdings_per_pod = list(consumers_by_pod.values())
+    if holdings_per_pod[1:] and {
+        reason_group.cause.code for reason_group in report.reasons if node in reason_group.nodes
+    } == {CauseCode.VOLUME_ATTACH_LIMIT}:
         # Pods can share a volume, so their counts would not add up to the node's.
         yield (
             "blocked by",
-            f"The volumes of {join_names(list(by_pod))} on {node} (a shared volume counts once)",
+            f"The volumes of {join_names(list(consumers_by_pod))} on {node} (a shared volume counts once)",
         )
         return
-    for i, pod_holdings in enumerate(pods[:_MAX_SHOWN]):
+    for i, pod_holdings in enumerate(holdings_per_pod[:_MAX_SHOWN]):
         yield "" if i else "blocked by", _consumer_text(pod_holdings)
-    if rest := pods[_MAX_SHOWN:]:
+    if omitted_pods := holdings_per_pod[_MAX_SHOWN:]:
         yield (
             "",
             (
-                f"{plural(len(rest), 'more pod')} with "
-                f"{_total_amounts_text([holding for pod_holdings in rest for holding in pod_holdings])}"
+                f"{plural(len(omitted_pods), 'more pod')} with "
+                f"{_total_amounts_text([holding for pod_holdings in omitted_pods for holding in pod_holdings])}"
             ),
         )
 
 
 def _consumer_text(pod_holdings: Sequence[Holder]) -> str:
-    first = pod_holdings[0]
-    facts = [f"priority {first.priority}", first.owner or "no controller"]
-    facts += dict.fromkeys(text for holder in pod_holdings for text in _consumer_remarks(holder))
-    return f"{first.pod} requests {_total_amounts_text(pod_holdings)} ({', '.join(facts)})"
+    first_holding = pod_holdings[0]
+    pod_facts = [f"priority {first_holding.priority}", first_holding.owner or "no controller"]
+    pod_facts += dict.fromkeys(remark for consumer in pod_holdings for remark in _consumer_remarks(consumer))
+    return f"{first_holding.pod} requests {_total_amounts_text(pod_holdings)} ({', '.join(pod_facts)})"
 
 
-def consumer_remarks_text(holder: Holder) -> str:
+def consumer_remarks_text(consumer: Holder) -> str:
     """Note whether a pod is terminating or immovable, and what makes up its request."""
-    return ", ".join(_consumer_remarks(holder))
+    return ", ".join(_consumer_remarks(consumer))
 
 
-def _consumer_remarks(holder: Holder) -> Iterator[str]:
-    if holder.terminating:
-        seconds = holder.terminating_seconds
-        yield "terminating" if seconds is None else f"terminating for {format_duration(seconds)}"
-    if holder.stays:
+def _consumer_remarks(consumer: Holder) -> Iterator[str]:
+    if consumer.terminating:
+        terminating_seconds = consumer.terminating_seconds
+        yield (
+            "terminating"
+            if terminating_seconds is None
+            else f"terminating for {format_duration(terminating_seconds)}"
+        )
+    if consumer.stays:
         yield "cannot move to another node"
-    if holder.needed_by_affinity:
+    if consumer.needed_by_affinity:
         yield "needed by the pod's affinity"
-    if holder.why:
-        yield holder.why
+    if consumer.why:
+        yield consumer.why
 
 
 def _total_amounts_text(pod_holdings: Sequence[Holder]) -> str:
     """Format the pods' total for each resource."""
-    total: dict[str, int] = {}
-    for holder in pod_holdings:
-        total[holder.resource] = total.get(holder.resource, 0) + holder.amount
-    return " and ".join(amount_phrase(name, amount) for name, amount in total.items())
+    total_by_resource: dict[str, int] = {}
+    for consumer in pod_holdings:
+        total_by_resource[consumer.resource] = total_by_resource.get(consumer.resource, 0) + consumer.amount
+    return " and ".join(
+        amount_phrase(resource_name, amount) for resource_name, amount in total_by_resource.items()
+    )
 
 
-def device_consumers(decision: Decision, rejected: Sequence[NodeReport]) -> list[DeviceHolder]:
+def device_consumers(decision: Decision, rejected_nodes: Sequence[NodeReport]) -> list[DeviceHolder]:
     """List the ResourceClaims that block the pod, on the closest eligible node that has any."""
-    contended: set[str] = set()
-    for failures, names in group_by_failures(rejected):
+    contended_nodes: set[str] = set()
+    for failures, node_names in group_by_failures(rejected_nodes):
         causes = [detail.cause for failure in failures for detail in failure.details]
-        if any(c.code == CauseCode.DEVICES and c.name for c in causes) and all(
-            c.code not in NODE_EXCLUDING_CAUSES for c in causes
-        ):
-            contended.update(names)
-    holders: dict[str, DeviceHolder] = {}
-    for node in nearest_nodes([node for node in rejected if node.name in contended], 1):
+        if any(
+            failure_cause.code == CauseCode.DEVICES and failure_cause.name for failure_cause in causes
+        ) and all(failure_cause.code not in NODE_EXCLUDING_CAUSES for failure_cause in causes):
+            contended_nodes.update(node_names)
+    consumers: dict[str, DeviceHolder] = {}
+    for node in nearest_nodes([node for node in rejected_nodes if node.name in contended_nodes], 1):
         details = decision.row_details(decision.cluster.nodes.row_of[node.name])
         for held_device in dict.fromkeys(held_device for detail in details for held_device in detail.held):
             claim, pods = (
                 f"{held_device.namespace}/{held_device.claim}",
                 [f"{held_device.namespace}/{pod}" for pod in held_device.pods],
             )
-            holders.setdefault(claim, DeviceHolder(claim=claim, pods=pods, devices=[])).devices.append(
+            consumers.setdefault(claim, DeviceHolder(claim=claim, pods=pods, devices=[])).devices.append(
                 held_device.device
             )
-    return list(holders.values())
+    return list(consumers.values())
 
 
 def unrequested_devices(decision: Decision) -> list[str]:
     """List the taint keys that name an extended resource, such as a GPU, that the pod does not request."""
-    keys = {taint.key for taint in decision.cluster.nodes.taints} & set(decision.cluster.resources.names)
-    return sorted(key for key in keys if "/" in key and not decision.pod.pod_class.requests.get(key))
+    resource_taint_keys = {taint.key for taint in decision.cluster.nodes.taints} & set(
+        decision.cluster.resources.names
+    )
+    return sorted(
+        taint_key
+        for taint_key in resource_taint_keys
+        if "/" in taint_key and not decision.pod.pod_class.requests.get(taint_key)
+    )
 
 
 def device_consumer_rows(
-    holders: Sequence[DeviceHolder], nodes: Collection[str] = ()
+    consumers: Sequence[DeviceHolder], nodes: Collection[str] = ()
 ) -> Iterator[tuple[str, str]]:
     """Yield a labeled line for each of the first ResourceClaims that block the pod."""
-    for i, holder in enumerate(holders[:_MAX_SHOWN]):
-        devices, claim = format_devices(holder.devices, nodes), f"ResourceClaim {holder.claim}"
-        noun, verb = ("pods", "use") if holder.pods[1:] else ("pod", "uses")
-        text = (
-            f"{noun} {join_names(holder.pods)} {verb} {devices} ({claim})"
-            if holder.pods
+    for i, consumer in enumerate(consumers[:_MAX_SHOWN]):
+        devices, claim = format_devices(consumer.devices, nodes), f"ResourceClaim {consumer.claim}"
+        pod_noun, use_verb = ("pods", "use") if consumer.pods[1:] else ("pod", "uses")
+        consumer_text = (
+            f"{pod_noun} {join_names(consumer.pods)} {use_verb} {devices} ({claim})"
+            if consumer.pods
             else f"{claim} holds {devices}"
         )
-        yield "" if i else "blocked by", text
-    if rest := holders[_MAX_SHOWN:]:
-        yield "", plural(len(rest), "more ResourceClaim")
+        yield "" if i else "blocked by", consumer_text
+    if omitted_claims := consumers[_MAX_SHOWN:]:
+        yield "", plural(len(omitted_claims), "more ResourceClaim")

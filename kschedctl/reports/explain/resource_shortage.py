@@ -21,44 +21,57 @@ def resource_shortages(decision: Decision, nodes: Sequence[NodeReport]) -> list[
     """Measure each scarce resource on the nodes that fail only on resources, or else on all nodes."""
     cluster = decision.cluster
     resource_only_nodes = [
-        n for entries, names in group_by_failures(nodes) if _fails_only_on_resources(entries) for n in names
+        node_name
+        for entries, node_names in group_by_failures(nodes)
+        if _fails_only_on_resources(entries)
+        for node_name in node_names
     ]
-    names = resource_only_nodes or [node.name for node in nodes]
-    rows = np.array([cluster.nodes.row_of[name] for name in names], np.int64)
+    node_names = resource_only_nodes or [node.name for node in nodes]
+    node_rows = np.array([cluster.nodes.row_of[resource_name] for resource_name in node_names], np.int64)
     unmet_requests = {
-        d.cause.key: d.needs
+        failure_detail.cause.key: failure_detail.needs
         for failures, _ in group_by_failures(nodes)
         for failure in failures
         if failure.plugin == _FIT_PLUGIN
-        for d in failure.details
-        if d.needs is not None and d.cause.code == CauseCode.INSUFFICIENT_RESOURCE
+        for failure_detail in failure.details
+        if failure_detail.needs is not None and failure_detail.cause.code == CauseCode.INSUFFICIENT_RESOURCE
     }
-    if not unmet_requests or not len(rows):
+    if not unmet_requests or not len(node_rows):
         return []
-    needs = {name: amount for name, amount in decision.pod.pod_class.requests.items() if amount > 0}
-    fits_when_empty = np.ones(len(rows), bool)
-    for name, amount in needs.items():
-        column = cluster.resources.column(name)
-        fits_when_empty &= (cluster.nodes.allocatable[rows, column] if column is not None else 0) >= amount
+    pod_requests = {
+        resource_name: requested_amount
+        for resource_name, requested_amount in decision.pod.pod_class.requests.items()
+        if requested_amount > 0
+    }
+    fits_when_empty = np.ones(len(node_rows), bool)
+    for resource_name, requested_amount in pod_requests.items():
+        resource_column = cluster.resources.column(resource_name)
+        fits_when_empty &= (
+            cluster.nodes.allocatable[node_rows, resource_column] if resource_column is not None else 0
+        ) >= requested_amount
     entries = []
-    for name, amount in sorted(unmet_requests.items()):
-        column = cluster.resources.column(name)
-        if column is None:
+    for resource_name, requested_amount in sorted(unmet_requests.items()):
+        resource_column = cluster.resources.column(resource_name)
+        if resource_column is None:
             continue
-        total = cluster.nodes.allocatable[rows, column]
-        free = np.maximum(total - cluster.usage.requested[rows, column], 0)
-        largest = int(free.argmax())
+        allocatable_amounts = cluster.nodes.allocatable[node_rows, resource_column]
+        free_amounts = np.maximum(
+            allocatable_amounts - cluster.usage.requested[node_rows, resource_column], 0
+        )
+        most_free_index = int(free_amounts.argmax())
         entries.append(
             Room(
-                resource=name,
-                needs=amount,
-                nodes=len(rows),
-                others=len(nodes) - len(rows),
-                verdict=_classify_shortage(amount, total, free, fits_when_empty),
-                largest_node=int(total.max()),
-                free_in_all=int(free.sum()),
-                largest_free=int(free[largest]),
-                largest_free_on=names[largest],
+                resource=resource_name,
+                needs=requested_amount,
+                nodes=len(node_rows),
+                others=len(nodes) - len(node_rows),
+                verdict=_classify_shortage(
+                    requested_amount, allocatable_amounts, free_amounts, fits_when_empty
+                ),
+                largest_node=int(allocatable_amounts.max()),
+                free_in_all=int(free_amounts.sum()),
+                largest_free=int(free_amounts[most_free_index]),
+                largest_free_on=node_names[most_free_index],
             )
         )
     return entries
@@ -69,57 +82,70 @@ def _fails_only_on_resources(failures: Sequence[object]) -> bool:
 
 
 def _classify_shortage(
-    needs: int, total: np.ndarray, free: np.ndarray, fits_when_empty: np.ndarray
+    requested_amount: int,
+    allocatable_amounts: np.ndarray,
+    free_amounts: np.ndarray,
+    fits_when_empty: np.ndarray,
 ) -> RoomVerdict:
-    if int(total.max()) < needs:
+    if int(allocatable_amounts.max()) < requested_amount:
         return "LargerThanAnyNode"
     if not fits_when_empty.any():
         return "NotTogether"
-    if int(free.max()) >= needs:
+    if int(free_amounts.max()) >= requested_amount:
         return "FreeElsewhere"
-    return "Fragmented" if int(free.sum()) >= needs else "Full"
+    return "Fragmented" if int(free_amounts.sum()) >= requested_amount else "Full"
 
 
 def shortage_texts(shortages: Sequence[Room]) -> Iterator[str]:
     """Yield a sentence per resource."""
     if any(shortage.verdict == "NotTogether" for shortage in shortages):
         requests_text = " and ".join(
-            f"{format_resource_amount(r.resource, r.needs)} {r.resource}" for r in shortages
+            f"{format_resource_amount(resource_shortage.resource, resource_shortage.needs)} "
+            f"{resource_shortage.resource}"
+            for resource_shortage in shortages
         )
         yield f"Even when empty, no node can provide {requests_text} along with the pod's other requests"
         return
     for shortage in shortages:
-        if (text := _shortage_text(shortage)) is not None:
-            yield text
+        if (shortage_text := _shortage_text(shortage)) is not None:
+            yield shortage_text
 
 
 def request_with_decimal_suffix(shortage: Room) -> str:
     """Return the request with a decimal suffix if it would then fit exactly, as 512M does for 512Mi on a 512M node."""
     for power, suffix in ((2, "M"), (3, "G")):
-        number, rest = divmod(shortage.needs, 1024**power)
-        if not rest and number * 1000**power == shortage.largest_node:
-            return f"{number}{suffix}"
+        unit_count, remainder = divmod(shortage.needs, 1024**power)
+        if not remainder and unit_count * 1000**power == shortage.largest_node:
+            return f"{unit_count}{suffix}"
     return ""
 
 
 def _shortage_text(shortage: Room) -> str | None:
-    name, noun = shortage.resource, "otherwise eligible node" if shortage.others else "node"
-    nodes_have = f"the only {noun} has" if shortage.nodes == 1 else f"the {shortage.nodes} {noun}s have"
-    needs, largest, total, largest_free = format_distinct_amounts(
-        name, (shortage.needs, shortage.largest_node, shortage.free_in_all, shortage.largest_free)
+    resource_name, node_noun = shortage.resource, "otherwise eligible node" if shortage.others else "node"
+    nodes_have = (
+        f"the only {node_noun} has" if shortage.nodes == 1 else f"the {shortage.nodes} {node_noun}s have"
+    )
+    request_text, largest_node_text, total_free_text, largest_free = format_distinct_amounts(
+        resource_name, (shortage.needs, shortage.largest_node, shortage.free_in_all, shortage.largest_free)
     )
     match shortage.verdict:
         case "LargerThanAnyNode" if shortage.largest_node:
-            decimal = request_with_decimal_suffix(shortage)
-            hint = decimal and f", which is {decimal}. Check the unit: {decimal}i is more than {decimal}"
-            return f"The pod requests {needs} {name}, but the largest {noun} has {largest} allocatable{hint}"
+            decimal_quantity = request_with_decimal_suffix(shortage)
+            unit_hint = decimal_quantity and (
+                f", which is {decimal_quantity}. Check the unit: {decimal_quantity}i "
+                f"is more than {decimal_quantity}"
+            )
+            return (
+                f"The pod requests {request_text} {resource_name}, but the largest {node_noun} "
+                f"has {largest_node_text} allocatable{unit_hint}"
+            )
         case "LargerThanAnyNode":
-            return f"No {noun} has any allocatable {name}"
+            return f"No {node_noun} has any allocatable {resource_name}"
         case "Fragmented":
             return (
-                f"{name} is fragmented: {nodes_have} {total} free in total, but at most "
+                f"{resource_name} is fragmented: {nodes_have} {total_free_text} free in total, but at most "
                 f"{largest_free} on one node ({shortage.largest_free_on})"
             )
         case "Full" if shortage.nodes > 1:
-            return f"{name} is exhausted: {nodes_have} {total} free in total"
+            return f"{resource_name} is exhausted: {nodes_have} {total_free_text} free in total"
     return None

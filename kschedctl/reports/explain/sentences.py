@@ -36,23 +36,29 @@ _MAX_VICTIMS: Final = 2
 
 def verdict(report: Explanation) -> str:
     """Return the headline."""
-    name, nodes, is_plural = subject_text(report.pod), report.cluster.nodes, bool(report.pod.equal_pods)
+    pod_title, node_count, is_plural = (
+        subject_text(report.pod),
+        report.cluster.nodes,
+        bool(report.pod.equal_pods),
+    )
     group_verdict = _group_verdict(report)
     match report.outcome:
         case "Scheduled":
-            return f"{name} can {'each ' if is_plural else ''}be scheduled on {_selected_node_text(report)}"
+            return (
+                f"{pod_title} can {'each ' if is_plural else ''}be scheduled on {_selected_node_text(report)}"
+            )
         case outcome if outcome in UNEVALUATED_VERDICTS:
-            return f"{name} {UNEVALUATED_VERDICTS[outcome][is_plural]}"
+            return f"{pod_title} {UNEVALUATED_VERDICTS[outcome][is_plural]}"
         case _ if report.cluster.unevaluated:
-            return f"{name} cannot be evaluated: {UNREADABLE_DEPENDENCIES_TEXT}"
-        case _ if not nodes:
-            return f"{name} {'are' if is_plural else 'is'} unschedulable: the cluster has no nodes"
+            return f"{pod_title} cannot be evaluated: {UNREADABLE_DEPENDENCIES_TEXT}"
+        case _ if not node_count:
+            return f"{pod_title} {'are' if is_plural else 'is'} unschedulable: the cluster has no nodes"
         case _ if group_verdict is not None:
-            return f"{name} {group_verdict}"
+            return f"{pod_title} {group_verdict}"
         case _ if report.preemption is not None and report.needs_preemption:
-            return f"{name} {'each fit' if is_plural else 'fits'} {_preempting_text(report.preemption)}"
+            return f"{pod_title} {'each fit' if is_plural else 'fits'} {_preempting_text(report.preemption)}"
         case _:
-            return f"{name} {'are' if is_plural else 'is'} unschedulable: 0/{nodes} nodes are available"
+            return f"{pod_title} {'are' if is_plural else 'is'} unschedulable: 0/{node_count} nodes are available"
 
 
 def cause_sentence(report: Explanation) -> str:
@@ -61,24 +67,38 @@ def cause_sentence(report: Explanation) -> str:
         return f"kschedctl has no configuration for that scheduler ({report.message})"
     if report.outcome != "Unschedulable" or report.feasible or report.predecessors or report.group:
         return ""
-    text = "" if report.cluster.unevaluated else cause_text(report.reasons)
-    if text and (holder := pod_spared_by_never_policy(report)):
-        return f"{text}; preemptionPolicy: Never keeps it from evicting the lower-priority pod {holder.pod}"
-    if text and any(change.kind == "wait" for fix in report.suggestions[:1] for change in fix.changes):
-        return f"{text}, until terminating pods are gone"
-    return text
+    cause_summary = "" if report.cluster.unevaluated else cause_text(report.reasons)
+    if cause_summary and (consumer := pod_spared_by_never_policy(report)):
+        return f"{cause_summary}; preemptionPolicy: Never keeps it from evicting the lower-priority pod {consumer.pod}"
+    if cause_summary and any(
+        change.kind == "wait" for fix in report.suggestions[:1] for change in fix.changes
+    ):
+        return f"{cause_summary}, until terminating pods are gone"
+    return cause_summary
 
 
-def _nominated_victims(result: PreemptionReport) -> list[Victim]:
-    return next((c.victims for c in result.candidates if c.node == result.nominated), [])
+def _nominated_victims(preemption: PreemptionReport) -> list[Victim]:
+    return next(
+        (
+            preemption_candidate.victims
+            for preemption_candidate in preemption.candidates
+            if preemption_candidate.node == preemption.nominated
+        ),
+        [],
+    )
 
 
-def _preempting_text(result: PreemptionReport) -> str:
-    names = [f"{victim.namespace}/{victim.name}" for victim in _nominated_victims(result)] or [
+def _preempting_text(preemption: PreemptionReport) -> str:
+    victim_names = [f"{victim.namespace}/{victim.name}" for victim in _nominated_victims(preemption)] or [
         "lower-priority pods"
     ]
-    tied = f" (tied with {plural(len(result.chosen) - 1, 'other node')})" if result.chosen[1:] else ""
-    return f"on {result.nominated}{tied} only by preempting {plural(len(names), 'pod') if names[1:] else names[0]}"
+    tie_clause = (
+        f" (tied with {plural(len(preemption.chosen) - 1, 'other node')})" if preemption.chosen[1:] else ""
+    )
+    return (
+        f"on {preemption.nominated}{tie_clause} only by preempting "
+        f"{plural(len(victim_names), 'pod') if victim_names[1:] else victim_names[0]}"
+    )
 
 
 def _group_verdict(report: Explanation) -> str | None:
@@ -96,33 +116,44 @@ def _selected_node_text(report: Explanation) -> str:
 
 def score_summary(report: Explanation) -> str:
     """Summarize the winning score and the number of feasible nodes."""
-    nodes = plural(report.cluster.nodes, "node")
+    node_count_text = plural(report.cluster.nodes, "node")
     if report.feasible == 1 and not report.scored:
-        return f"1 of {nodes} feasible, so kube-scheduler skips scoring"
-    feasible = _feasible_text(report)
-    best = ranked_nodes(report)
-    if len(best) < 2:
-        return feasible
+        return f"1 of {node_count_text} feasible, so kube-scheduler skips scoring"
+    feasible_text = _feasible_text(report)
+    nodes_by_score = ranked_nodes(report)
+    if len(nodes_by_score) < 2:
+        return feasible_text
     if report.ties:
-        return f"Score {best[0].total} each; {feasible}"
-    return f"Score {best[0].total}, next best {best[1].total} ({best[1].name}); {feasible}"
+        return f"Score {nodes_by_score[0].total} each; {feasible_text}"
+    return (
+        f"Score {nodes_by_score[0].total}, next best {nodes_by_score[1].total} "
+        f"({nodes_by_score[1].name}); {feasible_text}"
+    )
 
 
 def _feasible_text(report: Explanation) -> str:
-    nodes = plural(report.cluster.nodes, "node")
+    node_count_text = plural(report.cluster.nodes, "node")
     unevaluated_count = sum(
         1 for node in report.nodes if not node.feasible and node.status is None and not node.all_failures
     )
     if unevaluated_count:
-        return f"{report.feasible} feasible of {report.cluster.nodes - unevaluated_count} evaluated, {nodes} in total"
-    return f"{report.feasible} of {nodes} feasible"
+        return (
+            f"{report.feasible} feasible of {report.cluster.nodes - unevaluated_count} "
+            f"evaluated, {node_count_text} in total"
+        )
+    return f"{report.feasible} of {node_count_text} feasible"
 
 
 def ranked_nodes(report: Explanation) -> list[NodeReport]:
     """Sort the scored nodes: the selected one first, then by score and name."""
-    scored = [node for node in report.nodes if node.total is not None]
+    scored_nodes = [node for node in report.nodes if node.total is not None]
     return sorted(
-        scored, key=lambda n: (n.name != report.selected_node, -(n.total or 0), natural_key(n.name))
+        scored_nodes,
+        key=lambda scored_node: (
+            scored_node.name != report.selected_node,
+            -(scored_node.total or 0),
+            natural_key(scored_node.name),
+        ),
     )
 
 
@@ -136,9 +167,9 @@ def tie_break_text(report: Explanation) -> str | None:
     ties = report.ties
     if ties is None:
         return None
-    version, total = report.scheduler.version, len(ties.nodes)
+    version, tied_node_count = report.scheduler.version, len(ties.nodes)
     if ties.chance is not None:
-        rule_text = f"kube-scheduler {version} picks one of the {total} at random"
+        rule_text = f"kube-scheduler {version} picks one of the {tied_node_count} at random"
         choice_text = "the first by name" if ties.rule != "random" else "the one chosen by --seed"
         return f"{rule_text}; showing {choice_text}"
     if ties.rule == "upstream":
@@ -154,50 +185,62 @@ def pod_spared_by_never_policy(report: Explanation) -> Holder | None:
     """Return a lower-priority pod that keeps its resources because of `preemptionPolicy: Never`."""
     if report.preemption is None or report.preemption.message != REASON_POLICY_NEVER:
         return None
-    running = (holder for holder in report.holders if not (holder.terminating or holder.stays))
-    lowest = min(running, key=lambda holder: holder.priority, default=None)
-    return lowest if lowest is not None and lowest.priority < (report.pod.priority or 0) else None
-
-
-def preemption_text(result: PreemptionReport) -> str:
-    """Say whether and where preemption helps."""
-    if not result.eligible:
-        if result.message == REASON_POLICY_NEVER:
-            return "Disabled: the pod or its PriorityClass sets preemptionPolicy: Never"
-        return result.message.rstrip(".")
-    if result.nominated is None:
-        return f"Does not help: {_preemption_failure_text(result)}"
-    possible = f"Possible on {nodes_phrase([candidate.node for candidate in result.candidates])}"
-    if len(result.candidates) == 1:
-        return possible + _victims_text(result)
-    if len(result.chosen) == 1:
-        return f"{possible}; picks {result.nominated}{_victims_text(result)}"
+    evictable_consumers = (
+        consumer for consumer in report.holders if not (consumer.terminating or consumer.stays)
+    )
+    lowest_priority_pod = min(evictable_consumers, key=lambda consumer: consumer.priority, default=None)
     return (
-        f"{possible}; picks one of {len(result.chosen)} at random, such as "
-        f"{result.nominated}{_victims_text(result)}"
+        lowest_priority_pod
+        if lowest_priority_pod is not None and lowest_priority_pod.priority < (report.pod.priority or 0)
+        else None
     )
 
 
-def preemption_remarks(result: PreemptionReport) -> list[str]:
+def preemption_text(preemption: PreemptionReport) -> str:
+    """Say whether and where preemption helps."""
+    if not preemption.eligible:
+        if preemption.message == REASON_POLICY_NEVER:
+            return "Disabled: the pod or its PriorityClass sets preemptionPolicy: Never"
+        return preemption.message.rstrip(".")
+    if preemption.nominated is None:
+        return f"Does not help: {_preemption_failure_text(preemption)}"
+    possible_on_text = f"Possible on {nodes_phrase([candidate.node for candidate in preemption.candidates])}"
+    if len(preemption.candidates) == 1:
+        return possible_on_text + _victims_text(preemption)
+    if len(preemption.chosen) == 1:
+        return f"{possible_on_text}; picks {preemption.nominated}{_victims_text(preemption)}"
+    return (
+        f"{possible_on_text}; picks one of {len(preemption.chosen)} at random, such as "
+        f"{preemption.nominated}{_victims_text(preemption)}"
+    )
+
+
+def preemption_remarks(preemption: PreemptionReport) -> list[str]:
     """Name the lower-priority pods that PDBs protect from preemption."""
-    if result.nominated is None:
+    if preemption.nominated is None:
         return []
     return [
         f"{pod.pod} on {pod.node} has a lower priority ({pod.priority}), but evicting it would violate PDB {pod.pdb}"
-        for pod in result.spared
+        for pod in preemption.spared
     ]
 
 
 def victim_order_notes(report: Explanation) -> list[str]:
     """State the rule that chose between pods of equal priority, if the report shows one that stays."""
-    victims = (
-        {f"{v.namespace}/{v.name}": v.priority for v in _nominated_victims(report.preemption)}
+    priority_by_victim = (
+        {
+            f"{victim.namespace}/{victim.name}": victim.priority
+            for victim in _nominated_victims(report.preemption)
+        }
         if report.preemption
         else {}
     )
     node = report.preemption and report.preemption.nominated
     if not any(
-        h.node == node and h.pod not in victims and h.priority in victims.values() for h in report.holders
+        consumer.node == node
+        and consumer.pod not in priority_by_victim
+        and consumer.priority in priority_by_victim.values()
+        for consumer in report.holders
     ):
         return []
     return [
@@ -205,61 +248,83 @@ def victim_order_notes(report: Explanation) -> list[str]:
     ]
 
 
-def preemption_effects(result: PreemptionReport) -> Iterator[str]:
+def preemption_effects(preemption: PreemptionReport) -> Iterator[str]:
     """Say what happens to the victims on the nominated node."""
-    victims = _nominated_victims(result)
-    if names := [v.name for v in victims if v.unmanaged]:
-        pods, has, is_ = ("Pods", "have", "are") if names[1:] else ("Pod", "has", "is")
-        yield f"{pods} {join_names(names)} {has} no controller and {is_} not recreated"
-    if names := [v.name for v in victims if v.controller_kind == "DaemonSet"]:
-        pods, stay = (
+    victims = _nominated_victims(preemption)
+    if victim_names := [victim.name for victim in victims if victim.unmanaged]:
+        pod_noun, have_verb, be_verb = ("Pods", "have", "are") if victim_names[1:] else ("Pod", "has", "is")
+        yield f"{pod_noun} {join_names(victim_names)} {have_verb} no controller and {be_verb} not recreated"
+    if victim_names := [victim.name for victim in victims if victim.controller_kind == "DaemonSet"]:
+        pod_noun, stay_verb = (
             ("replacements for DaemonSet pods", "stay")
-            if names[1:]
+            if victim_names[1:]
             else ("replacement for DaemonSet pod", "stays")
         )
-        yield f"The {pods} {join_names(names)} {stay} pending until capacity is freed on {result.nominated}"
-    if names := [v.name for v in victims if v.controller_kind not in ("", "DaemonSet")]:
-        pods, has = ("Pods", "have controllers") if names[1:] else ("Pod", "has a controller")
-        yield f"{pods} {join_names(names)} {has}; kschedctl preempt shows whether a replacement pod fits"
+        yield (
+            f"The {pod_noun} {join_names(victim_names)} {stay_verb} pending until "
+            f"capacity is freed on {preemption.nominated}"
+        )
+    if victim_names := [victim.name for victim in victims if victim.controller_kind not in ("", "DaemonSet")]:
+        pod_noun, have_verb = (
+            ("Pods", "have controllers") if victim_names[1:] else ("Pod", "has a controller")
+        )
+        yield (
+            f"{pod_noun} {join_names(victim_names)} {have_verb}; kschedctl "
+            "preempt shows whether a replacement pod fits"
+        )
 
 
-def _victims_text(result: PreemptionReport) -> str:
+def _victims_text(preemption: PreemptionReport) -> str:
     """Name the victims on the nominated node."""
-    chosen = next((c for c in result.candidates if c.node == result.nominated), None)
-    if chosen is None or not chosen.victims:
-        return ""
-    names = [f"{victim.namespace}/{victim.name} (priority {victim.priority})" for victim in chosen.victims]
-    shown_names = (
-        names
-        if len(names) <= _MAX_VICTIMS + 1
-        else [*names[:_MAX_VICTIMS], f"{len(names) - _MAX_VICTIMS} more"]
+    nominated_candidate = next(
+        (
+            preemption_candidate
+            for preemption_candidate in preemption.candidates
+            if preemption_candidate.node == preemption.nominated
+        ),
+        None,
     )
-    violations = f", with {plural(chosen.pdb_violations, 'PDB violation')}" if chosen.pdb_violations else ""
-    return f", evicting {join_names(shown_names, len(shown_names))}{violations}"
+    if nominated_candidate is None or not nominated_candidate.victims:
+        return ""
+    victim_names = [
+        f"{victim.namespace}/{victim.name} (priority {victim.priority})"
+        for victim in nominated_candidate.victims
+    ]
+    shown_names = (
+        victim_names
+        if len(victim_names) <= _MAX_VICTIMS + 1
+        else [*victim_names[:_MAX_VICTIMS], f"{len(victim_names) - _MAX_VICTIMS} more"]
+    )
+    violations_clause = (
+        f", with {plural(nominated_candidate.pdb_violations, 'PDB violation')}"
+        if nominated_candidate.pdb_violations
+        else ""
+    )
+    return f", evicting {join_names(shown_names, len(shown_names))}{violations_clause}"
 
 
-def _preemption_failure_text(result: PreemptionReport) -> str:
+def _preemption_failure_text(preemption: PreemptionReport) -> str:
     """Explain why preemption does not help."""
-    if all(failure.code == "Error" and not failure.plugin for failure in result.failed):
+    if all(failure.code == "Error" and not failure.plugin for failure in preemption.failed):
         return "evicting pods cannot resolve these reasons"
     nodes_without_victims = [
-        failure.node for failure in result.failed if not failure.plugin and failure.code != "Error"
+        failure.node for failure in preemption.failed if not failure.plugin and failure.code != "Error"
     ]
-    still_failing = [failure for failure in result.failed if failure.plugin]
-    parts = (
+    still_failing = [failure for failure in preemption.failed if failure.plugin]
+    failure_phrases = (
         [f"no lower-priority pods on {nodes_phrase(nodes_without_victims)}"] if nodes_without_victims else []
     )
     victims_text = "them" if nodes_without_victims else "lower-priority pods"
     for reasons in dict.fromkeys(tuple(failure.reasons) for failure in still_failing):
         nodes = [failure.node for failure in still_failing if tuple(failure.reasons) == reasons]
-        verb = "fails" if len(nodes) == 1 else "fail"
-        parts.append(
+        fail_verb = "fails" if len(nodes) == 1 else "fail"
+        failure_phrases.append(
             f"kube-scheduler tests {nodes_phrase(nodes)} with all lower-priority pods removed at once, "
             "including the pod that the affinity needs"
             if reasons == (REASON_AFFINITY,)
-            else f"{nodes_phrase(nodes)} {verb} even without {victims_text} ({', '.join(reasons)})"
+            else f"{nodes_phrase(nodes)} {fail_verb} even without {victims_text} ({', '.join(reasons)})"
         )
-    return "; ".join(parts)
+    return "; ".join(failure_phrases)
 
 
 def score_gap_texts(report: Explanation) -> list[str]:

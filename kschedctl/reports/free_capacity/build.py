@@ -28,27 +28,41 @@ def current_node_capacities(cluster: ClusterState) -> list[NodeRoom]:
 
 
 def node_capacities_before_after(
-    before: Utilization, after: Utilization, cluster: ClusterState
+    utilization_before: Utilization, utilization_after: Utilization, cluster: ClusterState
 ) -> list[NodeRoom]:
     """Return each node's capacity before and after, removed nodes last. `cluster` is the final state."""
-    return _build_node_capacities(before, after, largest_pods(cluster, _MAX_LARGEST_PODS))
+    return _build_node_capacities(
+        utilization_before, utilization_after, largest_pods(cluster, _MAX_LARGEST_PODS)
+    )
 
 
 def _build_node_capacities(
-    before: Utilization | None, after: Utilization, largest_pod_names: Sequence[list[str]]
+    utilization_before: Utilization | None,
+    utilization_after: Utilization,
+    largest_pod_names: Sequence[list[str]],
 ) -> list[NodeRoom]:
     usage_before = (
         {}
-        if before is None
-        else dict(zip((n.name for n in before.nodes), _usage_per_node(before), strict=True))
+        if utilization_before is None
+        else dict(
+            zip(
+                (earlier_node.name for earlier_node in utilization_before.nodes),
+                _usage_per_node(utilization_before),
+                strict=True,
+            )
+        )
     )
     node_capacities = [
         _build_node_capacity(node, allocatable, usage_before.pop(node.name, (None, None))[1], requested, pods)
         for node, (allocatable, requested), pods in zip(
-            after.nodes, _usage_per_node(after), largest_pod_names, strict=True
+            utilization_after.nodes, _usage_per_node(utilization_after), largest_pod_names, strict=True
         )
     ]
-    removed_nodes = [node for node in (() if before is None else before.nodes) if node.name in usage_before]
+    removed_nodes = [
+        node
+        for node in (() if utilization_before is None else utilization_before.nodes)
+        if node.name in usage_before
+    ]
     return node_capacities + [
         _build_node_capacity(node, usage_before[node.name][0], usage_before[node.name][1], None, [])
         for node in removed_nodes
@@ -57,38 +71,40 @@ def _build_node_capacities(
 
 def _usage_per_node(utilization: Utilization) -> list[tuple[dict[str, int], dict[str, int]]]:
     """Collect each node's allocatable and requests, for the resources that it has."""
-    usages = []
+    node_usages = []
     for allocatable, requested in zip(
         utilization.allocatable.tolist(), utilization.requested.tolist(), strict=True
     ):
         present_columns = [i for i, amount in enumerate(allocatable) if amount]
-        names = [utilization.resources[i] for i in present_columns]
-        usages.append(
+        resource_names = [utilization.resources[i] for i in present_columns]
+        node_usages.append(
             (
-                dict(zip(names, (allocatable[i] for i in present_columns), strict=True)),
-                dict(zip(names, (requested[i] for i in present_columns), strict=True)),
+                dict(zip(resource_names, (allocatable[i] for i in present_columns), strict=True)),
+                dict(zip(resource_names, (requested[i] for i in present_columns), strict=True)),
             )
         )
-    return usages
+    return node_usages
 
 
 def _build_node_capacity(
     node: Node,
     allocatable: Mapping[str, int],
-    before: dict[str, int] | None,
-    after: dict[str, int] | None,
+    requested_before: dict[str, int] | None,
+    requested_after: dict[str, int] | None,
     largest_pod_names: list[str],
 ) -> NodeRoom:
-    zone, pool, rack = (node.metadata.first_label(keys) for keys in (ZONE_KEYS, POOL_KEYS, RACK_KEYS))
-    reason = unschedulable_reason(node)
+    zone, pool, rack = (
+        node.metadata.first_label(label_keys) for label_keys in (ZONE_KEYS, POOL_KEYS, RACK_KEYS)
+    )
+    closed_reason = unschedulable_reason(node)
     return NodeRoom(
         name=node.name,
         zone=zone,
         pool=pool,
         rack=rack,
-        closed=None if reason is None else reason.value,
+        closed=None if closed_reason is None else closed_reason.value,
         allocatable=dict(allocatable),
-        before=before,
-        after=after,
+        before=requested_before,
+        after=requested_after,
         largest=largest_pod_names,
     )

@@ -19,7 +19,7 @@ def eligible_nodes(reasons: Sequence[ReasonGroup]) -> set[str]:
     return insufficient_nodes.difference(*(reason.nodes for reason in reasons if reason.plugin != fit_plugin))
 
 
-def eligible_for_any_pod(pending: Iterable[PendingGroup]) -> set[str] | None:
+def eligible_for_any_pod(pending_groups: Iterable[PendingGroup]) -> set[str] | None:
     """Return the nodes that are eligible for some pending pod, or None if no node rejected a pod."""
-    per_group = [eligible_nodes(group.reasons) for group in pending if group.reasons]
-    return set[str]().union(*per_group) if per_group else None
+    eligible_nodes_per_group = [eligible_nodes(group.reasons) for group in pending_groups if group.reasons]
+    return set[str]().union(*eligible_nodes_per_group) if eligible_nodes_per_group else None

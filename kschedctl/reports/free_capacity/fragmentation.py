@@ -74,53 +74,65 @@ def measure_fragmentation(
 ) -> Fragmentation:
     """Measure fragmentation in the final `cluster`. Pending `tracked_pods` add their pod sizes."""
     pending_sizes = most_common_sizes(
-        (t.record for t in tracked_pods if t.pending and t.record is not None), _MAX_PENDING_SIZES
+        (
+            tracked_pod.record
+            for tracked_pod in tracked_pods
+            if tracked_pod.pending and tracked_pod.record is not None
+        ),
+        _MAX_PENDING_SIZES,
     )
     common_pod_sizes = common_bound_pod_sizes(cluster, _MAX_SIZES)
-    running = {_size_key(size.requests): size.pods for size in common_pod_sizes}
-    pending = {_size_key(size.requests): size.pods for size in pending_sizes}
-    sizes = [*pending_sizes, *(size for size in common_pod_sizes if _size_key(size.requests) not in pending)]
-    schedulable = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
+    running_count_by_size = {_size_key(pod_size.requests): pod_size.pods for pod_size in common_pod_sizes}
+    pending_count_by_size = {_size_key(pod_size.requests): pod_size.pods for pod_size in pending_sizes}
+    pod_sizes = [
+        *pending_sizes,
+        *(
+            pod_size
+            for pod_size in common_pod_sizes
+            if _size_key(pod_size.requests) not in pending_count_by_size
+        ),
+    ]
+    schedulable_nodes = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
     capacity_before = {
         node_capacity.name: replace(node_capacity, after=node_capacity.before)
         for node_capacity in node_capacities
         if node_capacity.before is not None
     }
-    before, after = (
+    free_amounts_before, free_amounts_after = (
         _free_amount_lookup(
             [node_capacity for node_capacity in capacity_before.values() if node_capacity.is_open]
         ),
-        _free_amount_lookup(schedulable),
+        _free_amount_lookup(schedulable_nodes),
     )
     return Fragmentation(
         sizes=[
             _size_capacity(
-                size.requests,
-                before,
-                after,
-                running.get(_size_key(size.requests), 0),
-                pending.get(_size_key(size.requests), 0),
+                pod_size.requests,
+                free_amounts_before,
+                free_amounts_after,
+                running_count_by_size.get(_size_key(pod_size.requests), 0),
+                pending_count_by_size.get(_size_key(pod_size.requests), 0),
             )
-            for size in sizes
+            for pod_size in pod_sizes
         ],
         groups=[
-            _group_capacity(group_by, name, members, capacity_before)
+            _group_capacity(group_by, group_name, member_nodes, capacity_before)
             for group_by, group_key in _GROUP_KEY_FUNCTIONS.items()
-            for name, members in _group_nodes(node_capacities, group_key)
-            if group_by == "cluster" or len(members) < len(node_capacities)
+            for group_name, member_nodes in _group_nodes(node_capacities, group_key)
+            if group_by == "cluster" or len(member_nodes) < len(node_capacities)
         ],
-        useless=_unusable_capacity(schedulable, pending_sizes),
+        useless=_unusable_capacity(schedulable_nodes, pending_sizes),
     )
 
 
 def node_size_text(node_capacity: NodeRoom) -> str:
     """Describe a node's size: `4 cpu, 16Gi memory, 2 nvidia.com/gpu`."""
-    parts = [
-        f"{format_resource_amount(name, amount)} {name}"
-        for name, amount in node_capacity.allocatable.items()
-        if name in ("cpu", "memory") or "/" in name
+    amount_texts = [
+        f"{format_resource_amount(resource_name, amount)} {resource_name}"
+        for resource_name, amount in node_capacity.allocatable.items()
+        if resource_name in ("cpu", "memory") or "/" in resource_name
     ]
-    return ", ".join(parts)
+    return ", ".join(amount_texts)
 
 
 _GroupBy = Literal["cluster", "zone", "pool", "shape"]
@@ -139,75 +151,84 @@ def _size_key(requests: Mapping[str, int]) -> tuple[tuple[str, int], ...]:
 def _group_nodes(
     node_capacities: Sequence[NodeRoom], group_key: Callable[[NodeRoom], str | None]
 ) -> list[tuple[str, list[NodeRoom]]]:
-    groups: dict[str, list[NodeRoom]] = {}
+    nodes_by_group: dict[str, list[NodeRoom]] = {}
     for node_capacity in node_capacities:
-        name = group_key(node_capacity)
-        if name is not None:
-            groups.setdefault(name, []).append(node_capacity)
-    return sorted(groups.items())
+        group_name = group_key(node_capacity)
+        if group_name is not None:
+            nodes_by_group.setdefault(group_name, []).append(node_capacity)
+    return sorted(nodes_by_group.items())
 
 
 def _group_capacity(
-    group_by: _GroupBy, name: str, node_capacities: Sequence[NodeRoom], before: Mapping[str, NodeRoom]
+    group_by: _GroupBy,
+    group_name: str,
+    node_capacities: Sequence[NodeRoom],
+    capacity_before: Mapping[str, NodeRoom],
 ) -> GroupRoom:
-    schedulable = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
+    schedulable_nodes = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
     schedulable_before = [
-        old
+        earlier_capacity
         for node_capacity in node_capacities
-        if (old := before.get(node_capacity.name)) is not None and old.is_open
+        if (earlier_capacity := capacity_before.get(node_capacity.name)) is not None
+        and earlier_capacity.is_open
     ]
-    names = dict.fromkeys(
+    resource_names = dict.fromkeys(
         resource for node_capacity in node_capacities for resource in node_capacity.allocatable
     )
-    full, full_before = nearly_full_nodes(schedulable), nearly_full_nodes(schedulable_before)
+    nearly_full, nearly_full_before = (
+        nearly_full_nodes(schedulable_nodes),
+        nearly_full_nodes(schedulable_before),
+    )
     return GroupRoom(
         by=group_by,
-        name=name,
-        nodes=len(schedulable),
-        allocatable=_sum_by_resource(node_capacity.allocatable for node_capacity in schedulable),
+        name=group_name,
+        nodes=len(schedulable_nodes),
+        allocatable=_sum_by_resource(node_capacity.allocatable for node_capacity in schedulable_nodes),
         allocatable_before=_sum_by_resource(
             node_capacity.allocatable for node_capacity in schedulable_before
         ),
         before=_sum_by_resource(node_capacity.after or {} for node_capacity in schedulable_before),
-        after=_sum_by_resource(node_capacity.after or {} for node_capacity in schedulable),
+        after=_sum_by_resource(node_capacity.after or {} for node_capacity in schedulable_nodes),
         stranded_before={
             resource_name: amount
-            for resource_name in names
-            if (amount := stranded_capacity(resource_name, full_before)[0])
+            for resource_name in resource_names
+            if (amount := stranded_capacity(resource_name, nearly_full_before)[0])
         },
         stranded={
             resource_name: amount
-            for resource_name in names
-            if (amount := stranded_capacity(resource_name, full)[0])
+            for resource_name in resource_names
+            if (amount := stranded_capacity(resource_name, nearly_full)[0])
         },
     )
 
 
 def _sum_by_resource(amounts: Iterable[Mapping[str, int]]) -> dict[str, int]:
-    total: dict[str, int] = {}
-    for entry in amounts:
-        for name, amount in entry.items():
-            total[name] = total.get(name, 0) + amount
-    return total
+    total_by_resource: dict[str, int] = {}
+    for amount_by_resource in amounts:
+        for resource_name, amount in amount_by_resource.items():
+            total_by_resource[resource_name] = total_by_resource.get(resource_name, 0) + amount
+    return total_by_resource
 
 
 def _size_capacity(
     requests: Mapping[str, int],
-    before: Callable[[str], list[int]],
-    after: Callable[[str], list[int]],
-    running: int,
-    pending: int,
+    free_amounts_before: Callable[[str], list[int]],
+    free_amounts_after: Callable[[str], list[int]],
+    running_pod_count: int,
+    pending_pod_count: int,
 ) -> SizeRoom:
     pod_requests = {**requests, **_POD_SLOT}
-    fit_counts = _fit_counts(pod_requests, after)
+    fit_counts = _fit_counts(pod_requests, free_amounts_after)
     return SizeRoom(
         requests=dict(requests),
-        running=running,
-        pending=pending,
-        before=sum(_fit_counts(pod_requests, before)),
+        running=running_pod_count,
+        pending=pending_pod_count,
+        before=sum(_fit_counts(pod_requests, free_amounts_before)),
         after=sum(fit_counts),
-        nodes=sum(count > 0 for count in fit_counts),
-        in_one_piece=min(sum(after(name)) // amount for name, amount in pod_requests.items()),
+        nodes=sum(fit_count > 0 for fit_count in fit_counts),
+        in_one_piece=min(
+            sum(free_amounts_after(resource_name)) // amount for resource_name, amount in pod_requests.items()
+        ),
     )
 
 
@@ -216,28 +237,39 @@ def _free_amount_lookup(nodes: Sequence[NodeRoom]) -> Callable[[str], list[int]]
     return cache(lambda resource: [node.free(resource) for node in nodes])
 
 
-def _fit_counts(requests: Mapping[str, int], free: Callable[[str], list[int]]) -> list[int]:
+def _fit_counts(requests: Mapping[str, int], free_amounts_of: Callable[[str], list[int]]) -> list[int]:
     """Return how many pods fit on each node."""
-    columns = (
-        [free_amount // amount for free_amount in free(name)]
-        for name, amount in {**requests, **_POD_SLOT}.items()
+    fits_per_resource = (
+        [free_amount // amount for free_amount in free_amounts_of(resource_name)]
+        for resource_name, amount in {**requests, **_POD_SLOT}.items()
     )
-    return list(map(min, zip(*columns, strict=True)))
+    return list(map(min, zip(*fits_per_resource, strict=True)))
 
 
-def _unusable_capacity(node_capacities: Sequence[NodeRoom], pending: Sequence[PodSize]) -> dict[str, int]:
-    unusable, free = {}, _free_amount_lookup(node_capacities)
-    names = dict.fromkeys(name for size in pending for name in size.requests if name not in ("cpu", "memory"))
-    for name in names:
-        fit_counts = [_fit_counts(size.requests, free) for size in pending if name in size.requests]
+def _unusable_capacity(
+    node_capacities: Sequence[NodeRoom], pending_sizes: Sequence[PodSize]
+) -> dict[str, int]:
+    unusable_by_resource, free_amounts_of = {}, _free_amount_lookup(node_capacities)
+    resource_names = dict.fromkeys(
+        resource_name
+        for pod_size in pending_sizes
+        for resource_name in pod_size.requests
+        if resource_name not in ("cpu", "memory")
+    )
+    for resource_name in resource_names:
+        fit_counts = [
+            _fit_counts(pod_size.requests, free_amounts_of)
+            for pod_size in pending_sizes
+            if resource_name in pod_size.requests
+        ]
         unusable_amount = sum(
             free_amount
-            for free_amount, *counts in zip(free(name), *fit_counts, strict=True)
-            if not any(counts)
+            for free_amount, *node_fit_counts in zip(free_amounts_of(resource_name), *fit_counts, strict=True)
+            if not any(node_fit_counts)
         )
         if unusable_amount:
-            unusable[name] = unusable_amount
-    return unusable
+            unusable_by_resource[resource_name] = unusable_amount
+    return unusable_by_resource
 
 
 FragmentationField: TypeAlias = Annotated[

@@ -22,7 +22,8 @@ def fragmentation_blocks(fragmentation: Fragmentation | None) -> Iterator[Block]
         return
     if fragmentation.useless:
         yield FactList.from_pairs(
-            ("unusable", _unusable_text(name, amount)) for name, amount in fragmentation.useless.items()
+            ("unusable", _unusable_text(resource_name, amount))
+            for resource_name, amount in fragmentation.useless.items()
         )
     size_groups = sorted(
         (group for group in fragmentation.groups if group.by == "shape"),
@@ -36,43 +37,59 @@ def fragmentation_blocks(fragmentation: Fragmentation | None) -> Iterator[Block]
         yield MediaSpecificBlock(FULL_MEDIA, partial(_pod_sizes_table, fragmentation.sizes))
 
 
-def _unusable_text(name: str, amount: int) -> str:
-    verb = "is" if amount == 1 else "are"
-    free = f"{format_resource_amount(name, amount)} {name} {verb} free"
-    return f"{free} on nodes where no pending pod that requests it fits"
+def _unusable_text(resource_name: str, amount: int) -> str:
+    be_verb = "is" if amount == 1 else "are"
+    free_text = f"{format_resource_amount(resource_name, amount)} {resource_name} {be_verb} free"
+    return f"{free_text} on nodes where no pending pod that requests it fits"
 
 
 def _requested_resources(groups: Sequence[GroupRoom]) -> list[str]:
-    names = dict.fromkeys(name for group in groups for name in group.allocatable)
+    resource_names = dict.fromkeys(resource_name for group in groups for resource_name in group.allocatable)
     return [
-        name for name in names if any(group.after.get(name) or group.before.get(name) for group in groups)
+        resource_name
+        for resource_name in resource_names
+        if any(group.after.get(resource_name) or group.before.get(resource_name) for group in groups)
     ]
 
 
 def _node_sizes_table(groups: Sequence[GroupRoom]) -> Table:
-    names = _requested_resources(groups)
+    resource_names = _requested_resources(groups)
     columns = [
         Column("node size", CellKind.NAME_CUT),
         Column("nodes", CellKind.NUMBER),
-        *(Column(name, CellKind.NAME) for name in names),
+        *(Column(resource_name, CellKind.NAME) for resource_name in resource_names),
     ]
 
-    def row(group: GroupRoom) -> Row:
-        before_texts = [_percent_text(group.before, group.allocatable_before, name) for name in names]
-        after_texts = [_percent_text(group.after, group.allocatable, name) for name in names]
-        changes = [f"{before} -> {after}" for before, after in zip(before_texts, after_texts, strict=True)]
-        return Row([group.name, group.nodes, *changes])
+    def node_size_row(group: GroupRoom) -> Row:
+        before_texts = [
+            _percent_text(group.before, group.allocatable_before, resource_name)
+            for resource_name in resource_names
+        ]
+        after_texts = [
+            _percent_text(group.after, group.allocatable, resource_name) for resource_name in resource_names
+        ]
+        change_texts = [
+            f"{before_text} -> {after_text}"
+            for before_text, after_text in zip(before_texts, after_texts, strict=True)
+        ]
+        return Row([group.name, group.nodes, *change_texts])
 
-    return Table(columns, [row(group) for group in groups], row_noun="node size", limits=UNLIMITED)
+    return Table(columns, [node_size_row(group) for group in groups], row_noun="node size", limits=UNLIMITED)
 
 
 def _stranded_table(groups: Sequence[GroupRoom]) -> Table:
-    names = [
-        name
-        for name in dict.fromkeys(name for group in groups for name in group.allocatable)
-        if name != PODS and any(name in group.stranded or name in group.stranded_before for group in groups)
+    resource_names = [
+        resource_name
+        for resource_name in dict.fromkeys(
+            resource_name for group in groups for resource_name in group.allocatable
+        )
+        if resource_name != PODS
+        and any(resource_name in group.stranded or resource_name in group.stranded_before for group in groups)
     ]
-    columns = [Column("stranded", CellKind.NAME_CUT), *(Column(name, CellKind.NAME) for name in names)]
+    columns = [
+        Column("stranded", CellKind.NAME_CUT),
+        *(Column(resource_name, CellKind.NAME) for resource_name in resource_names),
+    ]
     rows = [
         Row(
             [
@@ -80,21 +97,21 @@ def _stranded_table(groups: Sequence[GroupRoom]) -> Table:
                 if group.by == "cluster"
                 else f"{'size' if group.by == 'shape' else group.by} {group.name}",
                 *(
-                    f"{_percent_text(group.stranded_before, group.allocatable_before, name)} -> "
-                    f"{_percent_text(group.stranded, group.allocatable, name)}"
-                    for name in names
+                    f"{_percent_text(group.stranded_before, group.allocatable_before, resource_name)} -> "
+                    f"{_percent_text(group.stranded, group.allocatable, resource_name)}"
+                    for resource_name in resource_names
                 ),
             ]
         )
         for group in groups
         if {*group.stranded, *group.stranded_before} - {PODS}
     ]
-    note = "Stranded: free on nodes that are at least 95% full on cpu, memory or pods."
-    return Table(columns, rows, row_noun="group", limits=UNLIMITED, notes=[note])
+    table_note = "Stranded: free on nodes that are at least 95% full on cpu, memory or pods."
+    return Table(columns, rows, row_noun="group", limits=UNLIMITED, notes=[table_note])
 
 
-def _pod_sizes_table(sizes: Sequence[SizeRoom]) -> Table:
-    has_pending = any(size.pending for size in sizes)
+def _pod_sizes_table(pod_sizes: Sequence[SizeRoom]) -> Table:
+    has_pending = any(pod_size.pending for pod_size in pod_sizes)
     columns = [
         Column("pod size", CellKind.NAME_CUT),
         Column("running", CellKind.NUMBER),
@@ -105,16 +122,33 @@ def _pod_sizes_table(sizes: Sequence[SizeRoom]) -> Table:
         Column("pooled", CellKind.NUMBER),
     ]
 
-    def row(size: SizeRoom) -> Row:
+    def pod_size_row(pod_size: SizeRoom) -> Row:
         size_text = ", ".join(
-            f"{format_resource_amount(name, amount)} {name}" for name, amount in size.requests.items()
+            f"{format_resource_amount(resource_name, amount)} {resource_name}"
+            for resource_name, amount in pod_size.requests.items()
         )
-        counts = [size.running, *([size.pending] if has_pending else [])]
-        return Row([size_text, *counts, size.before, size.after, size.nodes, size.in_one_piece])
+        pod_counts = [pod_size.running, *([pod_size.pending] if has_pending else [])]
+        return Row(
+            [size_text, *pod_counts, pod_size.before, pod_size.after, pod_size.nodes, pod_size.in_one_piece]
+        )
 
-    note = "Each size is counted alone, by requests only. Pooled: if all free capacity were on one node."
-    return Table(columns, [row(size) for size in sizes], row_noun="size", limits=UNLIMITED, notes=[note])
+    table_note = (
+        "Each size is counted alone, by requests only. Pooled: if all free capacity were on one node."
+    )
+    return Table(
+        columns,
+        [pod_size_row(pod_size) for pod_size in pod_sizes],
+        row_noun="size",
+        limits=UNLIMITED,
+        notes=[table_note],
+    )
 
 
-def _percent_text(part: Mapping[str, int], whole: Mapping[str, int], name: str) -> str:
-    return f"{part.get(name, 0) / whole[name] * 100:.0f}%" if whole.get(name) else "-"
+def _percent_text(
+    partial_amounts: Mapping[str, int], total_amounts: Mapping[str, int], resource_name: str
+) -> str:
+    return (
+        f"{partial_amounts.get(resource_name, 0) / total_amounts[resource_name] * 100:.0f}%"
+        if total_amounts.get(resource_name)
+        else "-"
+    )

@@ -19,9 +19,9 @@ _WIDE_MEDIA: Final = frozenset({OutputMedium.WIDE})
 
 def histogram_blocks(node_capacities: Sequence[NodeRoom]) -> Iterator[Block]:
     """Yield the histogram of schedulable nodes for `-o wide`."""
-    schedulable = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
-    if len(schedulable) > 1:
-        yield MediaSpecificBlock(_WIDE_MEDIA, lambda: _histogram_table(schedulable))
+    schedulable_nodes = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
+    if len(schedulable_nodes) > 1:
+        yield MediaSpecificBlock(_WIDE_MEDIA, lambda: _histogram_table(schedulable_nodes))
 
 
 def _histogram_table(node_capacities: Sequence[NodeRoom]) -> Table:
@@ -32,29 +32,35 @@ def _histogram_table(node_capacities: Sequence[NodeRoom]) -> Table:
     ]
     rows = []
     for resource in _MAIN_RESOURCES:
-        for label, count in histogram(
+        for bin_label, node_count in histogram(
             resource, [node_capacity.free(resource) for node_capacity in node_capacities]
         ):
-            rows.append(Row([resource, label, FractionCell(count / len(node_capacities), str(count))]))
+            rows.append(
+                Row([resource, bin_label, FractionCell(node_count / len(node_capacities), str(node_count))])
+            )
     return Table(columns, rows, limits=UNLIMITED)
 
 
-def histogram(resource: str, free: Sequence[int]) -> list[tuple[str, int]]:
+def histogram(resource: str, free_amounts: Sequence[int]) -> list[tuple[str, int]]:
     """Count amounts in a zero bin and in bins that double in size. Omit empty bins at either end."""
     top_edge = _UNITS.get(resource, 1)
-    max_free = max(free, default=0)
+    max_free = max(free_amounts, default=0)
     while top_edge < max_free:
         top_edge *= 2
     while top_edge > 1 and top_edge % 2 == 0 and top_edge // 2 >= max_free > 0:
         top_edge //= 2
-    edges = [top_edge // 2**step for step in range(_BIN_COUNT - 1, -1, -1)]
-    edges = sorted({edge for edge in edges if edge > 0})
-    bins = [("none", sum(amount == 0 for amount in free))]
-    low = 0
-    for edge in edges:
-        upper_text = format_resource_amount(resource, edge)
-        label = f"{format_resource_amount(resource, low)} to {upper_text}" if low else f"up to {upper_text}"
-        bins.append((label, sum(low < amount <= edge for amount in free)))
-        low = edge
-    nonempty = [index for index, (_, count) in enumerate(bins) if count]
-    return bins[nonempty[0] : nonempty[-1] + 1] if nonempty else []
+    bin_edges = [top_edge // 2**step for step in range(_BIN_COUNT - 1, -1, -1)]
+    bin_edges = sorted({upper_edge for upper_edge in bin_edges if upper_edge > 0})
+    bins = [("none", sum(amount == 0 for amount in free_amounts))]
+    lower_edge = 0
+    for upper_edge in bin_edges:
+        upper_text = format_resource_amount(resource, upper_edge)
+        bin_label = (
+            f"{format_resource_amount(resource, lower_edge)} to {upper_text}"
+            if lower_edge
+            else f"up to {upper_text}"
+        )
+        bins.append((bin_label, sum(lower_edge < amount <= upper_edge for amount in free_amounts)))
+        lower_edge = upper_edge
+    nonempty_bin_indexes = [index for index, (_, node_count) in enumerate(bins) if node_count]
+    return bins[nonempty_bin_indexes[0] : nonempty_bin_indexes[-1] + 1] if nonempty_bin_indexes else []

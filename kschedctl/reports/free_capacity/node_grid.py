@@ -16,7 +16,7 @@ def capacity_grid(
     title: str, groups: Sequence[NodeGroup], grouped_by: str, node_capacities: Sequence[NodeRoom]
 ) -> NodeGrid:
     """Build a node grid and add each node's capacity to its description."""
-    descriptions = {
+    description_by_node = {
         node_capacity.name: node_capacity_text(node_capacity) for node_capacity in node_capacities
     }
     return NodeGrid(
@@ -26,8 +26,8 @@ def capacity_grid(
                 group.label,
                 group.is_desirable,
                 [
-                    (name, _join_texts(text or group.label, descriptions.get(name, "")))
-                    for name, text in group.nodes
+                    (node_name, _join_texts(text or group.label, description_by_node.get(node_name, "")))
+                    for node_name, text in group.nodes
                 ],
                 group.is_neutral,
             )
@@ -44,21 +44,21 @@ def capacity_grid(
 
 def node_capacity_text(node_capacity: NodeRoom) -> str:
     """Describe a node's location, free capacity and largest pods."""
-    facts = [
+    node_facts = [
         label
         for label in (node_capacity.zone, node_capacity.pool, node_capacity.rack, node_capacity.closed)
         if label
     ]
     if node_capacity.after is None:
-        return ", ".join([*facts, "removed"])
+        return ", ".join([*node_facts, "removed"])
     for resource in charted_resources([node_capacity]):
-        free, allocatable = format_distinct_amounts(
+        free_text, allocatable = format_distinct_amounts(
             resource, (node_capacity.free(resource), node_capacity.allocatable[resource])
         )
-        facts.append(f"{resource} {free} of {allocatable} free")
+        node_facts.append(f"{resource} {free_text} of {allocatable} free")
     if node_capacity.largest:
-        facts.append(f"largest pods: {', '.join(node_capacity.largest)}")
-    return ", ".join(facts)
+        node_facts.append(f"largest pods: {', '.join(node_capacity.largest)}")
+    return ", ".join(node_facts)
 
 
 def _join_texts(*texts: str) -> str:
@@ -66,24 +66,34 @@ def _join_texts(*texts: str) -> str:
 
 
 def _free_capacity_shading(resource: str, node_capacities: Sequence[NodeRoom]) -> NodeShading:
-    shares = ((node_capacity.name, node_capacity.share(resource)) for node_capacity in node_capacities)
+    requested_fractions = (
+        (node_capacity.name, node_capacity.share(resource)) for node_capacity in node_capacities
+    )
     return NodeShading(
         f"free {resource}",
-        {name: min(max(0.0, 1 - share), 1.0) for name, share in shares if share is not None},
+        {
+            node_name: min(max(0.0, 1 - requested_fraction), 1.0)
+            for node_name, requested_fraction in requested_fractions
+            if requested_fraction is not None
+        },
     )
 
 
 def _partitions(node_capacities: Sequence[NodeRoom]) -> list[NodePartition]:
     """Group nodes by zone, pool and rack, skipping labels that have only one value."""
-    kinds: list[tuple[str, Callable[[NodeRoom], str | None]]] = [
+    partition_keys: list[tuple[str, Callable[[NodeRoom], str | None]]] = [
         ("zone", lambda node_capacity: node_capacity.zone),
         ("pool", lambda node_capacity: node_capacity.pool),
         ("rack", lambda node_capacity: node_capacity.rack),
     ]
     partitions = []
-    for label, group_key in kinds:
-        labeled = [(node_capacity.name, group_key(node_capacity)) for node_capacity in node_capacities]
-        group_by_node = {name: value for name, value in labeled if value is not None}
+    for label, group_key in partition_keys:
+        node_group_pairs = [
+            (node_capacity.name, group_key(node_capacity)) for node_capacity in node_capacities
+        ]
+        group_by_node = {
+            node_name: group_name for node_name, group_name in node_group_pairs if group_name is not None
+        }
         if len(set(group_by_node.values())) > 1:
             partitions.append(NodePartition(label, group_by_node))
     return partitions
@@ -110,21 +120,21 @@ def capacity_charts(
         grouped_by: The name of the grouping criterion.
         eligible: Limits the utilization chart to these nodes.
     """
-    ungrouped = {node_capacity.name: node_capacity for node_capacity in node_capacities}
+    ungrouped_nodes = {node_capacity.name: node_capacity for node_capacity in node_capacities}
     node_groups: list[NodeGroup] = []
     for label, nodes in groups:
-        entries = [(name, nodes[name]) for name in sorted(nodes, key=natural_key)]
-        node_groups.append(NodeGroup(label, label not in bad_labels, entries))
-        for name, _ in entries:
-            ungrouped.pop(name, None)
-    others: dict[str, list[tuple[str, str]]] = {default_label: []}
-    for node_capacity in ungrouped.values():
-        others.setdefault(
+        described_nodes = [(node_name, nodes[node_name]) for node_name in sorted(nodes, key=natural_key)]
+        node_groups.append(NodeGroup(label, label not in bad_labels, described_nodes))
+        for node_name, _ in described_nodes:
+            ungrouped_nodes.pop(node_name, None)
+    leftover_groups: dict[str, list[tuple[str, str]]] = {default_label: []}
+    for node_capacity in ungrouped_nodes.values():
+        leftover_groups.setdefault(
             node_capacity.closed or ("removed" if node_capacity.after is None else default_label), []
         ).append((node_capacity.name, ""))
     node_groups += [
         NodeGroup(label, label == default_label, nodes, is_neutral=label == default_label)
-        for label, nodes in others.items()
+        for label, nodes in leftover_groups.items()
     ]
     node_groups = [group for group in node_groups if group.nodes]
     return [

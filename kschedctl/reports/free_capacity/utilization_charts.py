@@ -31,37 +31,41 @@ def utilization_strips(
 
 
 def _resource_strip(resource: str, node_capacities: Sequence[NodeRoom]) -> UtilizationStrip:
-    after = [
-        share
+    fractions_after = [
+        requested_fraction
         for node_capacity in node_capacities
-        if node_capacity.is_open and (share := node_capacity.share(resource)) is not None
+        if node_capacity.is_open and (requested_fraction := node_capacity.share(resource)) is not None
     ]
-    before = [
-        share
+    fractions_before = [
+        requested_fraction
         for node_capacity in node_capacities
-        if (share := node_capacity.share_before(resource)) is not None
+        if (requested_fraction := node_capacity.share_before(resource)) is not None
     ]
     return UtilizationStrip(
         resource,
-        sorted(before, reverse=True),
-        sorted(after, reverse=True),
+        sorted(fractions_before, reverse=True),
+        sorted(fractions_after, reverse=True),
         free_capacity_summary(resource, node_capacities),
     )
 
 
 def free_capacity_summary(resource: str, node_capacities: Sequence[NodeRoom]) -> str:
     """Summarize the total, largest and stranded free capacity on schedulable nodes."""
-    schedulable = [
+    schedulable_nodes = [
         node_capacity
         for node_capacity in node_capacities
         if node_capacity.is_open and resource in node_capacity.allocatable
     ]
-    free = [node_capacity.free(resource) for node_capacity in schedulable]
+    free_amounts = [node_capacity.free(resource) for node_capacity in schedulable_nodes]
     stranded_amount, stranded_nodes = stranded_capacity(resource, node_capacities)
-    texts = format_distinct_amounts(resource, (sum(free), max(free, default=0), stranded_amount))
-    text = f"{texts[0]} free on {plural(len(schedulable), 'node')}"
-    if len(schedulable) > 1 and any(free):
-        text += f", at most {texts[1]} on one node"
+    amount_texts = format_distinct_amounts(
+        resource, (sum(free_amounts), max(free_amounts, default=0), stranded_amount)
+    )
+    summary_text = f"{amount_texts[0]} free on {plural(len(schedulable_nodes), 'node')}"
+    if len(schedulable_nodes) > 1 and any(free_amounts):
+        summary_text += f", at most {amount_texts[1]} on one node"
     if stranded_amount:
-        text += f"; {texts[2]} stranded on {plural(stranded_nodes, 'node')} by another exhausted resource"
-    return text
+        summary_text += (
+            f"; {amount_texts[2]} stranded on {plural(stranded_nodes, 'node')} by another exhausted resource"
+        )
+    return summary_text

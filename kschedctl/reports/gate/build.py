@@ -28,23 +28,29 @@ _FAILED_TOPOLOGY_KEYS: Final[Mapping[tuple[str | int, ...], tuple[str, ...]]] = 
 
 def gate_report(scenarios: Sequence[ScenarioResult], scheduler: SchedulerSummary) -> Gate:
     """Combine scenario results."""
-    passed = all(scenario.passed for scenario in scenarios)
-    return Gate(version=__version__, scheduler=scheduler, passed=passed, scenarios=list(scenarios))
+    all_passed = all(scenario.passed for scenario in scenarios)
+    return Gate(version=__version__, scheduler=scheduler, passed=all_passed, scenarios=list(scenarios))
 
 
 def scenario_result(
-    scenario: Scenario, checks: Sequence[ExpectationResult], simulation: Simulation, manifest_set: ManifestSet
+    scenario: Scenario,
+    expectation_results: Sequence[ExpectationResult],
+    simulation: Simulation,
+    manifest_set: ManifestSet,
 ) -> ScenarioResult:
     """Build the result of a scenario that ran."""
     return ScenarioResult(
         name=scenario.name,
         description=scenario.description,
         source=SourcePlace.of(scenario.locate_field()),
-        passed=all(check.passed for check in checks)
-        and not any(c.blocks for c in simulation.cluster.caveats),
+        passed=all(expectation_result.passed for expectation_result in expectation_results)
+        and not any(caveat.blocks for caveat in simulation.cluster.caveats),
         error=None,
         allowed_caveats=list(scenario.allow_caveats),
-        expectations=[_expectation_report(scenario, check, manifest_set) for check in checks],
+        expectations=[
+            _expectation_report(scenario, expectation_result, manifest_set)
+            for expectation_result in expectation_results
+        ],
         simulation=simulation.brief(),
         nodes=[node.name for node in simulation.rooms],
         unchanged=not (scenario.manifests or simulation.changes),
@@ -66,24 +72,25 @@ def scenario_error_result(scenario: Scenario, error: KschedError) -> ScenarioRes
 
 
 def _expectation_report(
-    scenario: Scenario, check: ExpectationResult, manifest_set: ManifestSet
+    scenario: Scenario, expectation_result: ExpectationResult, manifest_set: ManifestSet
 ) -> Expectation:
-    expectation_source = SourcePlace.of(scenario.locate_field("expectations", *check.field))
+    expectation_source = SourcePlace.of(scenario.locate_field("expectations", *expectation_result.field))
     return Expectation(
-        rule=check.rule.value,
-        title=check.title,
-        passed=check.passed,
+        rule=expectation_result.rule.value,
+        title=expectation_result.title,
+        passed=expectation_result.passed,
         source=expectation_source,
         findings=[
-            _finding_report(finding, check, expectation_source, manifest_set) for finding in check.findings
+            _finding_report(finding, expectation_result, expectation_source, manifest_set)
+            for finding in expectation_result.findings
         ],
-        next_steps=[*check.next_steps, *_failure_commands(scenario, check)],
+        next_steps=[*expectation_result.next_steps, *_failure_commands(scenario, expectation_result)],
     )
 
 
-def _failure_commands(scenario: Scenario, check: ExpectationResult) -> list[str]:
-    failed_domains = check.findings[0].failed if check.findings else ()
-    zones = failed_domains if check.field == ("survives", "zones") else ()
+def _failure_commands(scenario: Scenario, expectation_result: ExpectationResult) -> list[str]:
+    failed_domains = expectation_result.findings[0].failed if expectation_result.findings else ()
+    zones = failed_domains if expectation_result.field == ("survives", "zones") else ()
     return (
         [failure_command(failed_domains, zones, scenario.expectations.fail_mode.value)]
         if failed_domains
@@ -92,7 +99,10 @@ def _failure_commands(scenario: Scenario, check: ExpectationResult) -> list[str]
 
 
 def _finding_report(
-    finding: Violation, check: ExpectationResult, expectation_source: SourcePlace, manifest_set: ManifestSet
+    finding: Violation,
+    expectation_result: ExpectationResult,
+    expectation_source: SourcePlace,
+    manifest_set: ManifestSet,
 ) -> GateFinding:
     location = _finding_location(finding, manifest_set)
     return GateFinding(
@@ -100,17 +110,19 @@ def _finding_report(
         workload=None if finding.workload is None else str(finding.workload),
         source=expectation_source if location is None else SourcePlace.of(location),
         already_pending=finding.already_pending,
-        next_step=_next_step(finding, check),
+        next_step=_next_step(finding, expectation_result),
     )
 
 
-def _next_step(finding: Violation, check: ExpectationResult) -> str:
+def _next_step(finding: Violation, expectation_result: ExpectationResult) -> str:
     if (tracked_pod := finding.task) is None:
         return ""
     reasons = getattr(tracked_pod.inspected, "reasons", ())
-    failed_keys = _FAILED_TOPOLOGY_KEYS.get(check.field, ())
-    step = failed_domain_step(reasons, tracked_pod.pod.spec, failed_keys) or next(next_steps(reasons), "")
-    return step and f"{tracked_pod.workload}: {step}"
+    failed_keys = _FAILED_TOPOLOGY_KEYS.get(expectation_result.field, ())
+    next_step_text = failed_domain_step(reasons, tracked_pod.pod.spec, failed_keys) or next(
+        next_steps(reasons), ""
+    )
+    return next_step_text and f"{tracked_pod.workload}: {next_step_text}"
 
 
 def _finding_message(finding: Violation) -> str:
@@ -135,5 +147,8 @@ def _finding_location(finding: Violation, manifest_set: ManifestSet) -> Place | 
         candidate_fields.append(ManifestField(finding.about, finding.field))
     if finding.workload is not None:
         candidate_fields.append(ManifestField(finding.workload, () if finding.about else finding.field))
-    locations = (manifest_set.locate_field(candidate.key, candidate.field) for candidate in candidate_fields)
+    locations = (
+        manifest_set.locate_field(candidate_field.key, candidate_field.field)
+        for candidate_field in candidate_fields
+    )
     return next((location for location in locations if location is not None), None)

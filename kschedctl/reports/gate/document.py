@@ -40,7 +40,12 @@ def document(report: Gate) -> ReportDocument:
     return ReportDocument(
         sentences.headline(report),
         header_line=_header_line(report),
-        nodes=[NamedNode(name) for name in sorted({name for s in report.scenarios for name in s.nodes})],
+        nodes=[
+            NamedNode(node_name)
+            for node_name in sorted(
+                {node_name for scenario_result in report.scenarios for node_name in scenario_result.nodes}
+            )
+        ],
         key_figures=gate_key_figures(report),
         blocks=list(_blocks(report)),
     )
@@ -56,9 +61,11 @@ def _blocks(report: Gate) -> Iterator[Block]:
     yield MediaSpecificBlock(_SUMMARY_MEDIA, partial(_summary_table, report))
     for scenario in report.scenarios:
         yield from _scenario_blocks(scenario, show_name=len(report.scenarios) > 1)
-    caveats = dict.fromkeys(text for scenario in report.scenarios for text in _caveat_messages(scenario))
-    facts = FactList.from_pairs((CAVEAT_LABEL, text) for text in caveats)
-    yield MediaSpecificBlock(_SUMMARY_MEDIA, lambda: facts)
+    caveats = dict.fromkeys(
+        caveat_text for scenario in report.scenarios for caveat_text in _caveat_messages(scenario)
+    )
+    caveat_list = FactList.from_pairs((CAVEAT_LABEL, caveat_text) for caveat_text in caveats)
+    yield MediaSpecificBlock(_SUMMARY_MEDIA, lambda: caveat_list)
 
 
 def _summary_table(report: Gate) -> Table:
@@ -73,21 +80,23 @@ def _summary_table(report: Gate) -> Table:
 
 def _scenario_blocks(scenario: ScenarioResult, *, show_name: bool) -> Iterator[Block]:
     """Yield the expectations, then the fixes, then the caveats."""
-    advice, caveats = sentences.advice_rows(scenario), _caveat_messages(scenario)
-    yield _checklist(scenario, [] if advice else caveats)
-    if advice:
+    advice_rows, caveats = sentences.advice_rows(scenario), _caveat_messages(scenario)
+    yield _checklist(scenario, [] if advice_rows else caveats)
+    if advice_rows:
         yield MediaSpecificBlock(
             _SUMMARY_MEDIA,
-            lambda: FactList.from_pairs(advice, f"Scenario {scenario.name}" if show_name else ""),
+            lambda: FactList.from_pairs(advice_rows, f"Scenario {scenario.name}" if show_name else ""),
         )
         yield MediaSpecificBlock(
             _TERMINAL_MEDIA,
-            lambda: FactList.from_pairs([*advice, *((CAVEAT_LABEL, text) for text in caveats)]),
+            lambda: FactList.from_pairs(
+                [*advice_rows, *((CAVEAT_LABEL, caveat_text) for caveat_text in caveats)]
+            ),
         )
 
 
 def _checklist(scenario: ScenarioResult, caveats: list[str]) -> Checklist:
-    checks = [
+    check_items = [
         CheckItem(
             expectation.passed,
             expectation.title if expectation.passed else f"expectation not met: {expectation.title}",
@@ -98,7 +107,7 @@ def _checklist(scenario: ScenarioResult, caveats: list[str]) -> Checklist:
         )
         for expectation in scenario.expectations
     ]
-    checks[:0] = (
+    check_items[:0] = (
         CheckItem(
             False,
             caveat.summary,
@@ -110,7 +119,7 @@ def _checklist(scenario: ScenarioResult, caveats: list[str]) -> Checklist:
         Headline(_tone(scenario), scenario.name),
         scenario.description,
         sentences.outcome_text(scenario),
-        checks,
+        check_items,
         caveats,
     )
 
@@ -124,4 +133,4 @@ def _tone(scenario: ScenarioResult) -> Tone:
 
 
 def _caveat_messages(scenario: ScenarioResult) -> list[str]:
-    return [text for _, text in caveat_facts(scenario.caveats)]
+    return [caveat_text for _, caveat_text in caveat_facts(scenario.caveats)]

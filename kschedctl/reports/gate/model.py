@@ -110,12 +110,12 @@ class Gate(Report, frozen=True, kw_only=True):
     @property
     def failed(self) -> list[ScenarioResult]:
         """Scenarios that ran and failed."""
-        return [s for s in self.scenarios if not s.passed and s.error is None]
+        return [scenario for scenario in self.scenarios if not scenario.passed and scenario.error is None]
 
     @property
     def errors(self) -> list[ScenarioResult]:
         """Scenarios that could not be run."""
-        return [s for s in self.scenarios if s.error is not None]
+        return [scenario for scenario in self.scenarios if scenario.error is not None]
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""

@@ -40,9 +40,15 @@ def detailed_reasons_text(tracked_pod: TrackedPod) -> str:
         return ""
     if inspection.advice is not None:
         return inspection.advice
-    texts = [group.text for group in eligible_first(inspection.reasons) if group.text != group.reason]
-    omitted_count = len(texts) - _MAX_REASONS
-    return "; ".join(texts[:_MAX_REASONS]) + (f" and {omitted_count} more" if omitted_count > 0 else "")
+    reason_texts = [
+        reason_group.text
+        for reason_group in eligible_first(inspection.reasons)
+        if reason_group.text != reason_group.reason
+    ]
+    omitted_count = len(reason_texts) - _MAX_REASONS
+    return "; ".join(reason_texts[:_MAX_REASONS]) + (
+        f" and {omitted_count} more" if omitted_count > 0 else ""
+    )
 
 
 def responsible_field(tracked_pod: TrackedPod, manifest_set: ManifestSet) -> ManifestField:
@@ -53,51 +59,58 @@ def responsible_field(tracked_pod: TrackedPod, manifest_set: ManifestSet) -> Man
         *(template_path(tracked_pod.workload.kind) if embedded_path is None else embedded_path),
         "spec",
     )
-    field: FieldPath = ()
+    field_path: FieldPath = ()
     match tracked_pod.outcome:
         case Outcome.INVALID:
-            field = (
+            field_path = (
                 _split_field_path(tracked_pod.invalid_field)
                 if tracked_pod.invalid_field.startswith("spec")
                 else ()
             )
         case Outcome.GATED:
-            field = ("schedulingGates",)
+            field_path = ("schedulingGates",)
         case _ if tracked_pod.kubelet_rejection is not None:
-            field = ("nodeName",)
+            field_path = ("nodeName",)
         case _ if (
             isinstance(tracked_pod.inspected, Explanation | Inspection) and tracked_pod.inspected.reasons
         ):
             cause = tracked_pod.inspected.reasons[0].cause
-            field = responsible_spec_field(cause, tracked_pod.pod)
-            if field[:1] == ("volumes",) and (
+            field_path = responsible_spec_field(cause, tracked_pod.pod)
+            if field_path[:1] == ("volumes",) and (
                 claim_field := _storage_class_field(cause.name, tracked_pod, manifest_set, spec_path)
             ):
                 return claim_field
-    return ManifestField(tracked_pod.workload, (*spec_path, *field))
+    return ManifestField(tracked_pod.workload, (*spec_path, *field_path))
 
 
 def _split_field_path(path: str) -> FieldPath:
     """Split `.containers[0].name` into keys and indexes."""
-    return tuple(match[1] or int(match[2]) for match in _PATH_SEGMENT.finditer(path))
+    return tuple(segment_match[1] or int(segment_match[2]) for segment_match in _PATH_SEGMENT.finditer(path))
 
 
 def _storage_class_field(
-    name: str, tracked_pod: TrackedPod, manifest_set: ManifestSet, spec_path: FieldPath
+    claim_name: str, tracked_pod: TrackedPod, manifest_set: ManifestSet, spec_path: FieldPath
 ) -> ManifestField | None:
     """Find `storageClassName` of the named PVC (or else the pod's first), if the manifests define it."""
     claim_use = next(
-        (claim_use for claim_use in claim_uses(tracked_pod.pod) if name in ("", claim_use.key.name)), None
+        (claim_use for claim_use in claim_uses(tracked_pod.pod) if claim_name in ("", claim_use.key.name)),
+        None,
     )
     if claim_use is None:
         return None
     workload, storage_class = tracked_pod.workload, ("spec", "storageClassName")
-    for obj in manifest_set.objects:
-        match obj:
-            case PersistentVolumeClaim() if (obj.namespace, obj.name) == claim_use.key:
+    for manifest_object in manifest_set.objects:
+        match manifest_object:
+            case PersistentVolumeClaim() if (
+                manifest_object.namespace,
+                manifest_object.name,
+            ) == claim_use.key:
                 return ManifestField(WorkloadKey("PersistentVolumeClaim", *claim_use.key), storage_class)
-            case StatefulSet() if (obj.namespace, obj.name) == (workload.namespace, workload.name):
-                for index, template in enumerate(obj.spec.volume_claim_templates):
+            case StatefulSet() if (manifest_object.namespace, manifest_object.name) == (
+                workload.namespace,
+                workload.name,
+            ):
+                for index, template in enumerate(manifest_object.spec.volume_claim_templates):
                     if template.name == claim_use.volume:
                         return ManifestField(
                             workload, ("spec", "volumeClaimTemplates", index, *storage_class)

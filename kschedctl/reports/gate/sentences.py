@@ -30,11 +30,15 @@ def headline(report: Gate) -> Headline:
 
 def verdict(report: Gate) -> str:
     """Summarize the scenarios in one sentence."""
-    total = len(report.scenarios)
+    scenario_count = len(report.scenarios)
     if report.passed:
-        return "1 scenario passed" if total == 1 else f"All {total} scenarios passed"
-    counts = ((len(report.failed), "failed"), (len(report.errors), "could not be run"))
-    return ", ".join(f"{count} of {plural(total, 'scenario')} {result}" for count, result in counts if count)
+        return "1 scenario passed" if scenario_count == 1 else f"All {scenario_count} scenarios passed"
+    counts_with_labels = ((len(report.failed), "failed"), (len(report.errors), "could not be run"))
+    return ", ".join(
+        f"{labeled_count} of {plural(scenario_count, 'scenario')} {outcome_label}"
+        for labeled_count, outcome_label in counts_with_labels
+        if labeled_count
+    )
 
 
 def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
@@ -43,26 +47,45 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
         return []
     findings = scenario.findings
     about_all_pods = any(
-        expectation_types()[e.rule].covers_all_pods for e in scenario.expectations if not e.passed
+        expectation_types()[expectation.rule].covers_all_pods
+        for expectation in scenario.expectations
+        if not expectation.passed
     )
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
     is_only_cause = (
         bool(findings) and not scenario.blockers and all(finding.already_pending for finding in findings)
     )
-    steps = dict.fromkeys(step for e in scenario.expectations if not e.passed for step in _next_steps(e))
-    rows = list(simulation_fix_rows(scenario.simulation, workloads)) if findings else []
+    step_texts = dict.fromkeys(
+        step_text
+        for expectation in scenario.expectations
+        if not expectation.passed
+        for step_text in _next_steps(expectation)
+    )
+    fix_rows = list(simulation_fix_rows(scenario.simulation, workloads)) if findings else []
     return [
-        *(("next step", step) for step in dict.fromkeys(c.next_step for c in scenario.blockers) if step),
+        *(
+            ("next step", step_text)
+            for step_text in dict.fromkeys(blocker.next_step for blocker in scenario.blockers)
+            if step_text
+        ),
         *([("to accept", allow_flags(scenario.blockers))] if scenario.blockers else []),
         *stuck_rollouts(scenario.simulation, workloads if findings else ()),
         *scale_up_facts(scenario.simulation.cluster),
         *_autoscaling_outlook(scenario),
-        *(row for row in rows if row[0] != "note"),
-        *(("next step", text) for text in steps or caveat_steps(scenario.caveats if scenario.passed else ())),
-        *(row for row in rows if row[0] == "note"),
+        *(row for row in fix_rows if row[0] != "note"),
         *(
-            (label, _ignored_pods_text(text, scenario.simulation.cluster) if scenario.passed else text)
-            for label, text in already_pending_facts(scenario.simulation.cluster, is_only_cause=is_only_cause)
+            ("next step", row_text)
+            for row_text in step_texts or caveat_steps(scenario.caveats if scenario.passed else ())
+        ),
+        *(row for row in fix_rows if row[0] == "note"),
+        *(
+            (
+                label,
+                _ignored_pods_text(row_text, scenario.simulation.cluster) if scenario.passed else row_text,
+            )
+            for label, row_text in already_pending_facts(
+                scenario.simulation.cluster, is_only_cause=is_only_cause
+            )
         ),
     ]
 
@@ -85,23 +108,23 @@ def _next_steps(expectation: Expectation) -> list[str]:
 
 def drain_steps(reports: Iterable[Drain]) -> list[str]:
     """Return the next steps of blocked drains. Each names the first drain that it was found for."""
-    first_drain: dict[str, str] = {}
+    first_nodes_by_step: dict[str, str] = {}
     for report in reports:
-        steps: list[str] = []
-        for label, text in drain_fixes(report):
-            steps.append(text if label or not steps else f"{steps.pop()}; {text}")
-        for step in steps:
-            first_drain.setdefault(step, nodes_phrase(report.nodes))
-    return [f"To drain {nodes}: {step}" for step, nodes in first_drain.items()]
+        step_texts: list[str] = []
+        for label, row_text in drain_fixes(report):
+            step_texts.append(row_text if label or not step_texts else f"{step_texts.pop()}; {row_text}")
+        for step_text in step_texts:
+            first_nodes_by_step.setdefault(step_text, nodes_phrase(report.nodes))
+    return [f"To drain {nodes}: {step_text}" for step_text, nodes in first_nodes_by_step.items()]
 
 
-def surge_step(surge: int, strategy: str) -> str:
+def surge_step(max_surge: int, strategy: str) -> str:
     """Advise the surge with which an upgrade completes."""
-    if surge and (platform := WITHOUT_SURGE_SETTING.get(strategy)):
+    if max_surge and (platform := WITHOUT_SURGE_SETTING.get(strategy)):
         return (
             f"{platform} has no maxSurge setting: add temporary nodes in another pool, and test with add-node"
         )
-    return f"Set maxSurge to {surge} for the node pool and in the scenario (verified)"
+    return f"Set maxSurge to {max_surge} for the node pool and in the scenario (verified)"
 
 
 def _autoscaling_outlook(scenario: ScenarioResult) -> list[tuple[str, str]]:

@@ -38,7 +38,7 @@ def plan_report(
     changes: Sequence[str],
 ) -> NodePlan:
     """Build the report. `requirements` holds the fleet's requirements, and `catalog_path` is the catalog file."""
-    simulation, unusable = node_plan.simulation, set(node_plan.unusable_nodes)
+    simulation, unusable_node_names = node_plan.simulation, set(node_plan.unusable_nodes)
     unplaceable_names = {tracked_pod.name for tracked_pod in node_plan.unplaceable_pods}
     node_capacities = node_capacities_before_after(
         simulation.utilization_before, simulation.utilization_after, simulation.session.cluster
@@ -58,12 +58,12 @@ def plan_report(
         nodes=_added_node_reports(node_plan, catalog),
         not_bought=[
             UselessShape(
-                shape=catalog.shapes[column.node_type_index].name,
-                zone=column.zone,
-                price_per_hour=catalog.shapes[column.node_type_index].price,
+                shape=catalog.shapes[purchase_option.node_type_index].name,
+                zone=purchase_option.zone,
+                price_per_hour=catalog.shapes[purchase_option.node_type_index].price,
             )
-            for column, count in zip(node_plan.columns, node_plan.mix, strict=True)
-            if not count
+            for purchase_option, node_count in zip(node_plan.columns, node_plan.mix, strict=True)
+            if not node_count
         ],
         pods=len(simulation.pods_in_verdict),
         placed=sum(tracked_pod.placed for tracked_pod in simulation.pods_in_verdict),
@@ -86,7 +86,7 @@ def plan_report(
         evictions=[victim_report(eviction) for eviction in simulation.evictions],
         load=utilization_changes(
             *(
-                _without_nodes(usage, unusable)
+                _without_nodes(usage, unusable_node_names)
                 for usage in (simulation.utilization_before, simulation.utilization_after)
             )
         ),
@@ -94,7 +94,11 @@ def plan_report(
         not_counted=unschedulable_node_reports(simulation.utilization_before, simulation.utilization_after),
         rooms=node_capacities,
         fragmentation=measure_fragmentation(
-            [node_capacity for node_capacity in node_capacities if node_capacity.name not in unusable],
+            [
+                node_capacity
+                for node_capacity in node_capacities
+                if node_capacity.name not in unusable_node_names
+            ],
             simulation.session.cluster,
             simulation.pods_in_verdict,
         ),
@@ -103,62 +107,73 @@ def plan_report(
     )
 
 
-def _without_nodes(usage: Utilization, nodes: set[str]) -> Utilization:
-    rows = [row for row, node in enumerate(usage.nodes) if node.name not in nodes]
-    kept = tuple(usage.nodes[row] for row in rows)
+def _without_nodes(usage: Utilization, excluded_nodes: set[str]) -> Utilization:
+    kept_rows = [row for row, node in enumerate(usage.nodes) if node.name not in excluded_nodes]
+    kept_nodes = tuple(usage.nodes[row] for row in kept_rows)
     return Utilization(
-        kept, usage.resources, usage.requested[rows], usage.allocatable[rows], usage.is_schedulable[rows]
+        kept_nodes,
+        usage.resources,
+        usage.requested[kept_rows],
+        usage.allocatable[kept_rows],
+        usage.is_schedulable[kept_rows],
     )
 
 
 def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> list[BoughtNodes]:
     existing_nodes = {node.name for node in node_plan.simulation.utilization_before.nodes}
-    by_node = {
+    usage_by_new_node = {
         name: usage
         for name, usage in node_plan.simulation.utilization_after.by_node().items()
         if name not in existing_nodes
     }
-    added = []
-    for column, count in zip(node_plan.columns, node_plan.mix, strict=True):
-        if not count:
+    added_node_reports = []
+    for purchase_option, node_count in zip(node_plan.columns, node_plan.mix, strict=True):
+        if not node_count:
             continue
-        node_type = catalog.shapes[column.node_type_index]
-        name_prefix = node_type.add_nodes_change(column.zone, count).name
-        usages = [
+        node_type = catalog.shapes[purchase_option.node_type_index]
+        name_prefix = node_type.add_nodes_change(purchase_option.zone, node_count).name
+        node_usages = [
             usage
-            for name, usage in by_node.items()
+            for name, usage in usage_by_new_node.items()
             if name == name_prefix or name.startswith(f"{name_prefix}-new-")
         ]
-        shares = _combined_utilization(usages)
-        max_utilization = max(shares.values(), default=0.0)
+        fraction_by_resource = _combined_utilization(node_usages)
+        max_utilization = max(fraction_by_resource.values(), default=0.0)
         limiting_resources = [
-            name for name, share in shares.items() if share >= max_utilization - _LIMITING_MARGIN
+            name
+            for name, requested_fraction in fraction_by_resource.items()
+            if requested_fraction >= max_utilization - _LIMITING_MARGIN
         ]
-        added.append(
+        added_node_reports.append(
             BoughtNodes(
                 shape=node_type.name,
-                zone=column.zone,
-                count=count,
+                zone=purchase_option.zone,
+                count=node_count,
                 price_per_hour=node_type.price,
-                cost=round(node_type.price * count, 6),
-                pods=sum(usage["pods"].requested for usage in usages),
+                cost=round(node_type.price * node_count, 6),
+                pods=sum(usage["pods"].requested for usage in node_usages),
                 full=limiting_resources,
                 stranded={
-                    name: round(1 - share, 4)
-                    for name, share in shares.items()
+                    name: round(1 - requested_fraction, 4)
+                    for name, requested_fraction in fraction_by_resource.items()
                     if name not in limiting_resources
                 },
             )
         )
-    return added
+    return added_node_reports
 
 
-def _combined_utilization(nodes: Sequence[Mapping[str, ResourceUsage]]) -> dict[str, float]:
+def _combined_utilization(node_usages: Sequence[Mapping[str, ResourceUsage]]) -> dict[str, float]:
     """Return the nodes' combined utilization for each resource that they have."""
-    names = [name for name in (nodes[0] if nodes else ()) if any(usage[name].allocatable for usage in nodes)]
+    resource_names = [
+        resource_name
+        for resource_name in (node_usages[0] if node_usages else ())
+        if any(usage[resource_name].allocatable for usage in node_usages)
+    ]
     return {
-        name: ResourceUsage(
-            sum(usage[name].requested for usage in nodes), sum(usage[name].allocatable for usage in nodes)
+        resource_name: ResourceUsage(
+            sum(usage[resource_name].requested for usage in node_usages),
+            sum(usage[resource_name].allocatable for usage in node_usages),
         ).requested_fraction
-        for name in names
+        for resource_name in resource_names
     }

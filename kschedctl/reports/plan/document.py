@@ -53,7 +53,7 @@ def names(reports: Iterable[NodePlan]) -> Iterator[str]:
 
 def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    layout = ReportDocument(
+    report_document = ReportDocument(
         Headline(Tone.YES if report.possible else Tone.NO, _verdict_text(report) + _preempted_text(report)),
         lead_lines=list(_lower_bound_lines(report)),
         header_line=header_line(report, context.now),
@@ -63,39 +63,48 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
         key_figures=plan_key_figures(report),
         blocks=list(_blocks(report)),
     )
-    return with_findings(with_autoscaler(layout, report.cluster), report.cluster.caveats)
+    return with_findings(with_autoscaler(report_document, report.cluster), report.cluster.caveats)
 
 
 def _build_charts(report: NodePlan) -> list[Chart]:
     """Chart new and existing nodes with their utilization."""
     added_nodes = {node_capacity.name: "" for node_capacity in report.rooms if node_capacity.before is None}
-    unusable = dict.fromkeys(report.unusable_nodes, "")
-    eligible = {node_capacity.name for node_capacity in report.rooms} - unusable.keys() if unusable else None
+    unusable_nodes = dict.fromkeys(report.unusable_nodes, "")
+    eligible_node_names = (
+        {node_capacity.name for node_capacity in report.rooms} - unusable_nodes.keys()
+        if unusable_nodes
+        else None
+    )
     return capacity_charts(
         "nodes after the plan",
-        [("added", added_nodes), ("not eligible", unusable)],
+        [("added", added_nodes), ("not eligible", unusable_nodes)],
         report.rooms,
         ["not eligible"],
-        eligible=eligible,
+        eligible=eligible_node_names,
     )
 
 
 def _verdict_text(report: NodePlan) -> str:
-    added, pods = _added_nodes_text(report), plural(report.pods, "pod")
+    added_text, pod_count_text = _added_nodes_text(report), plural(report.pods, "pod")
     if report.blocker:
         return f"No plan found: {report.blocker}"
     if report.failed:
         return f"No plan found that survives the loss of {failure_phrase(report.failed, report.rooms)}"
     if unscheduled_count := report.pods - report.placed:
-        remainder_text = f"; add {added} for the rest" if report.nodes else ""
-        return f"{unscheduled_count} of {pods} cannot be scheduled even with new nodes{remainder_text}"
+        remainder_text = f"; add {added_text} for the rest" if report.nodes else ""
+        return (
+            f"{unscheduled_count} of {pod_count_text} cannot be scheduled even with new nodes{remainder_text}"
+        )
     if not report.nodes and report.cluster.scale_up:
-        return f"No nodes to add by hand: {pods} scheduled"
+        return f"No nodes to add by hand: {pod_count_text} scheduled"
     if not report.nodes:
-        return f"No new nodes needed: {pods} scheduled"
+        return f"No new nodes needed: {pod_count_text} scheduled"
     if not report.possible:
-        return f"Scheduling {pods} takes {added}, over the limit of {format_price(report.max_cost or 0)}"
-    return f"Add {added} to schedule {pods}"
+        return (
+            f"Scheduling {pod_count_text} takes {added_text}, over the limit "
+            f"of {format_price(report.max_cost or 0)}"
+        )
+    return f"Add {added_text} to schedule {pod_count_text}"
 
 
 def _preempted_text(report: NodePlan) -> str:
@@ -103,8 +112,8 @@ def _preempted_text(report: NodePlan) -> str:
 
 
 def _added_nodes_text(report: NodePlan) -> str:
-    count = plural(sum(added_nodes.count for added_nodes in report.nodes), "node")
-    return f"{count} ({format_price(report.cost)} per hour)" if report.priced else count
+    node_count_text = plural(sum(added_nodes.count for added_nodes in report.nodes), "node")
+    return f"{node_count_text} ({format_price(report.cost)} per hour)" if report.priced else node_count_text
 
 
 def _lower_bound_lines(report: NodePlan) -> Iterator[str]:
@@ -121,39 +130,49 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     yield FactList.from_pairs(
         [*not_created_rows(report.not_created), *quota_fixes(report.not_created, report.quota_increases)]
     )
-    if unplaceable := [group for group in report.homeless if not group.already_pending]:
-        yield ReasonsTable("pods that fit no node type", [_reasons_for_pods(group) for group in unplaceable])
+    if unplaceable_groups := [
+        pending_group for pending_group in report.homeless if not pending_group.already_pending
+    ]:
+        yield ReasonsTable(
+            "pods that fit no node type",
+            [_reasons_for_pods(pending_group) for pending_group in unplaceable_groups],
+        )
     yield from pending_reasons(
-        [*report.pending, *(group for group in report.homeless if group.already_pending)]
+        [
+            *report.pending,
+            *(pending_group for pending_group in report.homeless if pending_group.already_pending),
+        ]
     )
-    if unplaceable:
+    if unplaceable_groups:
         yield FactList.from_pairs(
             [
                 *_catalog_type_rows(report),
-                ("next step", _catalog_advice(report, unplaceable)),
+                ("next step", _catalog_advice(report, unplaceable_groups)),
             ]
         )
     if report.failed:
-        command = failure_command(
+        simulate_command = failure_command(
             report.failed, {node_capacity.zone for node_capacity in report.rooms}, report.fail_mode
         )
-        yield FactList.from_pairs([("next step", FAILURE_ADVICE), ("", command)])
+        yield FactList.from_pairs([("next step", FAILURE_ADVICE), ("", simulate_command)])
     if report.nodes:
         yield _added_nodes_table(report)
-    causes = _cause_rows(report) if report.nodes and report.possible else ()
+    cause_rows = _cause_rows(report) if report.nodes and report.possible else ()
     yield FactList.from_pairs(
         [
-            *causes,
+            *cause_rows,
             *cluster_facts(report.cluster, is_only_cause=_only_already_pending(report)),
             *_note_rows(report),
         ]
     )
     yield from preemption_blocks(report.evictions)
-    unusable = set(report.unusable_nodes)
+    unusable_nodes = set(report.unusable_nodes)
     yield from utilization_blocks(
         replace(
             report,
-            rooms=[node_capacity for node_capacity in report.rooms if node_capacity.name not in unusable],
+            rooms=[
+                node_capacity for node_capacity in report.rooms if node_capacity.name not in unusable_nodes
+            ],
         )
     )
 
@@ -162,24 +181,33 @@ def _cause_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
     if report.failed_without:
         failed_text = failure_phrase(report.failed_without, report.rooms)
         yield "cause", f"Without new nodes, the loss of {failed_text} leaves pods unscheduled"
-    elif count := sum(group.count for group in report.pending_without):
-        yield "cause", f"Without new nodes, {plural(count, 'pod')} cannot be scheduled"
-        yield from (("", text) for _, text in common_causes(report.pending_without, ", see -o json"))
+    elif pending_pod_count := sum(pending_group.count for pending_group in report.pending_without):
+        yield "cause", f"Without new nodes, {plural(pending_pod_count, 'pod')} cannot be scheduled"
+        yield from (
+            ("", cause_message) for _, cause_message in common_causes(report.pending_without, ", see -o json")
+        )
 
 
-def _catalog_advice(report: NodePlan, unplaceable: Iterable[PendingGroup]) -> str:
+def _catalog_advice(report: NodePlan, unplaceable_groups: Iterable[PendingGroup]) -> str:
     needs_volume_zone = any(
-        r.cause.code == CauseCode.VOLUME_TOPOLOGY for group in unplaceable for r in group.reasons
+        reason_group.cause.code == CauseCode.VOLUME_TOPOLOGY
+        for pending_group in unplaceable_groups
+        for reason_group in pending_group.reasons
     )
-    ending = "in a zone that can reach their volumes" if needs_volume_zone else "or change the pods"
-    return f"Add a node type that suits these pods to {report.catalogue}, {ending}"
+    advice_ending = "in a zone that can reach their volumes" if needs_volume_zone else "or change the pods"
+    return f"Add a node type that suits these pods to {report.catalogue}, {advice_ending}"
 
 
 def _catalog_type_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
     """List the catalog's node types with their zones, to compare with the pods' reasons."""
-    offers = [(n.shape, n.zone) for n in report.nodes] + [(n.shape, n.zone) for n in report.not_bought]
-    if names := [f"{name} in zone {zone}" if zone else name for name, zone in offers]:
-        yield "node types", f"The catalog only offers {join_names(names, 6)}"
+    type_zone_pairs = [(node_type_offer.shape, node_type_offer.zone) for node_type_offer in report.nodes] + [
+        (node_type_offer.shape, node_type_offer.zone) for node_type_offer in report.not_bought
+    ]
+    if offer_texts := [
+        f"{node_type_name} in zone {zone}" if zone else node_type_name
+        for node_type_name, zone in type_zone_pairs
+    ]:
+        yield "node types", f"The catalog only offers {join_names(offer_texts, 6)}"
 
 
 def _only_already_pending(report: NodePlan) -> bool:
@@ -187,7 +215,7 @@ def _only_already_pending(report: NodePlan) -> bool:
     too_expensive = report.max_cost is not None and report.cost > report.max_cost
     if report.possible or report.blocker or report.failed or report.not_created or too_expensive:
         return False
-    return all(group.already_pending for group in (*report.homeless, *report.pending))
+    return all(pending_group.already_pending for pending_group in (*report.homeless, *report.pending))
 
 
 def _added_nodes_table(report: NodePlan) -> Table:
@@ -202,31 +230,47 @@ def _added_nodes_table(report: NodePlan) -> Table:
         Column("unused"),
     ]
 
-    def row(added_nodes: BoughtNodes) -> Row:
-        unused = sorted(added_nodes.stranded.items(), key=lambda item: -item[1])
-        unused = [(name, share) for name, share in unused if name != "pods"]
+    def added_nodes_row(added_nodes: BoughtNodes) -> Row:
+        unused_fractions = sorted(
+            added_nodes.stranded.items(), key=lambda resource_and_fraction: -resource_and_fraction[1]
+        )
+        unused_fractions = [
+            (resource_name, unused_fraction)
+            for resource_name, unused_fraction in unused_fractions
+            if resource_name != "pods"
+        ]
         cells: list[str | int] = [added_nodes.count, added_nodes.shape]
         cells += [added_nodes.zone] if has_zones else []
         cells += [format_price(added_nodes.cost)] if report.priced else []
         cells += [
             added_nodes.pods,
             ", ".join(added_nodes.full),
-            ", ".join(f"{name} {share:.0%}" for name, share in unused),
+            ", ".join(
+                f"{resource_name} {unused_fraction:.0%}"
+                for resource_name, unused_fraction in unused_fractions
+            ),
         ]
         return Row(cells)
 
-    return Table(columns, [row(added_nodes) for added_nodes in report.nodes], row_noun="node type")
+    return Table(
+        columns, [added_nodes_row(added_nodes) for added_nodes in report.nodes], row_noun="node type"
+    )
 
 
-def _reasons_for_pods(group: PendingGroup) -> ReasonsForPods:
+def _reasons_for_pods(pending_group: PendingGroup) -> ReasonsForPods:
     return ReasonsForPods(
-        pending_group_title(group, 0), pending_group_title(group, 0), group.reasons, group.message
+        pending_group_title(pending_group, 0),
+        pending_group_title(pending_group, 0),
+        pending_group.reasons,
+        pending_group.message,
     )
 
 
 def _note_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
     tolerated_failures = [
-        plural(count, kind.removesuffix("s")) for kind, count in report.survives.items() if count
+        plural(failure_count, domain_kind.removesuffix("s"))
+        for domain_kind, failure_count in report.survives.items()
+        if failure_count
     ]
     if tolerated_failures and report.possible:
         yield (

@@ -21,7 +21,7 @@ from kschedctl.whatif.evaluation.preemption_cascade import PreemptionCascade
 
 
 def build_preemption_report(
-    analysis: PreemptionAnalysis, header: ReportHeader, pod: PodSummary, profiles: Collection[str] = ()
+    analysis: PreemptionAnalysis, header: ReportHeader, pod: PodSummary, profile_names: Collection[str] = ()
 ) -> Preemption:
     """Build the report. Call this before the cluster changes."""
     decision = analysis.decision
@@ -45,7 +45,7 @@ def build_preemption_report(
         no_candidates=group_non_candidates(analysis.non_candidates, decision.cluster.nodes.names),
         aftermath=None
         if analysis.cascade is None
-        else _aftermath_report(analysis.cascade, pod_lookup, profiles),
+        else _aftermath_report(analysis.cascade, pod_lookup, profile_names),
         event=None if event is None else event.message,
         group=group_report(decision.group),
         resize=decision.is_resize,
@@ -53,7 +53,9 @@ def build_preemption_report(
     )
 
 
-def invalid_pod_report(invalid: AdmissionRejection, header: ReportHeader, pod: PodSummary) -> Preemption:
+def invalid_pod_report(
+    admission_rejection: AdmissionRejection, header: ReportHeader, pod: PodSummary
+) -> Preemption:
     """Build the report for a pod that the API server would reject."""
     return Preemption(
         scheduler=header.scheduler,
@@ -61,8 +63,8 @@ def invalid_pod_report(invalid: AdmissionRejection, header: ReportHeader, pod: P
         pod=pod,
         outcome=Outcome.INVALID.value,
         eligible=False,
-        message=str(invalid),
-        problems=[str(problem) for problem in invalid.errors],
+        message=str(admission_rejection),
+        problems=[str(problem) for problem in admission_rejection.errors],
         selected_node=None,
         nominated_node=None,
         equal_nodes=[],
@@ -96,9 +98,9 @@ def _status_message(decision: Decision) -> str:
 
 
 def _nominated_node(decision: Decision) -> str | None:
-    preemption, group = decision.preemption, decision.group
-    if group is not None and group.evicts:
-        return group.member_node(decision.pod.full_name)
+    preemption, pod_group = decision.preemption, decision.group
+    if pod_group is not None and pod_group.evicts:
+        return pod_group.member_node(decision.pod.full_name)
     if preemption is None or preemption.nominated is None:
         return None
     return decision.cluster.nodes.names[preemption.nominated]
@@ -112,23 +114,23 @@ def _tied_nodes(decision: Decision) -> list[str]:
 
 
 def _victim_reports(analysis: PreemptionAnalysis, pod_lookup: PodAgeAndOwnerLookup) -> list[EvictedPod]:
-    preemption, records = analysis.decision.preemption, analysis.decision.cluster.pods.records
+    preemption, pod_records = analysis.decision.preemption, analysis.decision.cluster.pods.records
     if analysis.is_for_pod_group:
         return [
             victim_report(
-                records[pod],
+                pod_records[pod],
                 pod_lookup,
-                charges,
-                breaks_budget=any(charge.violates_pdb for charge in charges),
+                pdb_charges,
+                breaks_budget=any(pdb_charge.violates_pdb for pdb_charge in pdb_charges),
             )
-            for pod, charges in analysis.pdb_charges.items()
+            for pod, pdb_charges in analysis.pdb_charges.items()
         ]
     if preemption is None or preemption.nominated is None:
         return []
     candidate = preemption.candidates[preemption.nominated]
     return [
         victim_report(
-            records[pod],
+            pod_records[pod],
             pod_lookup,
             analysis.pdb_charges.get(pod, ()),
             breaks_budget=pod in candidate.violating_victims,
@@ -138,13 +140,13 @@ def _victim_reports(analysis: PreemptionAnalysis, pod_lookup: PodAgeAndOwnerLook
 
 
 def _aftermath_report(
-    cascade: PreemptionCascade, pod_lookup: PodAgeAndOwnerLookup, profiles: Collection[str]
+    cascade: PreemptionCascade, pod_lookup: PodAgeAndOwnerLookup, profile_names: Collection[str]
 ) -> Aftermath:
     return Aftermath(
         placed_on=cascade.placed_on,
         message=cascade.message,
-        victims=[cascade_victim_report(victim, pod_lookup, profiles) for victim in cascade.victims],
-        dropped_nominations=[record.full_name for record in cascade.dropped],
+        victims=[cascade_victim_report(victim, pod_lookup, profile_names) for victim in cascade.victims],
+        dropped_nominations=[pod_record.full_name for pod_record in cascade.dropped],
         decided=cascade.decided,
         cut=False,
     )

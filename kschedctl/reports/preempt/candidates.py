@@ -12,56 +12,66 @@ from kschedctl.scheduler.preemption.result import Candidate
 
 def candidate_nodes(decision: Decision) -> list[CandidateNode]:
     """List the nominated node, then those tied with it, then the rest from best to worst."""
-    preemption, names = decision.preemption, decision.cluster.nodes.names
+    preemption, node_names = decision.preemption, decision.cluster.nodes.names
     if preemption is None or preemption.nominated is None:
         return []
-    table = decision.cluster.pods
-    best = _candidate_report(table, names[preemption.nominated], preemption.candidates[preemption.nominated])
+    pod_table = decision.cluster.pods
+    nominated_candidate = _candidate_report(
+        pod_table, node_names[preemption.nominated], preemption.candidates[preemption.nominated]
+    )
     nodes = [
-        _candidate_report(table, names[row], candidate) for row, candidate in preemption.candidates.items()
+        _candidate_report(pod_table, node_names[row], candidate)
+        for row, candidate in preemption.candidates.items()
     ]
-    ranked = [
+    judged_candidates = [
         node
         if (criterion := preemption.eliminated_by.get(row)) is None
-        else _with_loss_reason(node, best, criterion)
+        else _with_loss_reason(node, nominated_candidate, criterion)
         for row, node in zip(preemption.candidates, nodes, strict=True)
     ]
     return sorted(
-        ranked, key=lambda node: (node.lost is not None, node.node != best.node, *_ranking_key(node))
+        judged_candidates,
+        key=lambda node: (node.lost is not None, node.node != nominated_candidate.node, *_ranking_key(node)),
     )
 
 
-def _candidate_report(table: PodTable, name: str, candidate: Candidate) -> CandidateNode:
-    records = [table.records[pod] for pod in candidate.victims]
-    priorities = [record.priority for record in records]
-    highest = max(priorities)
-    starts = [record.pod.status.start_time for record in records if record.priority == highest]
+def _candidate_report(pod_table: PodTable, node_name: str, candidate: Candidate) -> CandidateNode:
+    victim_records = [pod_table.records[pod] for pod in candidate.victims]
+    victim_priorities = [victim_record.priority for victim_record in victim_records]
+    highest_priority = max(victim_priorities)
+    start_times = [
+        victim_record.pod.status.start_time
+        for victim_record in victim_records
+        if victim_record.priority == highest_priority
+    ]
     return CandidateNode(
-        node=name,
-        victims=[record.full_name for record in records],
+        node=node_name,
+        victims=[victim_record.full_name for victim_record in victim_records],
         pdb_violations=candidate.num_pdb_violations,
-        highest_priority=highest,
-        priority_sum=sum(priorities),
-        start_time=min(starts, key=parse_start_time),
+        highest_priority=highest_priority,
+        priority_sum=sum(victim_priorities),
+        start_time=min(start_times, key=parse_start_time),
         lost=None,
     )
 
 
 def _ranking_key(node: CandidateNode) -> tuple[int, int, int, int, int, str]:
     """Return a sort key that follows upstream's pickOneNodeForPreemption. Smaller is better."""
-    count = len(node.victims)
-    start = NO_START_TIME if node.start_time is None else parse_start_time(node.start_time)
+    victim_count = len(node.victims)
+    start_time_nanos = NO_START_TIME if node.start_time is None else parse_start_time(node.start_time)
     return (
         node.pdb_violations,
         node.highest_priority,
-        node.priority_sum + count * 2**31,
-        count,
-        -start,
+        node.priority_sum + victim_count * 2**31,
+        victim_count,
+        -start_time_nanos,
         node.node,
     )
 
 
-def _with_loss_reason(node: CandidateNode, best: CandidateNode, criterion: str) -> CandidateNode:
+def _with_loss_reason(
+    node: CandidateNode, nominated_candidate: CandidateNode, criterion: str
+) -> CandidateNode:
     return CandidateNode(
         node=node.node,
         victims=node.victims,
@@ -69,22 +79,22 @@ def _with_loss_reason(node: CandidateNode, best: CandidateNode, criterion: str) 
         highest_priority=node.highest_priority,
         priority_sum=node.priority_sum,
         start_time=node.start_time,
-        lost=Loss(criterion=criterion, text=_loss_reason_text(node, best)),
+        lost=Loss(criterion=criterion, text=_loss_reason_text(node, nominated_candidate)),
     )
 
 
-def _loss_reason_text(node: CandidateNode, best: CandidateNode) -> str:
+def _loss_reason_text(node: CandidateNode, nominated_candidate: CandidateNode) -> str:
     """Describe the first criterion on which a node is worse than the best."""
-    if node.pdb_violations != best.pdb_violations:
-        best_text = f" > {best.pdb_violations}" if best.pdb_violations else ""
+    if node.pdb_violations != nominated_candidate.pdb_violations:
+        best_text = f" > {nominated_candidate.pdb_violations}" if nominated_candidate.pdb_violations else ""
         return plural(node.pdb_violations, "PDB violation") + best_text
-    if node.highest_priority != best.highest_priority:
-        return f"highest priority {node.highest_priority} > {best.highest_priority}"
-    if len(node.victims) != len(best.victims):
-        count_text = f"{len(node.victims)} victims > {len(best.victims)}"
+    if node.highest_priority != nominated_candidate.highest_priority:
+        return f"highest priority {node.highest_priority} > {nominated_candidate.highest_priority}"
+    if len(node.victims) != len(nominated_candidate.victims):
+        count_text = f"{len(node.victims)} victims > {len(nominated_candidate.victims)}"
         # The sum adds 2^31 per victim, so the victim count dominates it.
-        has_lower_sum = node.priority_sum < best.priority_sum
+        has_lower_sum = node.priority_sum < nominated_candidate.priority_sum
         return f"{count_text}, which outweighs the sum of priorities" if has_lower_sum else count_text
-    if node.priority_sum != best.priority_sum:
-        return f"sum of priorities {node.priority_sum} > {best.priority_sum}"
+    if node.priority_sum != nominated_candidate.priority_sum:
+        return f"sum of priorities {node.priority_sum} > {nominated_candidate.priority_sum}"
     return "earlier start"

@@ -28,8 +28,10 @@ def build_charts(report: Preemption, *, is_group_printed: bool) -> list[Chart]:
             else f"is still unschedulable: {aftermath.message}"
         )
         tone = Tone.YES if aftermath.placed_on else Tone.NO
-        root = TreeBranch(report.pod.full_name, outcome_text, tone, _victim_branches(aftermath.victims))
-        charts.append(TreeChart("Preempted pods and their replacements", [root]))
+        preemptor_branch = TreeBranch(
+            report.pod.full_name, outcome_text, tone, _victim_branches(aftermath.victims)
+        )
+        charts.append(TreeChart("Preempted pods and their replacements", [preemptor_branch]))
     if report.group is not None and not is_group_printed:
         charts += group_panels(report.group)
     return [*_node_grids(report), *charts]
@@ -50,22 +52,30 @@ def _victim_branches(victims: Sequence[Displaced]) -> list[TreeBranch]:
 
 def _node_grids(report: Preemption) -> list[NodeGrid]:
     """Group all nodes by preemption result."""
-    chosen = [(n.node, ", ".join(n.victims)) for n in report.candidates if n.node == report.nominated_node]
-    others = [
-        (n.node, sentences.candidate_verdict(n, report))
-        for n in report.candidates
-        if n.node != report.nominated_node
+    nominated_nodes = [
+        (candidate.node, ", ".join(candidate.victims))
+        for candidate in report.candidates
+        if candidate.node == report.nominated_node
     ]
-    groups = [
-        NodeGroup("nominated", True, chosen),
-        NodeGroup("other candidates", True, others),
+    other_candidates = [
+        (candidate.node, sentences.candidate_verdict(candidate, report))
+        for candidate in report.candidates
+        if candidate.node != report.nominated_node
+    ]
+    node_groups = [
+        NodeGroup("nominated", True, nominated_nodes),
+        NodeGroup("other candidates", True, other_candidates),
         *(
             NodeGroup(
-                non_candidates.text, False, [(name, non_candidates.text) for name in non_candidates.nodes]
+                non_candidates.text,
+                False,
+                [(node_name, non_candidates.text) for node_name in non_candidates.nodes],
             )
             for non_candidates in report.no_candidates
         ),
     ]
-    shown = [group for group in groups if group.nodes]
+    nonempty_groups = [group for group in node_groups if group.nodes]
     title = "Nodes by preemption result"
-    return [capacity_grid(title, shown, "preemption result", report.rooms)] if shown else []
+    return (
+        [capacity_grid(title, nonempty_groups, "preemption result", report.rooms)] if nonempty_groups else []
+    )

@@ -59,7 +59,7 @@ def document(
     is_group_printed = printed_groups is not None and report.group in printed_groups
     if printed_groups is not None and report.group is not None and not is_group_printed:
         printed_groups.append(report.group)
-    layout = ReportDocument(
+    report_document = ReportDocument(
         Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
         header_line=header_line(report, context.now),
         changes=report.cluster.changes,
@@ -67,9 +67,11 @@ def document(
         key_figures=preempt_key_figures(report),
         blocks=list(_blocks(report, is_group_printed=is_group_printed)),
         min_width=_WIDE_WIDTH,
-        nodes=report.rooms or [NamedNode(name) for name in _node_names(report)],
+        nodes=report.rooms or [NamedNode(node_name) for node_name in _node_names(report)],
     )
-    return with_findings(with_autoscaler(layout, report.cluster, name_pods=False), report.cluster.caveats)
+    return with_findings(
+        with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats
+    )
 
 
 def _node_names(report: Preemption) -> set[str]:
@@ -77,8 +79,8 @@ def _node_names(report: Preemption) -> set[str]:
 
 
 def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
-    if (lines := report.problems or [report.message] * bool(report.message)) and not is_group_printed:
-        yield TextLines(lines)
+    if (message_lines := report.problems or [report.message] * bool(report.message)) and not is_group_printed:
+        yield TextLines(message_lines)
     if report.group is not None and not is_group_printed:
         yield group_block(report.group)
     if report.victims and not is_group_printed:
@@ -119,8 +121,11 @@ def _victims_table(report: Preemption) -> Table:
 
 
 def _victim_remarks(victim: EvictedPod) -> list[str]:
-    marks = sentences.victim_remarks(victim)
-    return [*([marks] if marks else []), *(sentences.pdb_charge_text(charge) for charge in victim.budgets)]
+    remarks_text = sentences.victim_remarks(victim)
+    return [
+        *([remarks_text] if remarks_text else []),
+        *(sentences.pdb_charge_text(pdb_charge) for pdb_charge in victim.budgets),
+    ]
 
 
 def _candidates_table(report: Preemption, *, show_all: bool) -> Table:
@@ -130,9 +135,11 @@ def _candidates_table(report: Preemption, *, show_all: bool) -> Table:
     show_start_times = (
         show_all
         or bool(report.equal_nodes)
-        or any(n.lost and n.lost.criterion == _START_TIME_CRITERION for n in candidates)
+        or any(
+            candidate.lost and candidate.lost.criterion == _START_TIME_CRITERION for candidate in candidates
+        )
     )
-    fields: list[tuple[Column, Callable[[CandidateNode], Cell]]] = [
+    column_cell_pairs: list[tuple[Column, Callable[[CandidateNode], Cell]]] = [
         (Column("node", CellKind.NAME_CUT), lambda node: node.node),
         (Column("victims", CellKind.NUMBER), lambda node: len(node.victims)),
         *(
@@ -143,7 +150,12 @@ def _candidates_table(report: Preemption, *, show_all: bool) -> Table:
         (Column("max priority", CellKind.NUMBER), lambda node: node.highest_priority),
         (Column("sum", CellKind.NUMBER), lambda node: node.priority_sum),
         *(
-            [(Column("started", CellKind.NAME), lambda n: sentences.timestamp_text(n.start_time))]
+            [
+                (
+                    Column("started", CellKind.NAME),
+                    lambda candidate: sentences.timestamp_text(candidate.start_time),
+                )
+            ]
             if show_start_times
             else []
         ),
@@ -151,10 +163,13 @@ def _candidates_table(report: Preemption, *, show_all: bool) -> Table:
         *([(Column("victims"), lambda node: ", ".join(node.victims))] if show_all else []),
     ]
     rows = [
-        Row([cell(node) for _, cell in fields], is_highlighted=node.node == report.nominated_node)
+        Row(
+            [cell_of(node) for _, cell_of in column_cell_pairs],
+            is_highlighted=node.node == report.nominated_node,
+        )
         for node in candidates
     ]
-    return Table([column for column, _ in fields], rows, row_noun="node")
+    return Table([column for column, _ in column_cell_pairs], rows, row_noun="node")
 
 
 def _aftermath_facts(report: Preemption, max_names: int = sentences.MAX_NAMES) -> FactList:
@@ -162,8 +177,10 @@ def _aftermath_facts(report: Preemption, max_names: int = sentences.MAX_NAMES) -
     aftermath = report.aftermath
     if aftermath is None or not aftermath.victims:
         return FactList([])
-    lines = sentences.victim_tree_lines(aftermath.victims, max_names)
-    if len(lines) == 1:
+    victim_lines = sentences.victim_tree_lines(aftermath.victims, max_names)
+    if len(victim_lines) == 1:
         suffix = "; no other pods move" if aftermath.victims[0].fate == "Moves" else ""
-        return FactList([Fact("afterward", [lines[0][1] + suffix])])
-    return FactList([Fact("afterward", [sentences.aftermath_summary(aftermath)], lines, SHORT_ROW_LIMITS)])
+        return FactList([Fact("afterward", [victim_lines[0][1] + suffix])])
+    return FactList(
+        [Fact("afterward", [sentences.aftermath_summary(aftermath)], victim_lines, SHORT_ROW_LIMITS)]
+    )

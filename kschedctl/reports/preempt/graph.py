@@ -33,9 +33,9 @@ def record_preemption_graph(path: str) -> Iterator[ReportPassThrough]:
     """
     import networkx as nx
 
-    writers = {".dot": to_dot, ".gv": to_dot, ".graphml": to_graphml}
-    writer = writers.get(Path(path).suffix.lower())
-    if writer is None:
+    serializer_by_suffix = {".dot": to_dot, ".gv": to_dot, ".graphml": to_graphml}
+    serialize_graph = serializer_by_suffix.get(Path(path).suffix.lower())
+    if serialize_graph is None:
         raise UsageError(f"{path}: unknown graph file extension", hint="Use .dot (or .gv) or .graphml.")
     graph: nx.MultiDiGraph[str] = nx.MultiDiGraph()
 
@@ -44,9 +44,9 @@ def record_preemption_graph(path: str) -> Iterator[ReportPassThrough]:
             _add_report(graph, with_safe_text(report))
             yield report
 
-    with open_atomic(path) as file:
+    with open_atomic(path) as graph_file:
         yield pass_through
-        file.write(writer(graph).encode())
+        graph_file.write(serialize_graph(graph).encode())
 
 
 def _add_report(graph: nx.MultiDiGraph[str], report: Preemption) -> None:
@@ -59,9 +59,9 @@ def _add_report(graph: nx.MultiDiGraph[str], report: Preemption) -> None:
     _add_pod(graph, preemptor, report.pod.priority or 0, "Places" if report.selected_node else report.outcome)
     if report.pod.equal_pods:
         graph.nodes[f"pod/{preemptor}"]["label"] = subject_text(report.pod)
-    target = report.selected_node or (report.aftermath and report.aftermath.placed_on)
-    if target:
-        _add_move(graph, preemptor, target, "to", preemptor)
+    destination_node = report.selected_node or (report.aftermath and report.aftermath.placed_on)
+    if destination_node:
+        _add_move(graph, preemptor, destination_node, "to", preemptor)
     if report.aftermath is not None:
         _add_victims(graph, preemptor, report.aftermath.victims, preemptor)
 
@@ -82,13 +82,13 @@ def _add_victims(graph: Any, evicted_by: str, victims: Sequence[Displaced], pree
         _add_victims(graph, victim.full_name, victim.victims, preemptor)
 
 
-def _add_pod(graph: Any, name: str, priority: int, outcome: str) -> None:
-    graph.add_node(f"pod/{name}", kind="pod", label=name, priority=priority, fate=outcome)
+def _add_pod(graph: Any, pod_name: str, priority: int, outcome: str) -> None:
+    graph.add_node(f"pod/{pod_name}", kind="pod", label=pod_name, priority=priority, fate=outcome)
 
 
-def _add_move(graph: Any, pod: str, node: str, kind: str, preemptor: str) -> None:
+def _add_move(graph: Any, pod: str, node: str, edge_kind: str, preemptor: str) -> None:
     graph.add_node(f"node/{node}", kind="node", label=node)
-    graph.add_edge(f"pod/{pod}", f"node/{node}", kind=kind, preemptor=preemptor)
+    graph.add_edge(f"pod/{pod}", f"node/{node}", kind=edge_kind, preemptor=preemptor)
 
 
 def to_graphml(graph: nx.MultiDiGraph[str]) -> str:
@@ -100,25 +100,32 @@ def to_graphml(graph: nx.MultiDiGraph[str]) -> str:
 
 def to_dot(graph: nx.MultiDiGraph[str]) -> str:
     """Serialize the graph as DOT, with boxes for nodes, ovals for pods and bold evictions."""
-    lines = ["digraph evictions {", "  rankdir=LR;"]
-    for name, attributes in graph.nodes(data=True):
-        shape = "box" if attributes["kind"] == "node" else "oval"
-        lines.append(f"  {_quoted(name)} [{_format_attributes({**attributes, 'shape': shape})}];")
-    for source, target, attributes in graph.edges(data=True):
-        style = {"evicts": "bold", "from": "dotted", "to": "solid"}[attributes["kind"]]
-        edge_attributes = {**attributes, "label": attributes["kind"], "style": style}
-        lines.append(f"  {_quoted(source)} -> {_quoted(target)} [{_format_attributes(edge_attributes)}];")
-    return "\n".join([*lines, "}"]) + "\n"
+    dot_lines = ["digraph evictions {", "  rankdir=LR;"]
+    for vertex_id, attributes in graph.nodes(data=True):
+        vertex_shape = "box" if attributes["kind"] == "node" else "oval"
+        dot_lines.append(
+            f"  {_quoted(vertex_id)} [{_format_attributes({**attributes, 'shape': vertex_shape})}];"
+        )
+    for source_vertex, target_vertex, attributes in graph.edges(data=True):
+        edge_style = {"evicts": "bold", "from": "dotted", "to": "solid"}[attributes["kind"]]
+        edge_attributes = {**attributes, "label": attributes["kind"], "style": edge_style}
+        dot_lines.append(
+            f"  {_quoted(source_vertex)} -> {_quoted(target_vertex)} [{_format_attributes(edge_attributes)}];"
+        )
+    return "\n".join([*dot_lines, "}"]) + "\n"
 
 
 def _format_attributes(attributes: Mapping[str, object]) -> str:
-    return ", ".join(f"{key}={_quoted(_attribute_text(value))}" for key, value in attributes.items())
+    return ", ".join(
+        f"{attribute_name}={_quoted(_attribute_text(attribute_value))}"
+        for attribute_name, attribute_value in attributes.items()
+    )
 
 
-def _attribute_text(value: object) -> str:
-    return str(value).lower() if isinstance(value, bool) else str(value)
+def _attribute_text(attribute_value: object) -> str:
+    return str(attribute_value).lower() if isinstance(attribute_value, bool) else str(attribute_value)
 
 
 def _quoted(text: str) -> str:
-    escaped = text.replace("\\", "\\\\").replace('"', '\\"')
-    return f'"{escaped}"'
+    escaped_text = text.replace("\\", "\\\\").replace('"', '\\"')
+    return f'"{escaped_text}"'

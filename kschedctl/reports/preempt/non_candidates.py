@@ -33,32 +33,34 @@ def group_non_candidates(
     non_candidates: Sequence[NonCandidateNode], node_names: Sequence[str]
 ) -> list[NoCandidates]:
     """Group nodes by reason, most common first. A node may be in several groups."""
-    groups: dict[tuple[NonCandidateReason, str, str, bool], _ReasonAccumulator] = {}
+    accumulators: dict[tuple[NonCandidateReason, str, str, bool], _ReasonAccumulator] = {}
     for non_candidate in non_candidates:
         for subject, detail in _grouping_keys(non_candidate):
             is_shortage = detail is not None and detail.needs is not None
-            key = (non_candidate.reason, non_candidate.status.plugin, subject, is_shortage)
+            grouping_key = (non_candidate.reason, non_candidate.status.plugin, subject, is_shortage)
             cause = Cause() if detail is None else detail.cause
-            group = groups.setdefault(key, _ReasonAccumulator(non_candidate, subject, cause))
-            if cause != group.cause:
-                group.cause = Cause(cause.code, cause.key)
-            name = node_names[non_candidate.row]
-            if not group.nodes or group.nodes[-1] != name:
-                group.nodes.append(name)
+            accumulator = accumulators.setdefault(
+                grouping_key, _ReasonAccumulator(non_candidate, subject, cause)
+            )
+            if cause != accumulator.cause:
+                accumulator.cause = Cause(cause.code, cause.key)
+            node_name = node_names[non_candidate.row]
+            if not accumulator.nodes or accumulator.nodes[-1] != node_name:
+                accumulator.nodes.append(node_name)
             if detail is not None and is_shortage:
-                group.shortages.append(failure_detail(detail))
-            group.texts.add(subject if detail is None else detail.text)
-            group.lower_priority_counts.add(non_candidate.lower_priority_count)
+                accumulator.shortages.append(failure_detail(detail))
+            accumulator.texts.add(subject if detail is None else detail.text)
+            accumulator.lower_priority_counts.add(non_candidate.lower_priority_count)
     return [
         NoCandidates(
-            why=group.first_node.reason.value,
-            plugin=group.first_node.status.plugin,
-            code=rejection_code(group.first_node.status.code),
-            text=_reason_text(group),
-            cause=group.cause,
-            nodes=sorted(group.nodes, key=natural_key),
+            why=accumulator.first_node.reason.value,
+            plugin=accumulator.first_node.status.plugin,
+            code=rejection_code(accumulator.first_node.status.code),
+            text=_reason_text(accumulator),
+            cause=accumulator.cause,
+            nodes=sorted(accumulator.nodes, key=natural_key),
         )
-        for group in sorted(groups.values(), key=lambda group: -len(group.nodes))
+        for accumulator in sorted(accumulators.values(), key=lambda accumulator: -len(accumulator.nodes))
     ]
 
 
@@ -69,32 +71,34 @@ def _grouping_keys(non_candidate: NonCandidateNode) -> Iterator[tuple[str, Detai
         yield from ((reason, None) for reason in non_candidate.status.reasons)
 
 
-def _reason_text(group: _ReasonAccumulator) -> str:
-    match group.first_node.reason:
+def _reason_text(accumulator: _ReasonAccumulator) -> str:
+    match accumulator.first_node.reason:
         case NonCandidateReason.NO_VICTIMS:
             return "No lower-priority pods"
         case NonCandidateReason.NOT_HELPFUL:
-            return _shortage_text(group) if group.shortages else _missing_text(group)
+            return _shortage_text(accumulator) if accumulator.shortages else _missing_text(accumulator)
         case NonCandidateReason.STILL_UNFIT:
-            return f"{_missing_text(group)} even after evicting {_lower_priority_pods_text(group)}"
+            return (
+                f"{_missing_text(accumulator)} even after evicting {_lower_priority_pods_text(accumulator)}"
+            )
         case NonCandidateReason.UNFIT_BY_EVICTION:
-            return f"{_missing_text(group)} after evicting {_lower_priority_pods_text(group)}"
+            return f"{_missing_text(accumulator)} after evicting {_lower_priority_pods_text(accumulator)}"
 
 
-def _shortage_text(group: _ReasonAccumulator) -> str:
-    return shortage_text(group.subject, group.shortages, len(group.nodes))
+def _shortage_text(accumulator: _ReasonAccumulator) -> str:
+    return shortage_text(accumulator.subject, accumulator.shortages, len(accumulator.nodes))
 
 
-def _missing_text(group: _ReasonAccumulator) -> str:
-    if not group.shortages:
-        return next(iter(group.texts)) if len(group.texts) == 1 else group.subject
-    shortfalls = [(detail.needs or 0) - (detail.free or 0) for detail in group.shortages]
-    return f"Needs {range_text(group.subject, shortfalls)} more {group.subject}"
+def _missing_text(accumulator: _ReasonAccumulator) -> str:
+    if not accumulator.shortages:
+        return next(iter(accumulator.texts)) if len(accumulator.texts) == 1 else accumulator.subject
+    shortfalls = [(detail.needs or 0) - (detail.free or 0) for detail in accumulator.shortages]
+    return f"Needs {range_text(accumulator.subject, shortfalls)} more {accumulator.subject}"
 
 
-def _lower_priority_pods_text(group: _ReasonAccumulator) -> str:
+def _lower_priority_pods_text(accumulator: _ReasonAccumulator) -> str:
     return (
         "all lower-priority pods"
-        if len(group.lower_priority_counts) > 1
-        else plural(min(group.lower_priority_counts), "lower-priority pod")
+        if len(accumulator.lower_priority_counts) > 1
+        else plural(min(accumulator.lower_priority_counts), "lower-priority pod")
     )

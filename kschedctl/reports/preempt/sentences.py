@@ -34,40 +34,42 @@ MAX_NAMES: Final = 4
 
 def verdict(report: Preemption) -> str:
     """Return the headline."""
-    name, is_plural = subject_text(report.pod), bool(report.pod.equal_pods)
+    pod_title, is_plural = subject_text(report.pod), bool(report.pod.equal_pods)
     fit_verb = "each fit" if is_plural else "fits"
     match report.outcome:
         case "Scheduled" if report.resize:
-            return f"{name} can be resized on {report.selected_node} without preemption"
+            return f"{pod_title} can be resized on {report.selected_node} without preemption"
         case "Preempts" if report.resize:
-            return f"{name} can be resized after {_preempting_text(report)}"
+            return f"{pod_title} can be resized after {_preempting_text(report)}"
         case "Unschedulable" if report.resize:
             preemption_text = "does not help" if report.eligible else "is not allowed"
-            return f"{name} cannot be resized on {report.pod.running_on}, and preemption {preemption_text}"
+            return (
+                f"{pod_title} cannot be resized on {report.pod.running_on}, and preemption {preemption_text}"
+            )
         case "Scheduled" if report.group is None:
-            return f"{name} {fit_verb} on {report.selected_node} without preemption"
+            return f"{pod_title} {fit_verb} on {report.selected_node} without preemption"
         case "Scheduled" | "Preempts" if report.group is not None:
-            return f"{name} {_group_verdict(report, report.group)}"
+            return f"{pod_title} {_group_verdict(report, report.group)}"
         case "Preempts":
-            return f"{name} {fit_verb} after {_preempting_text(report)}"
+            return f"{pod_title} {fit_verb} after {_preempting_text(report)}"
         case outcome if outcome in UNEVALUATED_VERDICTS:
-            return f"{name} {UNEVALUATED_VERDICTS[outcome][is_plural]}"
+            return f"{pod_title} {UNEVALUATED_VERDICTS[outcome][is_plural]}"
         case _ if report.cluster.unevaluated:
-            return f"{name} cannot be evaluated: {UNREADABLE_DEPENDENCIES_TEXT}"
+            return f"{pod_title} cannot be evaluated: {UNREADABLE_DEPENDENCIES_TEXT}"
         case _ if report.group is not None and report.group.outcome == "Scheduled":
-            return f"{name} is unschedulable; its group is scheduled without it and does not preempt"
+            return f"{pod_title} is unschedulable; its group is scheduled without it and does not preempt"
         case _ if report.group is not None and report.group.outcome == "WaitingForPreemption":
-            evicted = plural(len(report.victims), "pod")
-            return f"{name} has no node yet; its group is preempting {evicted}"
+            victim_count_text = plural(len(report.victims), "pod")
+            return f"{pod_title} has no node yet; its group is preempting {victim_count_text}"
         case _ if report.group is not None:
-            return f"{name} is unschedulable with its group, and preemption does not help"
+            return f"{pod_title} is unschedulable with its group, and preemption does not help"
         case _:
             preemption_text = (
                 "preemption does not help"
                 if report.eligible or not report.message
                 else "preemption is not allowed"
             )
-            return f"{name} {'are' if is_plural else 'is'} unschedulable, and {preemption_text}"
+            return f"{pod_title} {'are' if is_plural else 'is'} unschedulable, and {preemption_text}"
 
 
 def _group_verdict(report: Preemption, group: GroupReport) -> str:
@@ -75,16 +77,16 @@ def _group_verdict(report: Preemption, group: GroupReport) -> str:
         return f"fits on {report.selected_node} with its group without preemption"
     if not report.victims:
         return f"waits for {report.nominated_node} with its group: pods there are still terminating"
-    count = len(report.victims)
-    condition_text = f"once {plural(count, 'pod')} {_is_or_are(count)} preempted"
+    victim_count = len(report.victims)
+    condition_text = f"once {plural(victim_count, 'pod')} {_is_or_are(victim_count)} preempted"
     return f"fits on {report.nominated_node} with its group {condition_text}"
 
 
 def _preempting_text(report: Preemption) -> str:
-    count = len(report.victims)
+    victim_count = len(report.victims)
     if report.equal_nodes:
-        return f"preempting {plural(count, 'pod')} on one of {len(report.equal_nodes)} tied nodes"
-    return f"preempting {plural(count, 'pod')} on {report.nominated_node}"
+        return f"preempting {plural(victim_count, 'pod')} on one of {len(report.equal_nodes)} tied nodes"
+    return f"preempting {plural(victim_count, 'pod')} on {report.nominated_node}"
 
 
 def tie_break_text(report: Preemption) -> str | None:
@@ -109,14 +111,14 @@ def victim_remarks(victim: EvictedPod) -> str:
     return ", ".join(remarks)
 
 
-def pdb_charge_text(charge: BudgetCharge) -> str:
+def pdb_charge_text(pdb_charge: BudgetCharge) -> str:
     """Describe an eviction's effect on a PDB: `violates pdb/web (0 allowed)`."""
-    name = f"pdb/{charge.name}"
-    if charge.number == 0:
-        return f"{name} already counts it as disrupted"
-    if charge.violated:
-        return f"violates {name} ({charge.allowed} allowed)"
-    return f"{name} ({charge.number} of {charge.allowed} allowed)"
+    pdb_title = f"pdb/{pdb_charge.name}"
+    if pdb_charge.number == 0:
+        return f"{pdb_title} already counts it as disrupted"
+    if pdb_charge.violated:
+        return f"violates {pdb_title} ({pdb_charge.allowed} allowed)"
+    return f"{pdb_title} ({pdb_charge.number} of {pdb_charge.allowed} allowed)"
 
 
 def age_text(victim: EvictedPod, report: Preemption) -> str:
@@ -129,9 +131,9 @@ def age_text(victim: EvictedPod, report: Preemption) -> str:
     return prefix + format_duration(victim.age_seconds)
 
 
-def timestamp_text(time: str | None) -> str:
+def timestamp_text(timestamp: str | None) -> str:
     """Format a timestamp to the minute, or `-` for None."""
-    return "-" if time is None else time[:16].replace("T", " ")
+    return "-" if timestamp is None else timestamp[:16].replace("T", " ")
 
 
 def victims_outcome_text(victims: Sequence[Displaced], max_names: int = MAX_NAMES) -> str:
@@ -141,25 +143,27 @@ def victims_outcome_text(victims: Sequence[Displaced], max_names: int = MAX_NAME
 
 def outcome_phrase(victims: Sequence[Displaced]) -> str:
     """Describe the victims' shared outcome without naming them."""
-    first, is_single = victims[0], len(victims) == 1
-    other_scheduler = first.other_scheduler
-    match first.fate:
+    first_victim, is_single = victims[0], len(victims) == 1
+    other_scheduler = first_victim.other_scheduler
+    match first_victim.fate:
         case "Moves":
-            word = " again" if first.node == first.evicted_from else ""
-            return f"{_is_or_are(len(victims))} recreated on {first.node}{word}"
-        case "Preempts" if first.node is None:
-            return f"preempts other pods but is still unschedulable: {first.message}"
+            word = " again" if first_victim.node == first_victim.evicted_from else ""
+            return f"{_is_or_are(len(victims))} recreated on {first_victim.node}{word}"
+        case "Preempts" if first_victim.node is None:
+            return f"preempts other pods but is still unschedulable: {first_victim.message}"
         case "Preempts":
-            return f"is recreated on {first.node}, preempting {plural(len(first.victims), 'pod')}"
+            return (
+                f"is recreated on {first_victim.node}, preempting {plural(len(first_victim.victims), 'pod')}"
+            )
         case "Pending" if other_scheduler:
             word = "it" if is_single else "them"
             return (
                 f"{'is' if is_single else 'are'} handled by another scheduler "
                 f"({other_scheduler}), which does not know about "
-                f"the nomination and may put {word} back on {first.evicted_from} first"
+                f"the nomination and may put {word} back on {first_victim.evicted_from} first"
             )
         case "Pending":
-            return f"{_conjugate(victims, 'stay')} pending: {first.message}"
+            return f"{_conjugate(victims, 'stay')} pending: {first_victim.message}"
         case "Gone":
             return f"{'is' if is_single else 'are'} deleted permanently (no controller)"
         case "Leaving":
@@ -185,68 +189,70 @@ def victim_tree_lines(
     victims: Sequence[Displaced], max_names: int = MAX_NAMES, depth: int = 0
 ) -> list[tuple[int, str]]:
     """Return (depth, text) lines for the victims, nesting the pods that their replacements preempt."""
-    by_outcome: dict[object, list[Displaced]] = {}
+    victims_by_outcome: dict[object, list[Displaced]] = {}
     for victim in victims:
-        key = victim.full_name if victim.victims else (victim.fate, victim.node, victim.message)
-        by_outcome.setdefault(key, []).append(victim)
-    lines = []
-    for group in by_outcome.values():
-        lines.append((depth, victims_outcome_text(group, max_names)))
-        lines += victim_tree_lines(group[0].victims, max_names, depth + 1)
-    return lines
+        outcome_key = victim.full_name if victim.victims else (victim.fate, victim.node, victim.message)
+        victims_by_outcome.setdefault(outcome_key, []).append(victim)
+    tree_lines = []
+    for same_outcome_victims in victims_by_outcome.values():
+        tree_lines.append((depth, victims_outcome_text(same_outcome_victims, max_names)))
+        tree_lines += victim_tree_lines(same_outcome_victims[0].victims, max_names, depth + 1)
+    return tree_lines
 
 
 def notes(report: Preemption) -> list[tuple[str, str]]:
     """Return the (label, text) pairs printed below the tables."""
-    rows = [("tie", text)] if (text := tie_break_text(report)) else []
+    note_rows = [("tie", note_text)] if (note_text := tie_break_text(report)) else []
     aftermath = report.aftermath
     if aftermath is not None and aftermath.placed_on is None:
-        rows.append(
+        note_rows.append(
             ("warning", f"{report.pod.full_name} is still unschedulable afterward: {aftermath.message}")
         )
     if aftermath is not None and aftermath.dropped_nominations:
-        lose = "loses" if len(aftermath.dropped_nominations) == 1 else "lose"
-        rows.append(
-            ("note", f"{join_names(aftermath.dropped_nominations)} {lose} the nomination to this node")
+        lose_verb = "loses" if len(aftermath.dropped_nominations) == 1 else "lose"
+        note_rows.append(
+            ("note", f"{join_names(aftermath.dropped_nominations)} {lose_verb} the nomination to this node")
         )
     if aftermath is not None and (
-        victims_keeping_claims := [v.full_name for v in walk_victims(aftermath.victims) if v.keeps_claims]
+        victims_keeping_claims := [
+            victim.full_name for victim in walk_victims(aftermath.victims) if victim.keeps_claims
+        ]
     ):
-        text = (
+        note_text = (
             f"{join_names(victims_keeping_claims)} {'is' if len(victims_keeping_claims) == 1 else 'are'} "
             "evaluated with the old volumes or devices"
         )
-        rows.append(
+        note_rows.append(
             (
                 "note",
-                f"{text}, which may tie {'it' if len(victims_keeping_claims) == 1 else 'them'} to the old node",
+                f"{note_text}, which may tie {'it' if len(victims_keeping_claims) == 1 else 'them'} to the old node",
             )
         )
     if report.no_candidates and not report.candidates and not report.resize:
-        rows.append(
+        note_rows.append(
             ("next step", "For fixes that need no preemption, run the same pod through: kschedctl explain")
         )
-    rows += [] if report.resize else pod_notes(report.pod, report.cluster)
-    rows += caveat_facts(report.cluster.caveats)
+    note_rows += [] if report.resize else pod_notes(report.pod, report.cluster)
+    note_rows += caveat_facts(report.cluster.caveats)
     if report.event and report.outcome not in ("Preempts", "Scheduled"):
-        rows.append(("event", report.event))
-    return rows
+        note_rows.append(("event", report.event))
+    return note_rows
 
 
 def aftermath_summary(aftermath: Aftermath) -> str:
     """Count the outcomes of all direct and indirect victims."""
     outcome_counts = Counter(victim.fate for victim in walk_victims(aftermath.victims))
-    direct = len(aftermath.victims)
-    indirect = outcome_counts.total() - direct
-    subject_text = plural(direct, "victim") + (
-        f" and {plural(indirect, 'pod')} preempted in turn" if indirect else ""
+    direct_victim_count = len(aftermath.victims)
+    indirect_victim_count = outcome_counts.total() - direct_victim_count
+    subject_text = plural(direct_victim_count, "victim") + (
+        f" and {plural(indirect_victim_count, 'pod')} preempted in turn" if indirect_victim_count else ""
     )
-    phrases = ", ".join(
-        phrase(outcome_counts[outcome])
-        for outcome, phrase in _OUTCOME_PHRASES.items()
+    outcome_phrases = ", ".join(
+        format_outcome(outcome_counts[outcome])
+        for outcome, format_outcome in _OUTCOME_PHRASES.items()
         if outcome_counts[outcome]
     )
-    return f"{subject_text}: {phrases}"
+    return f"{subject_text}: {outcome_phrases}"
 
 
 def walk_victims(victims: Sequence[Displaced]) -> Iterator[Displaced]:

@@ -33,23 +33,23 @@ class PodAgeAndOwnerLookup:
     @cached_property
     def _ownership(self) -> Ownership:
         objects = self._cluster.objects
-        return Ownership(obj for kind in WORKLOAD_TYPES for obj in objects.all(kind).values())
+        return Ownership(workload for kind in WORKLOAD_TYPES for workload in objects.all(kind).values())
 
     @cached_property
     def age_reference(self) -> str | None:
         """The snapshot time, or else the latest pod start. None if neither is known."""
         if self._taken_at is not None and parse_start_time(self._taken_at) != NO_START_TIME:
             return self._taken_at
-        starts = start_times(self._cluster, range(len(self._cluster.pods)))
-        known_starts = starts[starts != NO_START_TIME]
+        pod_start_times = start_times(self._cluster, range(len(self._cluster.pods)))
+        known_starts = pod_start_times[pod_start_times != NO_START_TIME]
         return _rfc3339(int(np.max(known_starts))) if len(known_starts) else None
 
     def age_seconds(self, pod: AdmittedPod) -> int | None:
         """Return a pod's age at the reference time, if known."""
-        start = parse_start_time(pod.status.start_time)
-        if self.age_reference is None or start == NO_START_TIME:
+        start_time_nanos = parse_start_time(pod.status.start_time)
+        if self.age_reference is None or start_time_nanos == NO_START_TIME:
             return None
-        return max(0, (parse_start_time(self.age_reference) - start) // _NANOS_PER_SECOND)
+        return max(0, (parse_start_time(self.age_reference) - start_time_nanos) // _NANOS_PER_SECOND)
 
     def owner(self, pod: AdmittedPod) -> WorkloadKey | None:
         """Return a pod's top-level workload, or None if it has no controller."""
@@ -59,16 +59,20 @@ class PodAgeAndOwnerLookup:
 
 
 def victim_report(
-    record: PodRecord, pod_lookup: PodAgeAndOwnerLookup, charges: Sequence[PdbCharge], *, breaks_budget: bool
+    pod_record: PodRecord,
+    pod_lookup: PodAgeAndOwnerLookup,
+    pdb_charges: Sequence[PdbCharge],
+    *,
+    breaks_budget: bool,
 ) -> EvictedPod:
     """Build the entry for one victim."""
-    pod = record.pod
+    pod = pod_record.pod
     controller = pod.metadata.controller
     return EvictedPod(
-        namespace=record.namespace,
-        name=record.name,
+        namespace=pod_record.namespace,
+        name=pod_record.name,
         node=pod.node_name,
-        priority=record.priority,
+        priority=pod_record.priority,
         owner=_owner_text(pod, pod_lookup),
         daemon=controller is not None and controller.kind == "DaemonSet",
         static=is_static_pod(pod),
@@ -78,36 +82,38 @@ def victim_report(
         breaks_budget=breaks_budget,
         budgets=[
             BudgetCharge(
-                namespace=charge.pdb.namespace,
-                name=charge.pdb.name,
-                allowed=charge.pdb.status.disruptions_allowed,
-                number=charge.eviction_number,
-                violated=charge.violates_pdb,
+                namespace=pdb_charge.pdb.namespace,
+                name=pdb_charge.pdb.name,
+                allowed=pdb_charge.pdb.status.disruptions_allowed,
+                number=pdb_charge.eviction_number,
+                violated=pdb_charge.violates_pdb,
             )
-            for charge in charges
+            for pdb_charge in pdb_charges
         ],
     )
 
 
 def cascade_victim_report(
-    cascade_victim: CascadeVictim, pod_lookup: PodAgeAndOwnerLookup, profiles: Collection[str] = ()
+    cascade_victim: CascadeVictim, pod_lookup: PodAgeAndOwnerLookup, profile_names: Collection[str] = ()
 ) -> Displaced:
     """Build the entry for a victim and, recursively, the pods that its replacement preempts."""
-    record = cascade_victim.pod
-    scheduler = record.pod.spec.scheduler_name
+    pod_record = cascade_victim.pod
+    scheduler_name = pod_record.pod.spec.scheduler_name
     return Displaced(
-        namespace=record.namespace,
-        name=record.name,
-        priority=record.priority,
-        owner=_owner_text(record.pod, pod_lookup),
+        namespace=pod_record.namespace,
+        name=pod_record.name,
+        priority=pod_record.priority,
+        owner=_owner_text(pod_record.pod, pod_lookup),
         evicted_from=cascade_victim.origin,
         breaks_budget=cascade_victim.violates_pdb,
         fate=cascade_victim.outcome.value,
         node=cascade_victim.node,
         message=cascade_victim.message,
         keeps_claims=False,
-        other_scheduler=scheduler if profiles and scheduler not in profiles else None,
-        victims=[cascade_victim_report(victim, pod_lookup, profiles) for victim in cascade_victim.victims],
+        other_scheduler=scheduler_name if profile_names and scheduler_name not in profile_names else None,
+        victims=[
+            cascade_victim_report(victim, pod_lookup, profile_names) for victim in cascade_victim.victims
+        ],
     )
 
 
@@ -117,5 +123,5 @@ def _owner_text(pod: AdmittedPod, pod_lookup: PodAgeAndOwnerLookup) -> str | Non
 
 
 def _rfc3339(nanoseconds: int) -> str:
-    moment = _EPOCH + timedelta(seconds=nanoseconds // _NANOS_PER_SECOND)
-    return moment.strftime("%Y-%m-%dT%H:%M:%SZ")
+    utc_time = _EPOCH + timedelta(seconds=nanoseconds // _NANOS_PER_SECOND)
+    return utc_time.strftime("%Y-%m-%dT%H:%M:%SZ")

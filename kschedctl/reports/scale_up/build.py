@@ -21,32 +21,35 @@ from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
 
 def with_scale_up(
-    summary: ClusterSummary, outcome: ScaleUpOutcome, *, counts_new_nodes: bool
+    summary: ClusterSummary, scale_up_outcome: ScaleUpOutcome, *, counts_new_nodes: bool
 ) -> ClusterSummary:
     """Add the new nodes to a report. `counts_new_nodes` means that the command's verdict relies on them."""
-    nodes, no_node = outcome.scale_up.nodes, list(_no_node_groups(outcome.unscheduled))
+    nodes, no_node_groups = (
+        scale_up_outcome.scale_up.nodes,
+        list(_no_node_groups(scale_up_outcome.unscheduled)),
+    )
     prices = [new_node.price for new_node in nodes if new_node.price is not None]
     report = ScaleUpReport(
-        verdict=_verdict(outcome),
+        verdict=_verdict(scale_up_outcome),
         counted=counts_new_nodes,
         new_nodes=list(_node_groups(nodes)),
         cost_per_hour=round(sum(prices), 6) if nodes and len(prices) == len(nodes) else None,
-        no_node=no_node,
-        notes=list(outcome.scale_up.notes) if nodes else [],
+        no_node=no_node_groups,
+        notes=list(scale_up_outcome.scale_up.notes) if nodes else [],
     )
     return replace(summary, scale_up=report)
 
 
-def _verdict(outcome: ScaleUpOutcome) -> ScaleUpVerdict:
-    if outcome.succeeds:
-        return "fits-with-new-nodes" if outcome.scale_up.nodes else "fits-now"
-    return "unknown" if outcome.is_unknown else "does-not-fit"
+def _verdict(scale_up_outcome: ScaleUpOutcome) -> ScaleUpVerdict:
+    if scale_up_outcome.succeeds:
+        return "fits-with-new-nodes" if scale_up_outcome.scale_up.nodes else "fits-now"
+    return "unknown" if scale_up_outcome.is_unknown else "does-not-fit"
 
 
 def _node_groups(nodes: Sequence[NewNode]) -> Iterator[NewNodeGroup]:
-    groups: dict[tuple[str, ...], list[NewNode]] = {}
+    nodes_by_pool_and_type: dict[tuple[str, ...], list[NewNode]] = {}
     for new_node in nodes:
-        groups.setdefault(
+        nodes_by_pool_and_type.setdefault(
             (
                 new_node.autoscaler,
                 new_node.pool,
@@ -56,28 +59,28 @@ def _node_groups(nodes: Sequence[NewNode]) -> Iterator[NewNodeGroup]:
             ),
             [],
         ).append(new_node)
-    for key in sorted(groups):
-        first = groups[key][0]
+    for node_group_key in sorted(nodes_by_pool_and_type):
+        first_node = nodes_by_pool_and_type[node_group_key][0]
         yield NewNodeGroup(
-            autoscaler=first.autoscaler.value,
-            pool=first.pool,
-            instance_type=first.instance_type or None,
-            zone=first.zone or None,
-            capacity_type=first.capacity_type or None,
-            price_per_hour=first.price,
-            nodes=[new_node.node.name for new_node in groups[key]],
+            autoscaler=first_node.autoscaler.value,
+            pool=first_node.pool,
+            instance_type=first_node.instance_type or None,
+            zone=first_node.zone or None,
+            capacity_type=first_node.capacity_type or None,
+            price_per_hour=first_node.price,
+            nodes=[new_node.node.name for new_node in nodes_by_pool_and_type[node_group_key]],
         )
 
 
 def _no_node_groups(tracked_pods: Sequence[TrackedPod]) -> Iterator[NoNodeGroup]:
-    groups: dict[tuple[NoScaleUpReason, ...], list[TrackedPod]] = {}
+    pods_by_reasons: dict[tuple[NoScaleUpReason, ...], list[TrackedPod]] = {}
     for tracked_pod in sorted(tracked_pods, key=lambda tracked_pod: tracked_pod.was_pending):
         if tracked_pod.no_scale_up_reasons:
-            groups.setdefault(tracked_pod.no_scale_up_reasons, []).append(tracked_pod)
-    for reasons, members in groups.items():
+            pods_by_reasons.setdefault(tracked_pod.no_scale_up_reasons, []).append(tracked_pod)
+    for reasons, member_pods in pods_by_reasons.items():
         yield NoNodeGroup(
-            workloads=list(dict.fromkeys(str(tracked_pod.workload) for tracked_pod in members)),
-            pods=[tracked_pod.name for tracked_pod in members],
+            workloads=list(dict.fromkeys(str(tracked_pod.workload) for tracked_pod in member_pods)),
+            pods=[tracked_pod.name for tracked_pod in member_pods],
             reasons=[_pool_reason_report(reason) for reason in reasons],
             event=next((reason.event for reason in reasons if reason.event), None),
         )

@@ -14,12 +14,14 @@ def with_autoscaler(
     document: ReportDocument, cluster: ClusterSummary, *, name_pods: bool = True
 ) -> ReportDocument:
     """Extend the verdict and the key figures, and list the new nodes first."""
-    if (report := cluster.scale_up) is None:
+    if (scale_up_report := cluster.scale_up) is None:
         return document
     from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
 
     verdict = document.verdict
-    figure = KeyFigure("New nodes" if report.counted else "New nodes with --autoscale", f"{report.count:,}")
+    new_nodes_figure = KeyFigure(
+        "New nodes" if scale_up_report.counted else "New nodes with --autoscale", f"{scale_up_report.count:,}"
+    )
     return replace(
         document,
         verdict=replace(
@@ -27,7 +29,7 @@ def with_autoscaler(
             text=with_new_nodes(verdict.text, cluster),
             short_text=verdict.short_text and with_new_nodes(verdict.short_text, cluster),
         ),
-        key_figures=[*document.key_figures, figure],
+        key_figures=[*document.key_figures, new_nodes_figure],
         blocks=[FactList.from_pairs(scale_up_facts(cluster, name_pods=name_pods)), *document.blocks],
     )
 
@@ -36,14 +38,14 @@ def with_autoscaler_by_version(
     document: ReportDocument, clusters: Mapping[str, ClusterSummary]
 ) -> ReportDocument:
     """Like `with_autoscaler` for several kube-scheduler versions. Results that differ are listed by version."""
-    first = next(iter(clusters.values()))
-    if all(cluster.scale_up == first.scale_up for cluster in clusters.values()):
-        return with_autoscaler(document, first)
+    first_cluster = next(iter(clusters.values()))
+    if all(cluster.scale_up == first_cluster.scale_up for cluster in clusters.values()):
+        return with_autoscaler(document, first_cluster)
     from kschedctl.reports.scale_up.sentences import scale_up_facts
 
-    facts = [
+    scale_up_rows = [
         (label and f"{label} in {version}", text)
         for version, cluster in clusters.items()
         for label, text in scale_up_facts(cluster)
     ]
-    return replace(document, blocks=[FactList.from_pairs(facts), *document.blocks])
+    return replace(document, blocks=[FactList.from_pairs(scale_up_rows), *document.blocks])

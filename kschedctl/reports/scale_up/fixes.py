@@ -40,8 +40,10 @@ class AutoscalerFixes(Struct, frozen=True):
         if self.autoscaled_outcome is not None and (
             nodes := _nodes_of_selected_pods(self.autoscaled_outcome, is_selected)
         ):
-            names = sorted({new.autoscaler for new in self.autoscaled_outcome.scale_up.nodes})
-            change = FixStep("autoscale", f"Let {' and '.join(names)} add nodes", ())
+            autoscaler_names = sorted(
+                {new_node.autoscaler for new_node in self.autoscaled_outcome.scale_up.nodes}
+            )
+            change = FixStep("autoscale", f"Let {' and '.join(autoscaler_names)} add nodes", ())
             if self.autoscaled_outcome.scale_up.unmodeled:
                 change = replace(
                     change,
@@ -62,36 +64,41 @@ def without_new_nodes(fixes: Sequence[SuggestionReport]) -> list[SuggestionRepor
     return [fix for fix in fixes if all(change.kind != "new-node" for change in fix.changes)]
 
 
-def _nodes_of_selected_pods(outcome: ScaleUpOutcome, is_selected: Callable[[TrackedPod], bool]) -> list[str]:
-    if not outcome.scale_up.nodes or any(map(is_selected, outcome.unscheduled)):
+def _nodes_of_selected_pods(
+    scale_up_outcome: ScaleUpOutcome, is_selected: Callable[[TrackedPod], bool]
+) -> list[str]:
+    if not scale_up_outcome.scale_up.nodes or any(map(is_selected, scale_up_outcome.unscheduled)):
         return []
     return sorted(
         {
             tracked_pod.node
-            for tracked_pod in outcome.scheduled
+            for tracked_pod in scale_up_outcome.scheduled
             if tracked_pod.node and is_selected(tracked_pod)
         }
     )
 
 
-def _raise_limits_step(limits: Sequence[RaisedLimit], outcome: ScaleUpOutcome) -> FixStep:
-    texts, patches = [], []
-    for entry in limits:
+def _raise_limits_step(limits: Sequence[RaisedLimit], scale_up_outcome: ScaleUpOutcome) -> FixStep:
+    raise_phrases, patches = [], []
+    for raised_limit in limits:
         limit_name = "maximum size"
-        if entry.autoscaler is AutoscalerName.KARPENTER:
-            limit_name = f"{entry.limit.resource} limit"
-            target = Reference("NodePool", "", entry.pool, group="karpenter.sh")
+        if raised_limit.autoscaler is AutoscalerName.KARPENTER:
+            limit_name = f"{raised_limit.limit.resource} limit"
+            node_pool_reference = Reference("NodePool", "", raised_limit.pool, group="karpenter.sh")
             patches.append(
-                ObjectPatch(target, (add_op(entry.new_value, "spec", "limits", entry.limit.resource),))
+                ObjectPatch(
+                    node_pool_reference,
+                    (add_op(raised_limit.new_value, "spec", "limits", raised_limit.limit.resource),),
+                )
             )
-        texts.append(
-            f"the {limit_name} of {pool_title(entry.autoscaler, entry.pool)} from "
-            f"{entry.limit.maximum} to {entry.new_value}"
+        raise_phrases.append(
+            f"the {limit_name} of {pool_title(raised_limit.autoscaler, raised_limit.pool)} from "
+            f"{raised_limit.limit.maximum} to {raised_limit.new_value}"
         )
     return FixStep(
         "pool-limit",
-        f"Raise {' and '.join(texts)}",
+        f"Raise {' and '.join(raise_phrases)}",
         tuple(patches),
         command=" && ".join(kubectl.patch(patch.target, patch.operations) for patch in patches),
-        note=f"costs rise, with {plural(len(outcome.scale_up.nodes), 'new node')} in total",
+        note=f"costs rise, with {plural(len(scale_up_outcome.scale_up.nodes), 'new node')} in total",
     )

@@ -25,9 +25,14 @@ def with_new_nodes(verdict: str, cluster: ClusterSummary) -> str:
 
 def scale_up_clause(report: ScaleUpReport) -> str:
     """Say in a few words how many nodes are added, and whether that is enough."""
-    names = {group.autoscaler for group in report.new_nodes}
-    names = names or {reason.autoscaler for group in report.no_node for reason in group.reasons}
-    autoscaler_name, nodes = min(names) if len(names) == 1 else "autoscaling", plural(report.count, "node")
+    autoscaler_names = {group.autoscaler for group in report.new_nodes}
+    autoscaler_names = autoscaler_names or {
+        reason.autoscaler for group in report.no_node for reason in group.reasons
+    }
+    autoscaler_name, node_count_text = (
+        min(autoscaler_names) if len(autoscaler_names) == 1 else "autoscaling",
+        plural(report.count, "node"),
+    )
     if not report.count:
         return (
             f"unknown whether {autoscaler_name} adds a node"
@@ -35,8 +40,8 @@ def scale_up_clause(report: ScaleUpReport) -> str:
             else f"{autoscaler_name} adds no node"
         )
     if not report.counted and report.verdict == "fits-with-new-nodes":
-        return f"fits after {autoscaler_name} adds {nodes}"
-    adds_text = f"{autoscaler_name} {'adds' if report.counted else 'would add'} {nodes}"
+        return f"fits after {autoscaler_name} adds {node_count_text}"
+    adds_text = f"{autoscaler_name} {'adds' if report.counted else 'would add'} {node_count_text}"
     if report.verdict == "unknown":
         return f"{adds_text}, and possibly more"
     return adds_text if report.counted else f"{adds_text}, which is not enough"
@@ -46,45 +51,51 @@ def scale_up_facts(cluster: ClusterSummary, *, name_pods: bool = True) -> Iterat
     """Yield labeled rows: the new nodes, then why each pool adds none for the remaining pods."""
     if (report := cluster.scale_up) is None:
         return
-    lines = _truncate_lines(list(_node_lines(report.new_nodes)))
+    new_node_lines = _truncate_lines(list(_node_lines(report.new_nodes)))
     if report.cost_per_hour is not None:
-        lines.append(f"{format_price(report.cost_per_hour)} per hour in total")
+        new_node_lines.append(f"{format_price(report.cost_per_hour)} per hour in total")
     yield from _label_first_line(
-        "new nodes", [*lines, *(note[:1].upper() + note[1:] for note in report.notes)]
+        "new nodes", [*new_node_lines, *(note[:1].upper() + note[1:] for note in report.notes)]
     )
     for group in report.no_node[:_MAX_LINES]:
-        unknown = any(reason.code == "unknown" for reason in group.reasons)
-        pods = (
+        is_uncertain = any(reason.code == "unknown" for reason in group.reasons)
+        pod_count_lines = (
             [f"{plural(len(group.pods), 'pod')} of {format_names(group.workloads, 3)}"] if name_pods else []
         )
         yield from _label_first_line(
-            "uncertain" if unknown else "no scale-up", [*pods, *_truncate_lines(list(_reason_lines(group)))]
+            "uncertain" if is_uncertain else "no scale-up",
+            [*pod_count_lines, *_truncate_lines(list(_reason_lines(group)))],
         )
     if omitted_pods := sum(len(group.pods) for group in report.no_node[_MAX_LINES:]):
         yield "no scale-up", f"{plural(omitted_pods, 'more pod')}; see -o json"
 
 
 def _node_lines(groups: Sequence[NewNodeGroup]) -> Iterator[str]:
-    by_type: dict[tuple[str, str], list[NewNodeGroup]] = {}
+    groups_by_node_type: dict[tuple[str, str], list[NewNodeGroup]] = {}
     for group in groups:
-        kind = " ".join(filter(None, (group.capacity_type, group.instance_type, "node")))
-        by_type.setdefault((pool_title(group.autoscaler, group.pool), kind), []).append(group)
-    for (pool, kind), zone_groups in by_type.items():
-        zones = ", ".join(
-            f"{len(g.nodes)} in {g.zone}" if zone_groups[1:] else g.zone for g in zone_groups if g.zone
+        node_type_text = " ".join(filter(None, (group.capacity_type, group.instance_type, "node")))
+        groups_by_node_type.setdefault((pool_title(group.autoscaler, group.pool), node_type_text), []).append(
+            group
         )
-        yield f"{plural(sum(len(g.nodes) for g in zone_groups), kind)} in {pool}" + (
-            f" ({zones})" if zones not in pool else ""
+    for (pool, node_type_text), zone_groups in groups_by_node_type.items():
+        zones_text = ", ".join(
+            f"{len(zone_group.nodes)} in {zone_group.zone}" if zone_groups[1:] else zone_group.zone
+            for zone_group in zone_groups
+            if zone_group.zone
+        )
+        yield (
+            f"{plural(sum(len(zone_group.nodes) for zone_group in zone_groups), node_type_text)} in {pool}"
+            + (f" ({zones_text})" if zones_text not in pool else "")
         )
 
 
 def _reason_lines(group: NoNodeGroup) -> Iterator[str]:
-    pools: dict[tuple[str, str], list[str]] = {}
+    pools_by_reason: dict[tuple[str, str], list[str]] = {}
     for reason in group.reasons:
-        pools.setdefault((reason.autoscaler, reason.message), []).append(reason.pool or "")
-    for (autoscaler, message), names in pools.items():
-        title = pool_title(autoscaler, format_names(names, 3), plural=len(names) > 1)
-        yield f"{title[0].upper()}{title[1:]}: {message}"
+        pools_by_reason.setdefault((reason.autoscaler, reason.message), []).append(reason.pool or "")
+    for (autoscaler, message), pool_names in pools_by_reason.items():
+        pools_title = pool_title(autoscaler, format_names(pool_names, 3), plural=len(pool_names) > 1)
+        yield f"{pools_title[0].upper()}{pools_title[1:]}: {message}"
 
 
 def _truncate_lines(lines: list[str]) -> list[str]:

@@ -34,81 +34,104 @@ class AllocationSample(ReportObject, frozen=True):
     ]
 
 
-def allocation_samples(tracked_pods: Sequence[TrackedPod], after: Utilization) -> list[AllocationSample]:
+def allocation_samples(
+    tracked_pods: Sequence[TrackedPod], final_utilization: Utilization
+) -> list[AllocationSample]:
     """Sample the allocation evenly over the arrivals. The last sample equals the final utilization."""
     if len(tracked_pods) < _MIN_PODS:
         return []
-    requests = [
+    requests_per_pod = [
         {} if tracked_pod.record is None else {**tracked_pod.record.pod_class.requests, PODS: 1}
         for tracked_pod in tracked_pods
     ]
-    placed, used, step = (
+    is_placed_by_pod, final_usage, sample_stride = (
         [tracked_pod.placed for tracked_pod in tracked_pods],
-        after.total(),
+        final_utilization.total(),
         -(-len(tracked_pods) // _MAX_SAMPLES),
     )
     samples = [
-        AllocationSample(count, {}, {}) for count in (*range(0, len(tracked_pods), step), len(tracked_pods))
+        AllocationSample(arrived_count, {}, {})
+        for arrived_count in (*range(0, len(tracked_pods), sample_stride), len(tracked_pods))
     ]
-    for name in after.resources:
-        if not any(amounts := [request.get(name, 0) for request in requests]):
+    for resource_name in final_utilization.resources:
+        if not any(requested_amounts := [request.get(resource_name, 0) for request in requests_per_pod]):
             continue
-        scheduled_amounts = list(map(mul, amounts, placed))
-        before = max(0, used[name].requested - sum(scheduled_amounts))
-        requested, allocated = (
-            list(accumulate(column, initial=before)) for column in (amounts, scheduled_amounts)
+        scheduled_amounts = list(map(mul, requested_amounts, is_placed_by_pod))
+        initial_requested = max(0, final_usage[resource_name].requested - sum(scheduled_amounts))
+        cumulative_requested, cumulative_allocated = (
+            list(accumulate(amounts_per_pod, initial=initial_requested))
+            for amounts_per_pod in (requested_amounts, scheduled_amounts)
         )
         for sample in samples:
-            sample.asked[name] = min(requested[sample.pods], INT64_MAX)
-            sample.allocated[name] = min(allocated[sample.pods], INT64_MAX)
+            sample.asked[resource_name] = min(cumulative_requested[sample.pods], INT64_MAX)
+            sample.allocated[resource_name] = min(cumulative_allocated[sample.pods], INT64_MAX)
     return samples
 
 
 def allocation_charts(samples: Sequence[AllocationSample], allocatable: dict[str, int]) -> list[CurveChart]:
     """Chart each resource over the arrivals. `allocatable` is the total allocatable by resource."""
     charts = []
-    for name in _requested_resources(samples, allocatable):
+    for resource_name in _requested_resources(samples, allocatable):
         curves = [
-            Curve("requested", [(sample.pods, sample.asked[name] / allocatable[name]) for sample in samples]),
             Curve(
-                "allocated", [(sample.pods, sample.allocated[name] / allocatable[name]) for sample in samples]
+                "requested",
+                [
+                    (sample.pods, sample.asked[resource_name] / allocatable[resource_name])
+                    for sample in samples
+                ],
+            ),
+            Curve(
+                "allocated",
+                [
+                    (sample.pods, sample.allocated[resource_name] / allocatable[resource_name])
+                    for sample in samples
+                ],
             ),
         ]
-        title = f"{name} allocated as pods arrive, in % of the whole cluster"
+        title = f"{resource_name} allocated as pods arrive, in % of the whole cluster"
         charts.append(CurveChart(title, "pods", samples[-1].pods, curves, percent=True))
     return charts
 
 
 def allocation_table(samples: Sequence[AllocationSample], allocatable: dict[str, int]) -> Table | None:
     """Tabulate the allocation in ten steps, if any. `allocatable` is the total allocatable by resource."""
-    names = _requested_resources(samples, allocatable)
-    if not names:
+    resource_names = _requested_resources(samples, allocatable)
+    if not resource_names:
         return None
-    last = samples[-1].pods
-    steps = [
-        next(sample for sample in samples if sample.pods * _TABLE_STEPS >= last * step)
+    total_pod_count = samples[-1].pods
+    step_samples = [
+        next(sample for sample in samples if sample.pods * _TABLE_STEPS >= total_pod_count * step)
         for step in range(1, _TABLE_STEPS + 1)
     ]
-    columns = [Column("arrived", CellKind.NUMBER), *(Column(name, CellKind.NAME) for name in names)]
+    columns = [
+        Column("arrived", CellKind.NUMBER),
+        *(Column(resource_name, CellKind.NAME) for resource_name in resource_names),
+    ]
 
-    def cell(sample: AllocationSample, name: str) -> str:
-        allocated, requested = (
-            amounts[name] / allocatable[name] * 100 for amounts in (sample.allocated, sample.asked)
+    def allocation_cell(sample: AllocationSample, resource_name: str) -> str:
+        allocated_percent, requested_percent = (
+            amounts[resource_name] / allocatable[resource_name] * 100
+            for amounts in (sample.allocated, sample.asked)
         )
-        return f"{allocated:.1f}%/{requested:.1f}%"
+        return f"{allocated_percent:.1f}%/{requested_percent:.1f}%"
 
-    rows = [Row([sample.pods, *(cell(sample, name) for name in names)]) for sample in steps]
-    note = "Allocated/requested, as percentages of allocatable."
-    return Table(columns, rows, row_noun="step", limits=UNLIMITED, notes=[note])
+    rows = [
+        Row([sample.pods, *(allocation_cell(sample, resource_name) for resource_name in resource_names)])
+        for sample in step_samples
+    ]
+    table_note = "Allocated/requested, as percentages of allocatable."
+    return Table(columns, rows, row_noun="step", limits=UNLIMITED, notes=[table_note])
 
 
 def _requested_resources(samples: Sequence[AllocationSample], allocatable: dict[str, int]) -> list[str]:
     """Return the resources that the arriving pods request."""
     if not samples:
         return []
-    first, last = samples[0], samples[-1]
+    first_sample, last_sample = samples[0], samples[-1]
     return [
-        name
-        for name in last.asked
-        if allocatable.get(name) and last.asked[name] > first.asked[name] and name != PODS
+        resource_name
+        for resource_name in last_sample.asked
+        if allocatable.get(resource_name)
+        and last_sample.asked[resource_name] > first_sample.asked[resource_name]
+        and resource_name != PODS
     ]

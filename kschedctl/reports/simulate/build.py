@@ -71,7 +71,7 @@ def make_explainer(header: ReportHeader, *, every_failure: bool = False) -> Call
 
 
 def simulation_report(
-    result: simulate.SimulationResult,
+    simulation_result: simulate.SimulationResult,
     header: ReportHeader,
     *,
     changes: Sequence[str] = (),
@@ -84,7 +84,7 @@ def simulation_report(
     """Build the report. Failures must have been inspected with `make_explainer` or an `Inspector`.
 
     Args:
-        result: The simulation result.
+        simulation_result: The simulation result.
         header: The scheduler and the cluster as loaded.
         changes: The changes as text.
         rollout: The rollout mode.
@@ -93,9 +93,11 @@ def simulation_report(
         timeline: Include the event log.
         unevaluated_pods: Pods that depend on objects that could not be read.
     """
-    tracked_pods = result.pods_in_verdict
+    tracked_pods = simulation_result.pods_in_verdict
     node_capacities = node_capacities_before_after(
-        result.utilization_before, result.utilization_after, result.session.cluster
+        simulation_result.utilization_before,
+        simulation_result.utilization_after,
+        simulation_result.session.cluster,
     )
     return Simulation(
         scheduler=header.scheduler,
@@ -109,46 +111,54 @@ def simulation_report(
             for tracked_pod in tracked_pods
             if tracked_pod.outcome in (Outcome.INVALID, Outcome.ERROR)
         ),
-        effects=result.effects.value,
+        effects=simulation_result.effects.value,
         order=QUEUE_ORDER_TEXT,
-        seconds=result.seconds,
-        passes=result.passes,
+        seconds=simulation_result.seconds,
+        passes=simulation_result.passes,
         workloads=with_blockers(
-            workload_placements(tracked_pods, locations or {}, stuck_reasons(result.stuck_rollouts)),
+            workload_placements(
+                tracked_pods, locations or {}, stuck_reasons(simulation_result.stuck_rollouts)
+            ),
             header.cluster,
         ),
-        groups=pod_group_reports(tracked_pods, result.session.cluster, result.group_messages),
+        groups=pod_group_reports(
+            tracked_pods, simulation_result.session.cluster, simulation_result.group_messages
+        ),
         pending=pending_groups(tracked_pods),
         not_created=not_created_groups(tracked_pods),
-        quota_increases=increases_for_blocked_pods(tracked_pods, result.session.quotas),
+        quota_increases=increases_for_blocked_pods(tracked_pods, simulation_result.session.quotas),
         refused=kubelet_rejected_groups(tracked_pods),
         not_judged=list(unevaluated_pods),
-        evictions=[victim_report(eviction) for eviction in result.evictions],
+        evictions=[victim_report(eviction) for eviction in simulation_result.evictions],
         removed=[
             RemovedPod(pod=pod.full_name, workload=str(workload), node=pod.spec.node_name or None)
-            for pod, workload in result.api_state.removed_pods
+            for pod, workload in simulation_result.api_state.removed_pods
         ],
-        lost=[pod.full_name for pod in result.lost_pods],
+        lost=[pod.full_name for pod in simulation_result.lost_pods],
         rollouts=[
             Rollout(
-                workload=str(u.workload),
-                steps=u.steps,
-                updated=u.updated,
-                old=u.old,
-                stuck=u.stuck,
-                kept=u.kept_reason,
+                workload=str(rollout_result.workload),
+                steps=rollout_result.steps,
+                updated=rollout_result.updated,
+                old=rollout_result.old,
+                stuck=rollout_result.stuck,
+                kept=rollout_result.kept_reason,
             )
-            for u in result.rollouts
+            for rollout_result in simulation_result.rollouts
         ],
-        load=utilization_changes(result.utilization_before, result.utilization_after),
-        not_counted=unschedulable_node_reports(result.utilization_before, result.utilization_after),
-        allocation=allocation_samples(tracked_pods, result.utilization_after),
+        load=utilization_changes(simulation_result.utilization_before, simulation_result.utilization_after),
+        not_counted=unschedulable_node_reports(
+            simulation_result.utilization_before, simulation_result.utilization_after
+        ),
+        allocation=allocation_samples(tracked_pods, simulation_result.utilization_after),
         rooms=node_capacities,
-        fragmentation=measure_fragmentation(node_capacities, result.session.cluster, tracked_pods),
+        fragmentation=measure_fragmentation(node_capacities, simulation_result.session.cluster, tracked_pods),
         pods=[pod_placement(tracked_pod, detail=detail) for tracked_pod in tracked_pods],
-        queue=None if result.queue_result is None else queue_report(result.queue_result),
-        timeline=[timeline_event(event) for event in result.event_log] if timeline else None,
-        notes=[*result.notes, *node_name_notes(tracked_pods)],
+        queue=None
+        if simulation_result.queue_result is None
+        else queue_report(simulation_result.queue_result),
+        timeline=[timeline_event(event) for event in simulation_result.event_log] if timeline else None,
+        notes=[*simulation_result.notes, *node_name_notes(tracked_pods)],
     )
 
 
@@ -169,10 +179,13 @@ def timeline_event(event: RunEvent) -> TimelineEvent:
 def stuck_reasons(rollouts: Iterable[RolloutResult]) -> dict[WorkloadKey, BlockReason]:
     """Return a reason for each stuck rollout. Its controller creates no further pods."""
     return {
-        u.workload: BlockReason(
-            Stage.CREATE, BlockCode.ROLLOUT_STUCK, u.workload, f"the rollout is stuck: {u.stuck}"
+        rollout_result.workload: BlockReason(
+            Stage.CREATE,
+            BlockCode.ROLLOUT_STUCK,
+            rollout_result.workload,
+            f"the rollout is stuck: {rollout_result.stuck}",
         )
-        for u in rollouts
+        for rollout_result in rollouts
     }
 
 
@@ -182,28 +195,39 @@ def workload_placements(
     other_reasons: Mapping[WorkloadKey, BlockReason] | None = None,
 ) -> list[WorkloadPlacement]:
     """Count pods by workload, in order of arrival. `other_reasons` block the workloads whose pods are all bound."""
-    others = other_reasons or {}
-    groups: dict[WorkloadKey, list[TrackedPod]] = {}
+    extra_reasons = other_reasons or {}
+    pods_by_group: dict[WorkloadKey, list[TrackedPod]] = {}
     for tracked_pod in tracked_pods:
-        groups.setdefault(tracked_pod.workload, []).append(tracked_pod)
-    groups |= {key: [] for key in others if key not in groups}
+        pods_by_group.setdefault(tracked_pod.workload, []).append(tracked_pod)
+    pods_by_group |= {workload_key: [] for workload_key in extra_reasons if workload_key not in pods_by_group}
     return [
-        _workload_placement(key, group, locations.get(key), others.get(key)) for key, group in groups.items()
+        _workload_placement(
+            workload_key, group_pods, locations.get(workload_key), extra_reasons.get(workload_key)
+        )
+        for workload_key, group_pods in pods_by_group.items()
     ]
 
 
 def with_blockers(workloads: list[WorkloadPlacement], cluster: ClusterSummary) -> list[WorkloadPlacement]:
     """Mark the workloads that a check shows to be blocked, unless the simulation blocks them no later."""
-    stages = get_args(StageName)
-    blockers = {title: c for c in reversed(cluster.caveats) if c.blocks for title in c.workloads}
+    stage_order = get_args(StageName)
+    blocker_by_workload = {
+        workload_title: cluster_caveat
+        for cluster_caveat in reversed(cluster.caveats)
+        if cluster_caveat.blocks
+        for workload_title in cluster_caveat.workloads
+    }
 
-    def marked(workload: WorkloadPlacement) -> WorkloadPlacement:
-        caveat, own = blockers.get(workload.title), workload.blocked_by
-        if caveat is None or (own is not None and stages.index(own.stage) <= stages.index(caveat.stage)):
+    def with_earliest_blocker(workload: WorkloadPlacement) -> WorkloadPlacement:
+        caveat, own_blocker = blocker_by_workload.get(workload.title), workload.blocked_by
+        if caveat is None or (
+            own_blocker is not None
+            and stage_order.index(own_blocker.stage) <= stage_order.index(caveat.stage)
+        ):
             return workload
         return replace(workload, blocked_by=blocked_by_caveat(caveat))
 
-    return list(map(marked, workloads)) if blockers else workloads
+    return list(map(with_earliest_blocker, workloads)) if blocker_by_workload else workloads
 
 
 def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
@@ -211,10 +235,10 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
 
     Workloads of the same kind and namespace share a group if their reasons are identical.
     """
-    groups: dict[tuple[WorkloadKey, str, str, bool], list[TrackedPod]] = {}
+    pods_by_group: dict[tuple[WorkloadKey, str, str, bool], list[TrackedPod]] = {}
     for tracked_pod in tracked_pods:
         if tracked_pod.pending:
-            groups.setdefault(
+            pods_by_group.setdefault(
                 (
                     tracked_pod.workload,
                     str(tracked_pod.outcome),
@@ -223,38 +247,42 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
                 ),
                 [],
             ).append(tracked_pod)
-    merged: list[tuple[list[ReasonGroup], list[TrackedPod]]] = []
-    by_signature: dict[tuple[str, str, str, str, bool], list[tuple[list[ReasonGroup], list[TrackedPod]]]] = {}
-    for (key, outcome, message, was_pending), group in groups.items():
-        reasons = _filter_reasons(group)
-        candidates = by_signature.setdefault((key.kind, key.namespace, outcome, message, was_pending), [])
+    merged_groups: list[tuple[list[ReasonGroup], list[TrackedPod]]] = []
+    groups_by_signature: dict[
+        tuple[str, str, str, str, bool], list[tuple[list[ReasonGroup], list[TrackedPod]]]
+    ] = {}
+    for (workload_key, outcome, message, was_pending), group_pods in pods_by_group.items():
+        reasons = _filter_reasons(group_pods)
+        same_signature_groups = groups_by_signature.setdefault(
+            (workload_key.kind, workload_key.namespace, outcome, message, was_pending), []
+        )
         matching_group = next(
             (
                 tracked_pods
-                for other_reasons, tracked_pods in candidates
+                for other_reasons, tracked_pods in same_signature_groups
                 if _printed_form(other_reasons) == _printed_form(reasons)
             ),
             None,
         )
         if matching_group is not None:
-            matching_group += group
+            matching_group += group_pods
         else:
-            candidates.append((reasons, group))
-            merged.append((reasons, group))
+            same_signature_groups.append((reasons, group_pods))
+            merged_groups.append((reasons, group_pods))
     return [
         PendingGroup(
-            workload=str(group[0].workload),
-            workloads=len({tracked_pod.workload for tracked_pod in group}),
-            outcome=_outcome_name(group[0]),
-            pods=[tracked_pod.name for tracked_pod in group],
-            counted=_unsimulated_count(group),
-            message=group[0].message,
+            workload=str(group_pods[0].workload),
+            workloads=len({tracked_pod.workload for tracked_pod in group_pods}),
+            outcome=_outcome_name(group_pods[0]),
+            pods=[tracked_pod.name for tracked_pod in group_pods],
+            counted=_unsimulated_count(group_pods),
+            message=group_pods[0].message,
             reasons=reasons,
-            suggestions=_first_suggestions(group),
-            other_scheduler=_other_scheduler(group[0]),
-            already_pending=group[0].was_pending,
+            suggestions=_first_suggestions(group_pods),
+            other_scheduler=_other_scheduler(group_pods[0]),
+            already_pending=group_pods[0].was_pending,
         )
-        for reasons, group in merged
+        for reasons, group_pods in merged_groups
     ]
 
 
@@ -270,62 +298,68 @@ def _other_scheduler(tracked_pod: TrackedPod) -> str | None:
 
 def not_created_groups(tracked_pods: Iterable[TrackedPod]) -> list[NotCreatedGroup]:
     """Group the pods that were not created by workload and blocker."""
-    groups: dict[tuple[WorkloadKey, BlockReason], list[TrackedPod]] = {}
+    pods_by_group: dict[tuple[WorkloadKey, BlockReason], list[TrackedPod]] = {}
     for tracked_pod in tracked_pods:
         if tracked_pod.blocked is not None and tracked_pod.not_created:
-            groups.setdefault((tracked_pod.workload, tracked_pod.blocked), []).append(tracked_pod)
+            pods_by_group.setdefault((tracked_pod.workload, tracked_pod.blocked), []).append(tracked_pod)
     return [
         NotCreatedGroup(
-            workload=str(key),
-            pods=[tracked_pod.name for tracked_pod in group],
-            counted=_unsimulated_count(group),
+            workload=str(workload_key),
+            pods=[tracked_pod.name for tracked_pod in group_pods],
+            counted=_unsimulated_count(group_pods),
             waits_for=reason.text,
             blocked_by_quota=reason.code == BlockCode.QUOTA,
             blocked_by_admission=reason.code == BlockCode.ADMISSION,
             blocked_by=blocked_by(reason),
         )
-        for (key, reason), group in groups.items()
+        for (workload_key, reason), group_pods in pods_by_group.items()
     ]
 
 
-def _unsimulated_count(group: Iterable[TrackedPod]) -> int:
-    return sum(tracked_pod.extra_copies for tracked_pod in group)
+def _unsimulated_count(group_pods: Iterable[TrackedPod]) -> int:
+    return sum(tracked_pod.extra_copies for tracked_pod in group_pods)
 
 
 def kubelet_rejected_groups(tracked_pods: Iterable[TrackedPod]) -> list[RefusedGroup]:
     """Group kubelet rejections by workload, node and reason."""
-    groups: dict[tuple[WorkloadKey, str, KubeletRejection], list[TrackedPod]] = {}
+    pods_by_group: dict[tuple[WorkloadKey, str, KubeletRejection], list[TrackedPod]] = {}
     for tracked_pod in tracked_pods:
         if tracked_pod.kubelet_rejection is not None:
-            groups.setdefault(
+            pods_by_group.setdefault(
                 (tracked_pod.workload, tracked_pod.pod.spec.node_name, tracked_pod.kubelet_rejection), []
             ).append(tracked_pod)
     return [
         RefusedGroup(
-            workload=str(key),
-            pods=[tracked_pod.name for tracked_pod in group],
-            counted=_unsimulated_count(group),
+            workload=str(workload_key),
+            pods=[tracked_pod.name for tracked_pod in group_pods],
+            counted=_unsimulated_count(group_pods),
             node=node,
             reason=rejection.reason,
             message=rejection.text,
-            controller=owner.kind if (owner := group[0].pod.metadata.controller) is not None else None,
+            controller=owner.kind if (owner := group_pods[0].pod.metadata.controller) is not None else None,
         )
-        for (key, node, rejection), group in groups.items()
+        for (workload_key, node, rejection), group_pods in pods_by_group.items()
     ]
 
 
 def node_name_notes(tracked_pods: Iterable[TrackedPod]) -> list[str]:
     """Describe the pods that bypass the scheduler through `spec.nodeName`."""
-    groups = Counter((t.workload, t.node) for t in tracked_pods if t.placed and t.pod.spec.node_name)
+    count_by_workload_node = Counter(
+        (tracked_pod.workload, tracked_pod.node)
+        for tracked_pod in tracked_pods
+        if tracked_pod.placed and tracked_pod.pod.spec.node_name
+    )
     return [
-        f"{key}: {plural(count, 'pod')} bound to {node} by spec.nodeName, bypassing the scheduler"
-        for (key, node), count in groups.items()
+        f"{workload_key}: {plural(grouped_pod_count, 'pod')} bound to {node} by spec.nodeName, bypassing the scheduler"
+        for (workload_key, node), grouped_pod_count in count_by_workload_node.items()
     ]
 
 
 def pod_placement(tracked_pod: TrackedPod, *, detail: bool = False) -> PodPlacement:
     """Convert one pod's result."""
-    inspected = tracked_pod.inspected if detail and isinstance(tracked_pod.inspected, Explanation) else None
+    pod_inspection = (
+        tracked_pod.inspected if detail and isinstance(tracked_pod.inspected, Explanation) else None
+    )
     return PodPlacement(
         namespace=tracked_pod.pod.namespace,
         name=tracked_pod.pod.name,
@@ -341,38 +375,39 @@ def pod_placement(tracked_pod: TrackedPod, *, detail: bool = False) -> PodPlacem
         came_from=tracked_pod.running_on or None,
         message=tracked_pod.unbound_reason,
         evicts=list(tracked_pod.victims),
-        detail=inspected,
+        detail=pod_inspection,
     )
 
 
 def _workload_placement(
-    key: WorkloadKey,
+    workload_key: WorkloadKey,
     tracked_pods: Sequence[TrackedPod],
     location: Place | None,
     other_reason: BlockReason | None,
 ) -> WorkloadPlacement:
-    nodes: dict[str, int] = {}
-    desired = pending = not_created = refused = 0
+    pod_count_by_node: dict[str, int] = {}
+    desired_count = pending_count = not_created_count = rejected_count = 0
     for tracked_pod in tracked_pods:  # one pass, because every bare pod is a workload
-        desired += (count := 1 + tracked_pod.extra_copies)
-        pending += count if tracked_pod.pending else 0
-        not_created += count if tracked_pod.not_created else 0
-        refused += count if tracked_pod.kubelet_rejection is not None else 0
+        desired_count += (copy_count := 1 + tracked_pod.extra_copies)
+        pending_count += copy_count if tracked_pod.pending else 0
+        not_created_count += copy_count if tracked_pod.not_created else 0
+        rejected_count += copy_count if tracked_pod.kubelet_rejection is not None else 0
         if tracked_pod.node is not None:
-            nodes[tracked_pod.node] = nodes.get(tracked_pod.node, 0) + 1
+            pod_count_by_node[tracked_pod.node] = pod_count_by_node.get(tracked_pod.node, 0) + 1
     return WorkloadPlacement(
-        kind=key.kind,
-        namespace=key.namespace,
-        name=key.name,
+        kind=workload_key.kind,
+        namespace=workload_key.namespace,
+        name=workload_key.name,
         source=source_place(location),
-        wanted=desired,
-        placed=sum(nodes.values()),
-        pending=pending,
-        not_created=not_created,
-        refused=refused,
-        nodes=dict(sorted(nodes.items())),
+        wanted=desired_count,
+        placed=sum(pod_count_by_node.values()),
+        pending=pending_count,
+        not_created=not_created_count,
+        refused=rejected_count,
+        nodes=dict(sorted(pod_count_by_node.items())),
         blocked_by=blocked_by(
-            (workload_reason(tracked_pods) if pending or not_created or refused else None) or other_reason
+            (workload_reason(tracked_pods) if pending_count or not_created_count or rejected_count else None)
+            or other_reason
         ),
     )
 
@@ -421,8 +456,8 @@ def _filter_reasons(tracked_pods: Sequence[TrackedPod]) -> list[ReasonGroup]:
     ]
     if target_nodes:
         return group_reasons(target_nodes)
-    inspected = tracked_pods[0].inspected
-    return list(inspected.reasons) if isinstance(inspected, Explanation | Inspection) else []
+    pod_inspection = tracked_pods[0].inspected
+    return list(pod_inspection.reasons) if isinstance(pod_inspection, Explanation | Inspection) else []
 
 
 def _daemon_set_target_node(tracked_pod: TrackedPod) -> NodeReport | None:
@@ -431,5 +466,5 @@ def _daemon_set_target_node(tracked_pod: TrackedPod) -> NodeReport | None:
         tracked_pod.inspected, Explanation | Inspection
     ):
         return None
-    name = pinned_node(tracked_pod.pod)
-    return next((node for node in tracked_pod.inspected.nodes if node.name == name), None)
+    pinned_node_name = pinned_node(tracked_pod.pod)
+    return next((node for node in tracked_pod.inspected.nodes if node.name == pinned_node_name), None)

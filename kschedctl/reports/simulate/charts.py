@@ -24,14 +24,21 @@ def build_charts(report: Simulation) -> list[Chart]:
         charts += queue_length_charts(report.queue)
     elif report.timeline is not None:
         charts += timeline_charts(report.timeline, report.seconds)
-    allocatable = {load.resource: load.after.allocatable for load in report.load if load.after is not None}
+    allocatable = {
+        resource_load.resource: resource_load.after.allocatable
+        for resource_load in report.load
+        if resource_load.after is not None
+    }
     charts += allocation_charts(report.allocation, allocatable)
     pods_by_node: dict[str, list[str]] = {}
     for pod in report.pods:
         if pod.node is not None:
             pods_by_node.setdefault(pod.node, []).append(f"{pod.namespace}/{pod.name}")
     node_groups = [
-        ("receives pods", {name: f"receives {', '.join(pods)}" for name, pods in pods_by_node.items()})
+        (
+            "receives pods",
+            {node_name: f"receives {', '.join(pods)}" for node_name, pods in pods_by_node.items()},
+        )
     ]
     return [
         *charts,
@@ -43,11 +50,11 @@ def build_charts(report: Simulation) -> list[Chart]:
 
 def _workloads_chart(workloads: Sequence[WorkloadPlacement]) -> StackedBars:
     """Chart pod outcomes per workload. If there are too many, keep those with the most unscheduled pods."""
-    shown = list(workloads)
-    if omitted_count := max(0, len(shown) - _MAX_BARS):
-        shown = sorted(shown, key=lambda workload: (workload.placed - workload.wanted, -workload.wanted))[
-            :_MAX_BARS
-        ]
+    shown_workloads = list(workloads)
+    if omitted_count := max(0, len(shown_workloads) - _MAX_BARS):
+        shown_workloads = sorted(
+            shown_workloads, key=lambda workload: (workload.placed - workload.wanted, -workload.wanted)
+        )[:_MAX_BARS]
     return StackedBars(
         f"Pods by workload; {plural(omitted_count, 'more workload')} not shown"
         if omitted_count
@@ -55,7 +62,7 @@ def _workloads_chart(workloads: Sequence[WorkloadPlacement]) -> StackedBars:
         ["scheduled", "pending", "rejected", "not created"],
         [
             (workload.title, [workload.placed, workload.pending, workload.refused, workload.not_created])
-            for workload in shown
+            for workload in shown_workloads
         ],
         [Tone.YES, Tone.NO, Tone.NO, Tone.MIXED],
     )

@@ -68,7 +68,7 @@ def names(reports: Iterable[Simulation]) -> Iterator[str]:
 
 def document(report: Simulation, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    layout = ReportDocument(
+    report_document = ReportDocument(
         Headline(Tone.YES if report.fits else Tone.NO, sentences.verdict(report)),
         header_line=header_line(report, context.now),
         nodes=report.rooms,
@@ -77,7 +77,7 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
         key_figures=simulate_key_figures(report),
         blocks=list(_blocks(report)),
     )
-    return with_findings(with_autoscaler(layout, report.cluster), report.cluster.caveats)
+    return with_findings(with_autoscaler(report_document, report.cluster), report.cluster.caveats)
 
 
 def _blocks(report: Simulation) -> Iterator[Block]:
@@ -108,10 +108,12 @@ def _total_allocatable(report: Simulation) -> dict[str, int]:
     return {load.resource: load.after.allocatable for load in report.load if load.after is not None}
 
 
-def placement_blocks(pending: Sequence[PendingGroup], evictions: Sequence[EvictedVictim]) -> Iterator[Block]:
+def placement_blocks(
+    pending_groups: Sequence[PendingGroup], evictions: Sequence[EvictedVictim]
+) -> Iterator[Block]:
     """Yield the pending pods with their reasons and fixes, then the preempted pods."""
-    yield from pending_reasons(pending)
-    yield FactList.from_pairs(pending_fixes(pending))
+    yield from pending_reasons(pending_groups)
+    yield FactList.from_pairs(pending_fixes(pending_groups))
     yield from preemption_blocks(evictions)
 
 
@@ -121,12 +123,12 @@ def preemption_blocks(evictions: Sequence[EvictedVictim]) -> Iterator[Block]:
         yield _evictions_table(evictions)
 
 
-def _workloads_table(workloads: Sequence[WorkloadPlacement], pending: Sequence[PendingGroup]) -> Table:
+def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Sequence[PendingGroup]) -> Table:
     """Tabulate pods by workload. If rows are cut, workloads with unscheduled pods come first."""
-    shown = [*_titled_workloads(workloads, pending)]
-    if len(shown) > _MAX_ROWS:
-        shown = sorted(
-            shown,
+    titled_workloads = [*_titled_workloads(workloads, pending_groups)]
+    if len(titled_workloads) > _MAX_ROWS:
+        titled_workloads = sorted(
+            titled_workloads,
             key=lambda workload: not (workload[1].pending or workload[1].refused or workload[1].not_created),
         )
     has_rejected = any(workload.refused for workload in workloads)
@@ -141,32 +143,34 @@ def _workloads_table(workloads: Sequence[WorkloadPlacement], pending: Sequence[P
         Column("nodes", CellKind.NAMES),
     ]
 
-    def row(shown: tuple[str, WorkloadPlacement]) -> Row:
-        title, workload = shown
-        nodes = NodeNames([(node, f":{count}") for node, count in workload.nodes.items()])
+    def workload_row(titled_workloads: tuple[str, WorkloadPlacement]) -> Row:
+        title, workload = titled_workloads
+        nodes = NodeNames([(node, f":{pod_count}") for node, pod_count in workload.nodes.items()])
         extra_cells = [
             *([workload.refused] if has_rejected else []),
             *([workload.not_created] if has_not_created else []),
         ]
         return Row([title, workload.wanted, workload.placed, workload.pending, *extra_cells, nodes])
 
-    return Table(columns, LazyRows(shown, row), row_noun="workload", limits=_ROW_LIMITS)
+    return Table(columns, LazyRows(titled_workloads, workload_row), row_noun="workload", limits=_ROW_LIMITS)
 
 
 def _titled_workloads(
-    workloads: Sequence[WorkloadPlacement], pending: Sequence[PendingGroup]
+    workloads: Sequence[WorkloadPlacement], pending_groups: Sequence[PendingGroup]
 ) -> Iterator[tuple[str, WorkloadPlacement]]:
     """Yield workloads with titles, merging bare pods that are pending for the same reasons."""
-    groups = {pod: group for group in pending if group.workloads > 1 for pod in group.pods}
-    printed: set[str] = set()
+    group_by_pod = {pod: group for group in pending_groups if group.workloads > 1 for pod in group.pods}
+    printed_workloads: set[str] = set()
     for workload in workloads:
-        group = groups.get(f"{workload.namespace}/{workload.name}") if workload.kind == _POD_KIND else None
+        group = (
+            group_by_pod.get(f"{workload.namespace}/{workload.name}") if workload.kind == _POD_KIND else None
+        )
         if group is None:
             yield workload.title, workload
-        elif group.workload not in printed:
-            printed.add(group.workload)
-            count = group.count
-            yield sentences.pending_group_title(group), replace(workload, wanted=count, pending=count)
+        elif group.workload not in printed_workloads:
+            printed_workloads.add(group.workload)
+            pod_count = group.count
+            yield sentences.pending_group_title(group), replace(workload, wanted=pod_count, pending=pod_count)
 
 
 def _evictions_table(evictions: Sequence[EvictedVictim]) -> Table:
@@ -178,19 +182,19 @@ def _evictions_table(evictions: Sequence[EvictedVictim]) -> Table:
         Column("moves to", CellKind.NAMES),
     ]
 
-    def row(victim: EvictedVictim) -> Row:
-        outcome = sentences.replacement_outcome_text(victim)
+    def victim_row(victim: EvictedVictim) -> Row:
+        outcome_text = sentences.replacement_outcome_text(victim)
         narrow_lines = [
             f"{victim.pod} (priority {victim.priority}) on {victim.node}",
-            f"  by {victim.by}; replacement: {outcome}",
+            f"  by {victim.by}; replacement: {outcome_text}",
         ]
-        source, target = (
+        source_node, destination_node = (
             NodeNames.from_names([victim.node]),
             NodeNames.from_names([_destination_text(victim)]),
         )
-        return Row([victim.pod, victim.priority, source, victim.by, target], told=narrow_lines)
+        return Row([victim.pod, victim.priority, source_node, victim.by, destination_node], told=narrow_lines)
 
-    return Table(columns, LazyRows(evictions, row), row_noun="pod", limits=_ROW_LIMITS)
+    return Table(columns, LazyRows(evictions, victim_row), row_noun="pod", limits=_ROW_LIMITS)
 
 
 def _destination_text(victim: EvictedVictim) -> str:
@@ -209,26 +213,35 @@ def _pods_table(pods: Sequence[PodPlacement]) -> Table:
 
 
 def _pod_row(pod: PodPlacement) -> Row:
-    name, node = f"{pod.namespace}/{pod.name}", pod.node or node_placeholder(pod.outcome)
-    lines = [
-        f"{name}: {pod.origin}",
+    pod_name, node = f"{pod.namespace}/{pod.name}", pod.node or node_placeholder(pod.outcome)
+    narrow_lines = [
+        f"{pod_name}: {pod.origin}",
         *([f"  from {pod.came_from}"] if pod.came_from else []),
         f"  to   {node}",
     ]
-    return Row([name, pod.origin, pod.came_from or "-", node], told=lines)
+    return Row([pod_name, pod.origin, pod.came_from or "-", node], told=narrow_lines)
 
 
 def _queue_blocks(report: QueueReport) -> Iterator[Block]:
     """Yield wait times, peak queue lengths and the pods still queued."""
-    titles = ("priority", "pods", "scheduled", "median", "p90", "p99", "longest", "max attempts")
-    columns = [Column(title, CellKind.NUMBER) for title in titles]
+    column_titles = ("priority", "pods", "scheduled", "median", "p90", "p99", "longest", "max attempts")
+    columns = [Column(title, CellKind.NUMBER) for title in column_titles]
 
-    def row(waits: PriorityWaits) -> Row:
+    def waits_row(priority_waits: PriorityWaits) -> Row:
         wait_texts = map(
-            queue_statistics.percentile_text, (waits.median, waits.p90, waits.p99, waits.longest)
+            queue_statistics.percentile_text,
+            (priority_waits.median, priority_waits.p90, priority_waits.p99, priority_waits.longest),
         )
-        return Row([waits.priority, waits.pods, waits.scheduled, *wait_texts, waits.most_attempts])
+        return Row(
+            [
+                priority_waits.priority,
+                priority_waits.pods,
+                priority_waits.scheduled,
+                *wait_texts,
+                priority_waits.most_attempts,
+            ]
+        )
 
-    yield Table(columns, LazyRows(report.waits, row), row_noun="priority", limits=_ROW_LIMITS)
+    yield Table(columns, LazyRows(report.waits, waits_row), row_noun="priority", limits=_ROW_LIMITS)
     title_text = f"scheduling queue, replayed over {report.seconds:g} s: {plural(report.attempts, 'attempt')}"
     yield FactList.from_pairs(queue_statistics.queue_rows(report), title_text)

@@ -89,8 +89,8 @@ class WorkloadPlacement(ReportObject, frozen=True, kw_only=True):
     @property
     def title(self) -> str:
         """`Kind/name`, prefixed with the namespace unless it is `default`."""
-        plain = f"{self.kind}/{self.name}"
-        return plain if self.namespace == "default" else f"{self.namespace}/{plain}"
+        kind_and_name = f"{self.kind}/{self.name}"
+        return kind_and_name if self.namespace == "default" else f"{self.namespace}/{kind_and_name}"
 
 
 class CountedPods(ReportObject, frozen=True, kw_only=True):
@@ -314,9 +314,9 @@ class QueueReport(ReportObject, frozen=True):
 
 def workload_failures(workloads: Iterable[WorkloadPlacement], cluster: ClusterSummary) -> Iterator[Caveat]:
     """Yield a finding for each blocked workload, unless a check has reported it."""
-    reported = {caveat.message for caveat in cluster.caveats}
+    reported_messages = {caveat.message for caveat in cluster.caveats}
     for workload in workloads:
-        if workload.blocked_by is not None and workload.blocked_by.message not in reported:
+        if workload.blocked_by is not None and workload.blocked_by.message not in reported_messages:
             yield workload.blocked_by.failure([workload.title], workload.source)
 
 
@@ -388,19 +388,21 @@ class Simulation(Report, frozen=True, kw_only=True):
     @property
     def undecided(self) -> bool:
         """Whether the verdict depends only on pods that could not be evaluated."""
-        counted = sum(group.counted for group in (*self.pending, *self.not_created, *self.refused))
-        return bool(self.not_judged) and self.left - counted == len(self.not_judged)
+        unsimulated_count = sum(group.counted for group in (*self.pending, *self.not_created, *self.refused))
+        return bool(self.not_judged) and self.left - unsimulated_count == len(self.not_judged)
 
     @property
     def fits(self) -> bool:
         """Whether every pod is scheduled and every rollout completes."""
-        return not self.left and not any(update.stuck for update in self.rollouts)
+        return not self.left and not any(rollout_update.stuck for rollout_update in self.rollouts)
 
     @property
     def only_already_pending(self) -> bool:
         """Whether the simulation fails only because of pods that were pending before any change."""
-        count = sum(group.count for group in self.pending if group.already_pending)
-        return 0 < count == self.left and not any(update.stuck for update in self.rollouts)
+        already_pending_count = sum(group.count for group in self.pending if group.already_pending)
+        return 0 < already_pending_count == self.left and not any(
+            rollout_update.stuck for rollout_update in self.rollouts
+        )
 
     def brief(self) -> Simulation:
         """Return a copy without per-node data."""

@@ -51,19 +51,19 @@ class Inspector:
         target_node = pinned_node(pod) if is_daemon_set_pod(pod) else ""
         nodes: list[NodeReport] = []
         if self._keep_node_results or target_node:
-            reports = node_reports(with_every_failure(decision))
-            nodes = [node for node in reports if self._keep_node_results or node.name == target_node]
+            all_node_reports = node_reports(with_every_failure(decision))
+            nodes = [node for node in all_node_reports if self._keep_node_results or node.name == target_node]
         reasons = with_field_paths(self._cached_reasons(decision), pod)
         return Inspection(decision.outcome.value, decision.advice(), reasons, nodes)
 
     def _cached_reasons(self, decision: Decision) -> list[ReasonGroup]:
-        evaluation, names = decision.evaluation, decision.node_names
-        cached = None if evaluation is None else self._reasons_cache.get(evaluation)
-        if cached is not None:
-            return cached
+        evaluation, node_names = decision.evaluation, decision.node_names
+        cached_reasons = None if evaluation is None else self._reasons_cache.get(evaluation)
+        if cached_reasons is not None:
+            return cached_reasons
         rejections = group_node_rejections(with_every_failure(decision))
         reasons = reason_groups(
-            (rejection.failures, [names[row] for row in rejection.rows]) for rejection in rejections
+            (rejection.failures, [node_names[row] for row in rejection.rows]) for rejection in rejections
         )
         if evaluation is not None:
             self._reasons_cache[evaluation] = reasons

@@ -42,37 +42,40 @@ class GroupOfPods(ReportObject, frozen=True, kw_only=True):
 
 
 def pod_group_reports(
-    tracked_pods: Sequence[TrackedPod], cluster: ClusterState, messages: Mapping[GroupKey, str] | None
+    tracked_pods: Sequence[TrackedPod], cluster: ClusterState, message_by_group: Mapping[GroupKey, str] | None
 ) -> list[GroupOfPods]:
-    """Summarize PodGroups in order of arrival. `messages` is None if gang scheduling is disabled."""
-    if messages is None:
+    """Summarize PodGroups in order of arrival. `message_by_group` is None if gang scheduling is disabled."""
+    if message_by_group is None:
         return []
-    grouped: dict[GroupKey, list[TrackedPod]] = {}
+    pods_by_group: dict[GroupKey, list[TrackedPod]] = {}
     for tracked_pod in tracked_pods:
         group = tracked_pod.pod.spec.scheduling_group
         if group is not None:
-            grouped.setdefault((tracked_pod.pod.namespace, group.pod_group_name), []).append(tracked_pod)
+            pods_by_group.setdefault((tracked_pod.pod.namespace, group.pod_group_name), []).append(
+                tracked_pod
+            )
     return [
-        _pod_group_report(key, members, cluster, messages.get(key, "")) for key, members in grouped.items()
+        _pod_group_report(group_key, member_pods, cluster, message_by_group.get(group_key, ""))
+        for group_key, member_pods in pods_by_group.items()
     ]
 
 
 def _pod_group_report(
-    key: GroupKey, tracked_pods: Sequence[TrackedPod], cluster: ClusterState, message: str
+    group_key: GroupKey, tracked_pods: Sequence[TrackedPod], cluster: ClusterState, message: str
 ) -> GroupOfPods:
-    pod_group = cluster.objects.find(PodGroup, key[1], key[0])
-    placed = sum(tracked_pod.placed for tracked_pod in tracked_pods)
+    pod_group = cluster.objects.find(PodGroup, group_key[1], group_key[0])
+    placed_count = sum(tracked_pod.placed for tracked_pod in tracked_pods)
     pending_reason = next(
         (tracked_pod.unbound_reason for tracked_pod in tracked_pods if not tracked_pod.placed), ""
     )
     return GroupOfPods(
-        name="/".join(key),
+        name="/".join(group_key),
         exists=pod_group is not None,
         min_count=None if pod_group is None else pod_group.spec.min_count,
         wanted=len(tracked_pods),
-        placed=placed,
-        running=len(GroupMembers.for_cluster(cluster).scheduled_pod_ids(key)) - placed,
-        message="" if placed == len(tracked_pods) else message or pending_reason,
+        placed=placed_count,
+        running=len(GroupMembers.for_cluster(cluster).scheduled_pod_ids(group_key)) - placed_count,
+        message="" if placed_count == len(tracked_pods) else message or pending_reason,
         suggestions=[],
     )
 
@@ -110,5 +113,5 @@ def group_blocks(groups: Sequence[GroupOfPods]) -> Iterator[Block]:
 def group_fixes(groups: Sequence[GroupOfPods]) -> Iterator[tuple[str, str]]:
     """Yield the fixes that would make each PodGroup fit in the final cluster state."""
     for group in groups:
-        for label, text in fix_rows(group.suggestions):
-            yield label, f"{group.name}: {text}" if label else text
+        for label, fix_text in fix_rows(group.suggestions):
+            yield label, f"{group.name}: {fix_text}" if label else fix_text

@@ -16,29 +16,34 @@ from kschedctl.simulation.scheduler.replay import PodWait, QueueLength, QueueRes
 _MAX_SAMPLES: Final = 500
 
 
-def queue_report(result: QueueResult) -> QueueReport:
+def queue_report(queue_result: QueueResult) -> QueueReport:
     """Summarize a replay."""
-    by_priority: dict[int, list[PodWait]] = {}
-    for wait in result.waits:
-        record = wait.tracked_pod.record
-        by_priority.setdefault(0 if record is None else record.priority, []).append(wait)
+    waits_by_priority: dict[int, list[PodWait]] = {}
+    for pod_wait in queue_result.waits:
+        pod_record = pod_wait.tracked_pod.record
+        waits_by_priority.setdefault(0 if pod_record is None else pod_record.priority, []).append(pod_wait)
     return QueueReport(
-        seconds=result.seconds,
-        arrived=len(result.waits),
-        attempts=sum(wait.attempts for wait in result.waits),
+        seconds=queue_result.seconds,
+        arrived=len(queue_result.waits),
+        attempts=sum(pod_wait.attempts for pod_wait in queue_result.waits),
         waits=[
-            _priority_waits(priority, by_priority[priority]) for priority in sorted(by_priority, reverse=True)
+            _priority_waits(priority, waits_by_priority[priority])
+            for priority in sorted(waits_by_priority, reverse=True)
         ],
-        lengths=[_queue_sample(length) for length in _downsample(result.lengths)],
-        most_backing_off=max((length.backoff for length in result.lengths), default=0),
-        most_unschedulable=max((length.unschedulable for length in result.lengths), default=0),
-        waiting=[_queued_pod_report(waiting) for waiting in result.waiting],
-        to_come=result.remaining_events,
+        lengths=[_queue_sample(queue_length) for queue_length in _downsample(queue_result.lengths)],
+        most_backing_off=max((queue_length.backoff for queue_length in queue_result.lengths), default=0),
+        most_unschedulable=max(
+            (queue_length.unschedulable for queue_length in queue_result.lengths), default=0
+        ),
+        waiting=[_queued_pod_report(queued_pod) for queued_pod in queue_result.waiting],
+        to_come=queue_result.remaining_events,
     )
 
 
 def _priority_waits(priority: int, waits: Sequence[PodWait]) -> PriorityWaits:
-    wait_seconds = sorted(wait.scheduled - wait.arrived for wait in waits if wait.scheduled is not None)
+    wait_seconds = sorted(
+        pod_wait.scheduled - pod_wait.arrived for pod_wait in waits if pod_wait.scheduled is not None
+    )
     return PriorityWaits(
         priority=priority,
         pods=len(waits),
@@ -47,33 +52,38 @@ def _priority_waits(priority: int, waits: Sequence[PodWait]) -> PriorityWaits:
         p90=_percentile(wait_seconds, 90),
         p99=_percentile(wait_seconds, 99),
         longest=_percentile(wait_seconds, 100),
-        most_attempts=max(wait.attempts for wait in waits),
+        most_attempts=max(pod_wait.attempts for pod_wait in waits),
     )
 
 
-def _percentile(values: Sequence[float], percent: int) -> float | None:
+def _percentile(sorted_values: Sequence[float], percent: int) -> float | None:
     """Return the nearest-rank percentile of sorted values, or None if there are none."""
-    return values[max(ceil(len(values) * percent / 100), 1) - 1] if values else None
+    return sorted_values[max(ceil(len(sorted_values) * percent / 100), 1) - 1] if sorted_values else None
 
 
-def _downsample(lengths: Sequence[QueueLength]) -> Sequence[QueueLength]:
+def _downsample(queue_lengths: Sequence[QueueLength]) -> Sequence[QueueLength]:
     """Downsample evenly for charting."""
-    step = ceil(len(lengths) / _MAX_SAMPLES) or 1
-    return lengths[::step]
+    sample_stride = ceil(len(queue_lengths) / _MAX_SAMPLES) or 1
+    return queue_lengths[::sample_stride]
 
 
-def _queue_sample(length: QueueLength) -> QueueSample:
+def _queue_sample(queue_length: QueueLength) -> QueueSample:
     return QueueSample(
-        at=length.at, backoff=length.backoff, unschedulable=length.unschedulable, gated=length.gated
+        at=queue_length.at,
+        backoff=queue_length.backoff,
+        unschedulable=queue_length.unschedulable,
+        gated=queue_length.gated,
     )
 
 
-def _queued_pod_report(waiting: StillQueuedPod) -> QueuedPodReport:
+def _queued_pod_report(queued_pod: StillQueuedPod) -> QueuedPodReport:
     return QueuedPodReport(
-        pod=waiting.tracked_pod.name,
-        queue="Gated" if waiting.gated else waiting.sub_queue.value,
-        plugins=[plugin.name for plugin in waiting.plugins],
-        wakes=requeue_event_texts(waiting.plugins) if waiting.sub_queue is Subqueue.UNSCHEDULABLE else [],
+        pod=queued_pod.tracked_pod.name,
+        queue="Gated" if queued_pod.gated else queued_pod.sub_queue.value,
+        plugins=[plugin.name for plugin in queued_pod.plugins],
+        wakes=requeue_event_texts(queued_pod.plugins)
+        if queued_pod.sub_queue is Subqueue.UNSCHEDULABLE
+        else [],
     )
 
 
@@ -86,24 +96,27 @@ def percentile_text(seconds: float | None) -> str:
 
 def queue_rows(report: QueueReport) -> list[tuple[str, str]]:
     """Describe peak queue lengths and the pods still queued, grouped by what would requeue them."""
-    groups: dict[tuple[str, ...], list[QueuedPodReport]] = {}
+    pods_by_queue_state: dict[tuple[str, ...], list[QueuedPodReport]] = {}
     for pod in report.waiting:
-        groups.setdefault((pod.queue, *pod.wakes), []).append(pod)
+        pods_by_queue_state.setdefault((pod.queue, *pod.wakes), []).append(pod)
     peak_text = (
         f"at most {report.most_backing_off} in backoff and {report.most_unschedulable} unschedulable at once"
     )
-    return [("queue", peak_text), *(("waiting", _waiting_text(group, report)) for group in groups.values())]
+    return [
+        ("queue", peak_text),
+        *(("waiting", _waiting_text(queued_pods, report)) for queued_pods in pods_by_queue_state.values()),
+    ]
 
 
 def _waiting_text(pods: Sequence[QueuedPodReport], report: QueueReport) -> str:
-    names = join_names([pod.pod for pod in pods], 3)
+    pod_names_text = join_names([pod.pod for pod in pods], 3)
     match pods[0].queue:
         case "Active" | "Backoff":
-            return f"{names}: will be retried shortly"
+            return f"{pod_names_text}: will be retried shortly"
         case "Gated":
-            return f"{names}: gated until {' or '.join(pods[0].wakes) or 'its plugin admits it'}"
+            return f"{pod_names_text}: gated until {' or '.join(pods[0].wakes) or 'its plugin admits it'}"
         case _:
-            return f"{names}: {retry_clause(pods[0].wakes)}; {remaining_events_text(report)}"
+            return f"{pod_names_text}: {retry_clause(pods[0].wakes)}; {remaining_events_text(report)}"
 
 
 def remaining_events_text(report: QueueReport) -> str:

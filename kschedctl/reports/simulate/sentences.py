@@ -24,57 +24,73 @@ from kschedctl.reports.simulate.model import (
 def verdict(report: Simulation) -> str:
     """Summarize the result in one sentence."""
     if not report.wanted:
-        parts = [] if report.removed else ["No pods to schedule"]
+        count_phrases = [] if report.removed else ["No pods to schedule"]
     elif report.left:
         not_created_count = sum(group.count for group in report.not_created)
         rejected_count = sum(group.count for group in report.refused)
         other_scheduler_count = sum(group.count for group in report.pending if group.outcome == "NoProfile")
         remaining_count = report.left - not_created_count - rejected_count - other_scheduler_count
         unevaluated_count = remaining_count if report.undecided else len(report.not_judged)
-        pending = remaining_count - unevaluated_count
-        parts = [f"{report.placed:,} of {plural(report.wanted, 'pod')} scheduled"]
-        if pending:
-            parts.append(f"{pending:,} pending{_already_pending_text(report, pending)}")
+        pending_count = remaining_count - unevaluated_count
+        count_phrases = [f"{report.placed:,} of {plural(report.wanted, 'pod')} scheduled"]
+        if pending_count:
+            count_phrases.append(f"{pending_count:,} pending{_already_pending_text(report, pending_count)}")
         if other_scheduler_count:
-            parts.append(f"{other_scheduler_count:,} left to another scheduler")
+            count_phrases.append(f"{other_scheduler_count:,} left to another scheduler")
         if unevaluated_count:
-            parts.append(f"{unevaluated_count:,} not evaluated")
+            count_phrases.append(f"{unevaluated_count:,} not evaluated")
         if rejected_count:
-            parts.append(f"{rejected_count:,} rejected by the kubelet")
+            count_phrases.append(f"{rejected_count:,} rejected by the kubelet")
         if not_created_count:
-            parts.append(f"{not_created_count:,} not created")
+            count_phrases.append(f"{not_created_count:,} not created")
     else:
-        parts = ["1 pod scheduled" if report.wanted == 1 else f"All {report.wanted:,} pods scheduled"]
+        count_phrases = ["1 pod scheduled" if report.wanted == 1 else f"All {report.wanted:,} pods scheduled"]
     if report.removed:
-        parts.append(f"{plural(len(report.removed), 'pod')} deleted")
+        count_phrases.append(f"{plural(len(report.removed), 'pod')} deleted")
     if report.evictions:
-        parts.append(f"{plural(len(report.evictions), 'running pod')} preempted")
+        count_phrases.append(f"{plural(len(report.evictions), 'running pod')} preempted")
     if report.lost:
-        parts.append(f"{plural(len(report.lost), 'pod')} not recreated")
-    counts = ", ".join(parts)
-    if stuck := [update.workload for update in report.rollouts if update.stuck]:
-        subject = f"Rollout of {stuck[0]} is" if len(stuck) == 1 else f"{len(stuck)} rollouts are"
-        return f"{subject} {rollout_state(report)}: {counts[0].lower()}{counts[1:]}"
-    return counts
+        count_phrases.append(f"{plural(len(report.lost), 'pod')} not recreated")
+    counts_text = ", ".join(count_phrases)
+    if stuck_workloads := [
+        rollout_update.workload for rollout_update in report.rollouts if rollout_update.stuck
+    ]:
+        rollout_subject = (
+            f"Rollout of {stuck_workloads[0]} is"
+            if len(stuck_workloads) == 1
+            else f"{len(stuck_workloads)} rollouts are"
+        )
+        return f"{rollout_subject} {rollout_state(report)}: {counts_text[0].lower()}{counts_text[1:]}"
+    return counts_text
 
 
 def rollout_state(report: Simulation) -> str:
     """Describe the rollouts that cannot continue on the simulated nodes."""
     scale_up = report.cluster.scale_up
-    resumes = scale_up is not None and not scale_up.counted and scale_up.verdict == "fits-with-new-nodes"
-    return "waiting for new nodes" if resumes else "stuck"
+    resumes_with_new_nodes = (
+        scale_up is not None and not scale_up.counted and scale_up.verdict == "fits-with-new-nodes"
+    )
+    return "waiting for new nodes" if resumes_with_new_nodes else "stuck"
 
 
-def _already_pending_text(report: Simulation, pending: int) -> str:
+def _already_pending_text(report: Simulation, pending_count: int) -> str:
     """Count the pending pods that predate the change, if there is a change."""
-    count = sum(g.count for g in report.pending if g.already_pending and g.outcome != "NoProfile")
+    already_pending_count = sum(
+        pending_group.count
+        for pending_group in report.pending
+        if pending_group.already_pending and pending_group.outcome != "NoProfile"
+    )
     if (
-        not count
+        not already_pending_count
         or report.not_judged
         or not (report.changes or any(pod.origin == "new" for pod in report.pods))
     ):
         return ""
-    return " from before" if count == pending else f" ({count:,} from before)"
+    return (
+        " from before"
+        if already_pending_count == pending_count
+        else f" ({already_pending_count:,} from before)"
+    )
 
 
 def replacement_outcome_text(victim: EvictedVictim) -> str:
@@ -96,42 +112,48 @@ def pending_group_title(group: PendingGroup, max_width: int | None = None) -> st
         return workloads_text if is_bare_pod else f"{workloads_text}: {plural(group.count, 'pod')}"
     if is_bare_pod:
         return group.workload
-    names = [name.partition("/")[2] for name in group.pods]
-    text = f"{group.workload}: {join_names(names, len(names) + 1, group.counted)}"
+    pod_names = [full_pod_name.partition("/")[2] for full_pod_name in group.pods]
+    title_text = f"{group.workload}: {join_names(pod_names, len(pod_names) + 1, group.counted)}"
     return (
-        text
-        if max_width is None or len(text) <= max_width
+        title_text
+        if max_width is None or len(title_text) <= max_width
         else f"{group.workload}: {plural(group.count, 'pod')}"
     )
 
 
 def notes(report: Simulation) -> list[tuple[str, str]]:
     """Return the rows below the fixes: completed rollouts, deleted pods, already pending pods and caveats."""
-    rows: list[tuple[str, str]] = []
-    for update in report.rollouts:
-        if not update.stuck:
-            old = f", {update.old} old" if update.old else ""
-            kept = f" ({update.kept})" if update.kept else ""
-            steps = plural(update.steps, "step")
-            rows.append(
-                ("rollout", f"{update.workload} completes in {steps}: {update.updated} updated{old}{kept}")
+    fact_rows: list[tuple[str, str]] = []
+    for rollout_update in report.rollouts:
+        if not rollout_update.stuck:
+            old_pods_clause = f", {rollout_update.old} old" if rollout_update.old else ""
+            kept_clause = f" ({rollout_update.kept})" if rollout_update.kept else ""
+            step_count_text = plural(rollout_update.steps, "step")
+            fact_rows.append(
+                (
+                    "rollout",
+                    (
+                        f"{rollout_update.workload} completes in {step_count_text}: {rollout_update.updated} "
+                        f"updated{old_pods_clause}{kept_clause}"
+                    ),
+                )
             )
-    rows += [("deleted", text) for text in _removed_pod_texts(report.removed)]
+    fact_rows += [("deleted", deletion_text) for deletion_text in _removed_pod_texts(report.removed)]
     if report.lost:
-        rows.append(("lost", f"{join_names(report.lost, 6)}: not recreated by any controller"))
+        fact_rows.append(("lost", f"{join_names(report.lost, 6)}: not recreated by any controller"))
     if report.effects == "immediate":
-        rows.append(("effects", "immediate: preempted pods free their resources without a grace period"))
-    return [*rows, *cluster_facts(report.cluster, is_only_cause=report.only_already_pending)]
+        fact_rows.append(("effects", "immediate: preempted pods free their resources without a grace period"))
+    return [*fact_rows, *cluster_facts(report.cluster, is_only_cause=report.only_already_pending)]
 
 
 def _removed_pod_texts(pods: Sequence[RemovedPod]) -> Iterator[str]:
     """Describe deleted pods and their nodes, by workload."""
-    groups: dict[str, list[RemovedPod]] = {}
+    pods_by_workload: dict[str, list[RemovedPod]] = {}
     for pod in pods:
-        groups.setdefault(pod.workload, []).append(pod)
-    for workload, group in groups.items():
-        names = [f"{pod.pod.partition('/')[2]} ({pod.node or 'pending'})" for pod in group]
-        yield f"{workload}: {join_names(names, 6)}"
+        pods_by_workload.setdefault(pod.workload, []).append(pod)
+    for workload, workload_pods in pods_by_workload.items():
+        pod_names = [f"{pod.pod.partition('/')[2]} ({pod.node or 'pending'})" for pod in workload_pods]
+        yield f"{workload}: {join_names(pod_names, 6)}"
 
 
 def kubelet_rejection_rows(groups: Sequence[RefusedGroup]) -> list[tuple[str, str]]:
@@ -140,8 +162,8 @@ def kubelet_rejection_rows(groups: Sequence[RefusedGroup]) -> list[tuple[str, st
 
 
 def _kubelet_rejection_text(group: RefusedGroup) -> str:
-    names = [name.partition("/")[2] for name in group.pods]
-    reason = f"{group.reason} ({group.message})"
+    pod_names = [full_pod_name.partition("/")[2] for full_pod_name in group.pods]
+    reason_text = f"{group.reason} ({group.message})"
     match group.controller:
         case None:
             consequence = "No controller recreates it"
@@ -149,38 +171,40 @@ def _kubelet_rejection_text(group: RefusedGroup) -> str:
             consequence = "The Job retries until it reaches its backoffLimit"
         case kind:
             consequence = f"The {kind} keeps creating pods that fail the same way"
-    pods = f"{group.workload}: {join_names(names, 6, group.counted)}"
-    return f"{pods}, by the kubelet on {group.node}: {reason}. {consequence}."
+    pods_text = f"{group.workload}: {join_names(pod_names, 6, group.counted)}"
+    return f"{pods_text}, by the kubelet on {group.node}: {reason_text}. {consequence}."
 
 
 def not_created_rows(groups: Sequence[NotCreatedGroup]) -> list[tuple[str, str]]:
     """Describe the pods that cannot be created, and what blocks them."""
-    rows = []
+    fact_rows = []
     for group in groups:
-        names = [name.partition("/")[2] for name in group.pods]
-        verb = "is waiting" if group.count == 1 else "are waiting"
-        members = (
-            plural(group.count, "pod") if group.blocked_by_quota else join_names(names, 6, group.counted)
+        pod_names = [full_pod_name.partition("/")[2] for full_pod_name in group.pods]
+        wait_verb = "is waiting" if group.count == 1 else "are waiting"
+        pods_text = (
+            plural(group.count, "pod") if group.blocked_by_quota else join_names(pod_names, 6, group.counted)
         )
-        rows.append(("not created", f"{group.workload}: {members} {verb} for {group.waits_for}"))
-    return rows
+        fact_rows.append(("not created", f"{group.workload}: {pods_text} {wait_verb} for {group.waits_for}"))
+    return fact_rows
 
 
 def excluded_nodes_text(nodes: Sequence[ClosedNode]) -> str:
     """Say which nodes the utilization figures exclude, if any."""
-    before = _node_counts_by_reason([node.before for node in nodes])
-    after = _node_counts_by_reason([node.after for node in nodes])
-    if before == after:
-        return f"Figures exclude {after}." if after else ""
-    sides = (("Before", before), ("After", after))
-    return " ".join(f'"{side}" excludes {excluded}.' for side, excluded in sides if excluded)
+    excluded_before = _node_counts_by_reason([node.before for node in nodes])
+    excluded_after = _node_counts_by_reason([node.after for node in nodes])
+    if excluded_before == excluded_after:
+        return f"Figures exclude {excluded_after}." if excluded_after else ""
+    exclusions_by_side = (("Before", excluded_before), ("After", excluded_after))
+    return " ".join(
+        f'"{side}" excludes {excluded_text}.' for side, excluded_text in exclusions_by_side if excluded_text
+    )
 
 
 def _node_counts_by_reason(reasons: Iterable[str | None]) -> str:
-    counts = sorted(Counter(reason for reason in reasons if reason is not None).items())
+    reason_count_pairs = sorted(Counter(reason for reason in reasons if reason is not None).items())
     return " and ".join(
-        plural(count, "NotReady node" if reason == "not ready" else f"{reason} node")
-        for reason, count in counts
+        plural(node_count, "NotReady node" if reason == "not ready" else f"{reason} node")
+        for reason, node_count in reason_count_pairs
     )
 
 
@@ -193,5 +217,5 @@ def usage_text(resource: str, load: Load | None) -> str:
     """Format `requested/allocatable`."""
     if load is None:
         return "-"
-    requested, allocatable = format_distinct_amounts(resource, (load.requested, load.allocatable))
-    return f"{requested}/{allocatable}"
+    requested_text, allocatable_text = format_distinct_amounts(resource, (load.requested, load.allocatable))
+    return f"{requested_text}/{allocatable_text}"

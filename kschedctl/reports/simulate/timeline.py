@@ -40,9 +40,13 @@ def timeline_rows(events: Sequence[TimelineEvent]) -> list[tuple[str, str]]:
     """Return (time, sentence) rows. Only the first row of each instant has a time."""
     grouper = _EventGrouper()
     rows = []
-    for second, instant in groupby(events, key=lambda event: event.at):
-        sentences = [_describe_events(item) for item in grouper.items(list(instant))]
-        rows += [(f"{second:g} s" if i == 0 else "", sentence) for i, sentence in enumerate(sentences)]
+    for event_time, simultaneous_events in groupby(events, key=lambda event: event.at):
+        event_sentences = [
+            _describe_events(event_group) for event_group in grouper.items(list(simultaneous_events))
+        ]
+        rows += [
+            (f"{event_time:g} s" if i == 0 else "", sentence) for i, sentence in enumerate(event_sentences)
+        ]
     return rows
 
 
@@ -56,19 +60,19 @@ class _EventGrouper:
 
     def items(self, events: Sequence[TimelineEvent]) -> list[_EventGroup]:
         """Merge the events of one instant."""
-        victims: dict[str, list[TimelineEvent]] = {}
+        victim_events: dict[str, list[TimelineEvent]] = {}
         for event in events:
             if event.event == "Preempted":
-                victims.setdefault(event.by, []).append(event)
-        groups: list[_EventGroup] = []
+                victim_events.setdefault(event.by, []).append(event)
+        event_groups: list[_EventGroup] = []
         for event in events:
-            for item in self._groups_for_event(event, victims):
-                _append_or_merge(groups, item)
+            for event_group in self._groups_for_event(event, victim_events):
+                _append_or_merge(event_groups, event_group)
             self._seen_pods.add(event.pod)
-        return groups
+        return event_groups
 
     def _groups_for_event(
-        self, event: TimelineEvent, victims: dict[str, list[TimelineEvent]]
+        self, event: TimelineEvent, victim_events: dict[str, list[TimelineEvent]]
     ) -> Iterator[_EventGroup]:
         match event.event:
             case "Queued" if event.pod in self._terminated_pods:
@@ -92,12 +96,14 @@ class _EventGrouper:
                 self._terminated_pods.add(event.pod)
                 yield _EventGroup(("gone", ""), [event.pod])
             case "FailedScheduling":
-                yield self._failure_group(event, victims.pop(event.pod, []))
+                yield self._failure_group(event, victim_events.pop(event.pod, []))
 
-    def _failure_group(self, event: TimelineEvent, victims: Sequence[TimelineEvent]) -> _EventGroup:
-        if victims:
-            names = join_names([victim.pod for victim in victims], _MAX_NAMES)
-            return _EventGroup((f"preempts {names} on {victims[0].node}", event.pod), [event.pod])
+    def _failure_group(self, event: TimelineEvent, victim_events: Sequence[TimelineEvent]) -> _EventGroup:
+        if victim_events:
+            victim_names = join_names([victim.pod for victim in victim_events], _MAX_NAMES)
+            return _EventGroup(
+                (f"preempts {victim_names} on {victim_events[0].node}", event.pod), [event.pod]
+            )
         reason = without_post_filter(event.message)
         previous_reason, self._last_failure_reason[event.pod] = (
             self._last_failure_reason.get(event.pod),
@@ -106,48 +112,54 @@ class _EventGrouper:
         return _EventGroup(("still" if reason == previous_reason else "failed", reason), [event.pod])
 
 
-def _append_or_merge(groups: list[_EventGroup], item: _EventGroup) -> None:
+def _append_or_merge(event_groups: list[_EventGroup], event_group: _EventGroup) -> None:
     """Append an item, or merge it into the previous one if that is equivalent or caused it."""
-    last = groups[-1] if groups else None
-    if last is not None and item.kind == ("woken", "AssignedPodDelete") and last.kind[0] == "gone":
-        last.requeued_pods += item.pods
-    elif last is not None and last.kind == item.kind and not last.requeued_pods:
-        last.pods += item.pods
-        last.nodes += item.nodes
+    last_group = event_groups[-1] if event_groups else None
+    if (
+        last_group is not None
+        and event_group.kind == ("woken", "AssignedPodDelete")
+        and last_group.kind[0] == "gone"
+    ):
+        last_group.requeued_pods += event_group.pods
+    elif last_group is not None and last_group.kind == event_group.kind and not last_group.requeued_pods:
+        last_group.pods += event_group.pods
+        last_group.nodes += event_group.nodes
     else:
-        groups.append(item)
+        event_groups.append(event_group)
 
 
-def _describe_events(item: _EventGroup) -> str:
-    event_type, detail = item.kind
-    pods_text = join_names(item.pods, _MAX_NAMES)
-    is_single = len(item.pods) == 1
-    verb = "is" if is_single else "are"
+def _describe_events(event_group: _EventGroup) -> str:
+    event_type, detail = event_group.kind
+    pods_text = join_names(event_group.pods, _MAX_NAMES)
+    is_single = len(event_group.pods) == 1
+    be_verb = "is" if is_single else "are"
     match event_type:
         case "woken":
-            return f"{pods_text} {verb} requeued: {requeue_cause_text(detail)}"
+            return f"{pods_text} {be_verb} requeued: {requeue_cause_text(detail)}"
         case "recreated":
-            return f"{pods_text} {verb} recreated"
+            return f"{pods_text} {be_verb} recreated"
         case "gated":
-            return f"{pods_text} {verb} gated by {detail}"
+            return f"{pods_text} {be_verb} gated by {detail}"
         case "bound":
-            return f"{pods_text} {verb} bound to {join_names(list(dict.fromkeys(item.nodes)), _MAX_NAMES)}"
+            return f"{pods_text} {be_verb} bound to {join_names(list(dict.fromkeys(event_group.nodes)), _MAX_NAMES)}"
         case "resized":
             return f"{pods_text} can now be resized"
         case "waits":
-            nodes = join_names(list(dict.fromkeys(item.nodes)), _MAX_NAMES)
-            return f"{pods_text} {'waits' if is_single else 'wait'} for {detail}, with {nodes} reserved"
+            nodes_text = join_names(list(dict.fromkeys(event_group.nodes)), _MAX_NAMES)
+            return f"{pods_text} {'waits' if is_single else 'wait'} for {detail}, with {nodes_text} reserved"
         case "unkept":
             return f"the nominated node of {pods_text} is cleared"
         case "gone":
             requeue_text = (
-                f", which requeues {join_names(item.requeued_pods, _MAX_NAMES)}" if item.requeued_pods else ""
+                f", which requeues {join_names(event_group.requeued_pods, _MAX_NAMES)}"
+                if event_group.requeued_pods
+                else ""
             )
             return f"{pods_text} {'terminates' if is_single else 'terminate'}{requeue_text}"
         case "failed":
-            return f"{pods_text} {verb} unschedulable: {detail}"
+            return f"{pods_text} {be_verb} unschedulable: {detail}"
         case "still":
-            return f"{pods_text} {verb} still unschedulable"
+            return f"{pods_text} {be_verb} still unschedulable"
         case _:
             return f"{pods_text} {event_type} and waits for termination"
 
@@ -160,7 +172,7 @@ def timeline_blocks(events: Sequence[TimelineEvent], seconds: float) -> Iterator
 
 def _timeline_facts(events: Sequence[TimelineEvent], seconds: float, max_rows: int | None) -> FactList:
     rows = timeline_rows(events)
-    shown = rows[:max_rows] or [("", "no events")]
+    shown_rows = rows[:max_rows] or [("", "no events")]
     if omitted_count := len(rows) - len(rows[:max_rows]):
-        shown.append(("", f"{plural(omitted_count, 'more line')}, see -o wide"))
-    return FactList.from_pairs(shown, f"timeline ({seconds:g} s)")
+        shown_rows.append(("", f"{plural(omitted_count, 'more line')}, see -o wide"))
+    return FactList.from_pairs(shown_rows, f"timeline ({seconds:g} s)")

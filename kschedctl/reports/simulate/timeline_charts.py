@@ -35,27 +35,40 @@ _TAIL_FRACTION: Final = 0.06
 
 def timeline_charts(events: Sequence[TimelineEvent], seconds: float) -> list[TimelineChart | CurveChart]:
     """Chart pod states and queue length, unless every pod was scheduled at once."""
-    by_pod: dict[str, list[TimelineEvent]] = {}
+    events_by_pod: dict[str, list[TimelineEvent]] = {}
     terminated_pods: dict[float, list[str]] = {}
     for event in events:
-        by_pod.setdefault(event.pod, []).append(event)
+        events_by_pod.setdefault(event.pod, []).append(event)
         if event.event == "Gone":
             terminated_pods.setdefault(event.at, []).append(event.pod)
-    end = seconds * (1 + _TAIL_FRACTION) or 1.0
-    lanes = {pod: _pod_lane(pod, pod_events, end, terminated_pods) for pod, pod_events in by_pod.items()}
-    delayed = [lane for lane in lanes.values() if any(span.state != _ON_NODE for span in lane.spans)]
-    if not delayed:
+    end_time = seconds * (1 + _TAIL_FRACTION) or 1.0
+    lanes = {
+        pod: _pod_lane(pod, pod_events, end_time, terminated_pods)
+        for pod, pod_events in events_by_pod.items()
+    }
+    delayed_lanes = [lane for lane in lanes.values() if any(span.state != _ON_NODE for span in lane.spans)]
+    if not delayed_lanes:
         return []
-    omitted_count = len(lanes) - len(delayed[:_MAX_LANES])
-    note = f"{plural(omitted_count, 'more pod')} in the event log below" if omitted_count else ""
+    omitted_count = len(lanes) - len(delayed_lanes[:_MAX_LANES])
+    omitted_note = f"{plural(omitted_count, 'more pod')} in the event log below" if omitted_count else ""
     charts: list[TimelineChart | CurveChart] = [
-        TimelineChart("Timeline of pending and preempted pods", seconds, _STATES, delayed[:_MAX_LANES], note)
+        TimelineChart(
+            "Timeline of pending and preempted pods",
+            seconds,
+            _STATES,
+            delayed_lanes[:_MAX_LANES],
+            omitted_note,
+        )
     ]
-    waiting = [
+    queue_series = [
         (_STATES[state][0], _count_in_state(lanes.values(), state))
         for state in (_UNSCHEDULABLE, _IN_BACKOFF, _GATED)
     ]
-    curves = [Curve(label, points) for label, points in waiting if any(value for _, value in points)]
+    curves = [
+        Curve(label, curve_points)
+        for label, curve_points in queue_series
+        if any(pod_count for _, pod_count in curve_points)
+    ]
     return [
         *charts,
         *([CurveChart("Pods in the scheduling queue", "seconds", seconds, curves)] if curves else []),
@@ -64,34 +77,38 @@ def timeline_charts(events: Sequence[TimelineEvent], seconds: float) -> list[Tim
 
 def queue_length_charts(report: QueueReport) -> list[CurveChart]:
     """Chart the queue length during a replay."""
-    series = {
+    points_by_queue = {
         "unschedulable": [(sample.at, float(sample.unschedulable)) for sample in report.lengths],
         "in backoff": [(sample.at, float(sample.backoff)) for sample in report.lengths],
         "gated": [(sample.at, float(sample.gated)) for sample in report.lengths],
     }
-    curves = [Curve(label, points) for label, points in series.items() if any(value for _, value in points)]
+    curves = [
+        Curve(label, curve_points)
+        for label, curve_points in points_by_queue.items()
+        if any(pod_count for _, pod_count in curve_points)
+    ]
     return [CurveChart("Pods in the scheduling queue", "seconds", report.seconds, curves)] if curves else []
 
 
 def _pod_lane(
-    pod: str, events: Sequence[TimelineEvent], end: float, terminated_pods: Mapping[float, Sequence[str]]
+    pod: str, events: Sequence[TimelineEvent], end_time: float, terminated_pods: Mapping[float, Sequence[str]]
 ) -> TimeLane:
-    """Build a pod's lane up to `end`. `terminated_pods` maps each second to the pods that terminated then."""
+    """Build a pod's lane up to `end_time`. `terminated_pods` maps each second to the pods that terminated then."""
     spans: list[TimeSpan] = []
     event_texts: list[tuple[float, str]] = []
-    state, since = None, 0.0
+    state, state_start_time = None, 0.0
     for index, event in enumerate(events):
         next_state = _state_after_event(event, state)
         previous_event = events[index - 1].event if index else None
-        if (text := _event_text(event, previous_event, terminated_pods.get(event.at, ()))) is not None:
-            event_texts.append((event.at, text))
+        if (event_text := _event_text(event, previous_event, terminated_pods.get(event.at, ()))) is not None:
+            event_texts.append((event.at, event_text))
         if next_state == state:
             continue
-        if state is not None and event.at > since:
-            spans.append(TimeSpan(since, event.at, state))
-        state, since = next_state, event.at
+        if state is not None and event.at > state_start_time:
+            spans.append(TimeSpan(state_start_time, event.at, state))
+        state, state_start_time = next_state, event.at
     if state is not None:
-        spans.append(TimeSpan(since, end, state))
+        spans.append(TimeSpan(state_start_time, end_time, state))
     return TimeLane(pod, spans, event_texts)
 
 
@@ -151,17 +168,17 @@ def _event_text(
 
 def _count_in_state(lanes: Iterable[TimeLane], state: int) -> list[tuple[float, float]]:
     """Count the lanes in a state, as (second, count) at each change."""
-    changes: dict[float, int] = {0.0: 0}
+    delta_by_time: dict[float, int] = {0.0: 0}
     lanes = list(lanes)
-    last = max((span.end for lane in lanes for span in lane.spans), default=0.0)
+    last_end_time = max((span.end for lane in lanes for span in lane.spans), default=0.0)
     for lane in lanes:
         for span in lane.spans:
             if span.state == state:
-                changes[span.start] = changes.get(span.start, 0) + 1
-                if span.end < last:
-                    changes[span.end] = changes.get(span.end, 0) - 1
-    points, total = [], 0
-    for second, change in sorted(changes.items()):
-        total += change
-        points.append((second, float(total)))
-    return points
+                delta_by_time[span.start] = delta_by_time.get(span.start, 0) + 1
+                if span.end < last_end_time:
+                    delta_by_time[span.end] = delta_by_time.get(span.end, 0) - 1
+    curve_points, running_count = [], 0
+    for change_time, count_delta in sorted(delta_by_time.items()):
+        running_count += count_delta
+        curve_points.append((change_time, float(running_count)))
+    return curve_points

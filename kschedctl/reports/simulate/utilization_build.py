@@ -17,35 +17,42 @@ from kschedctl.whatif.changes.utilization import (
 MAX_FULLEST_NODES = 10
 
 
-def utilization_changes(before: Utilization, after: Utilization) -> list[ResourceLoad]:
+def utilization_changes(usage_before: Utilization, usage_after: Utilization) -> list[ResourceLoad]:
     """Return each resource's utilization in total, by zone and by pool."""
-    total = (before.total(), after.total())
-    zones = (before.by_label(ZONE_KEYS), after.by_label(ZONE_KEYS))
-    pools = (before.by_label(POOL_KEYS), after.by_label(POOL_KEYS))
-    names = [*after.resources, *(name for name in before.resources if name not in after.resources)]
+    cluster_usage_pair = (usage_before.total(), usage_after.total())
+    zone_usage_pair = (usage_before.by_label(ZONE_KEYS), usage_after.by_label(ZONE_KEYS))
+    pool_usage_pair = (usage_before.by_label(POOL_KEYS), usage_after.by_label(POOL_KEYS))
+    resource_names = [
+        *usage_after.resources,
+        *(
+            resource_name
+            for resource_name in usage_before.resources
+            if resource_name not in usage_after.resources
+        ),
+    ]
     return [
         ResourceLoad(
-            resource=name,
-            before=_load_report(total[0].get(name)),
-            after=_load_report(total[1].get(name)),
-            fullest=_fullest_nodes(after, name),
-            zones=_changes_by_group(zones, name),
-            pools=_changes_by_group(pools, name),
+            resource=resource_name,
+            before=_load_report(cluster_usage_pair[0].get(resource_name)),
+            after=_load_report(cluster_usage_pair[1].get(resource_name)),
+            fullest=_fullest_nodes(usage_after, resource_name),
+            zones=_changes_by_group(zone_usage_pair, resource_name),
+            pools=_changes_by_group(pool_usage_pair, resource_name),
         )
-        for name in names
+        for resource_name in resource_names
     ]
 
 
-def unschedulable_node_reports(before: Utilization, after: Utilization) -> list[ClosedNode]:
+def unschedulable_node_reports(usage_before: Utilization, usage_after: Utilization) -> list[ClosedNode]:
     """Return the nodes that are cordoned or NotReady before or after, sorted by name."""
-    reasons_before, reasons_after = before.unschedulable_nodes, after.unschedulable_nodes
+    reasons_before, reasons_after = usage_before.unschedulable_nodes, usage_after.unschedulable_nodes
     return [
         ClosedNode(
-            name=name,
-            before=_reason_value(reasons_before.get(name)),
-            after=_reason_value(reasons_after.get(name)),
+            name=node_name,
+            before=_reason_value(reasons_before.get(node_name)),
+            after=_reason_value(reasons_after.get(node_name)),
         )
-        for name in sorted({*reasons_before, *reasons_after})
+        for node_name in sorted({*reasons_before, *reasons_after})
     ]
 
 
@@ -58,20 +65,28 @@ def _load_report(usage: ResourceUsage | None) -> Load | None:
 
 
 def _changes_by_group(
-    sides: tuple[Mapping[str, Mapping[str, ResourceUsage]], Mapping[str, Mapping[str, ResourceUsage]]],
+    usage_pair: tuple[Mapping[str, Mapping[str, ResourceUsage]], Mapping[str, Mapping[str, ResourceUsage]]],
     resource: str,
 ) -> dict[str, LoadChange]:
-    before, after = sides
-    changes = {
-        name: LoadChange(
-            before=_load_report(before.get(name, {}).get(resource)),
-            after=_load_report(after.get(name, {}).get(resource)),
+    usage_before, usage_after = usage_pair
+    change_by_group = {
+        group_name: LoadChange(
+            before=_load_report(usage_before.get(group_name, {}).get(resource)),
+            after=_load_report(usage_after.get(group_name, {}).get(resource)),
         )
-        for name in sorted({*before, *after})
+        for group_name in sorted({*usage_before, *usage_after})
     }
-    return {name: change for name, change in changes.items() if change.before or change.after}
+    return {
+        group_name: change for group_name, change in change_by_group.items() if change.before or change.after
+    }
 
 
-def _fullest_nodes(after: Utilization, resource: str) -> list[FullestNode]:
-    shares = sorted(after.requested_fractions(resource).items(), key=lambda item: (-item[1], item[0]))
-    return [FullestNode(node=node, share=round(share, 4)) for node, share in shares[:MAX_FULLEST_NODES]]
+def _fullest_nodes(usage_after: Utilization, resource: str) -> list[FullestNode]:
+    node_fractions = sorted(
+        usage_after.requested_fractions(resource).items(),
+        key=lambda node_and_fraction: (-node_and_fraction[1], node_and_fraction[0]),
+    )
+    return [
+        FullestNode(node=node, share=round(requested_fraction, 4))
+        for node, requested_fraction in node_fractions[:MAX_FULLEST_NODES]
+    ]

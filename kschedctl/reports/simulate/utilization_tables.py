@@ -50,39 +50,47 @@ def utilization_blocks(report: Simulation | Drain | Capacity | NodePlan | Consol
         if resource_load.resource in _ALWAYS_SHOWN or "/" in resource_load.resource
     ]  # extended resources
     unschedulable_nodes = {node.name: node.after for node in report.not_counted if node.after}
-    for media, shown in (
+    for media, shown_loads in (
         (BRIEF_MEDIA, [] if is_unchanged else grouped_resources),
         (FULL_MEDIA, used_resources),
     ):
-        for title, groups in (
-            ("zone", [resource_load.zones for resource_load in shown]),
-            ("node pool", [resource_load.pools for resource_load in shown]),
+        for title, changes_per_resource in (
+            ("zone", [resource_load.zones for resource_load in shown_loads]),
+            ("node pool", [resource_load.pools for resource_load in shown_loads]),
         ):
-            if len({name for group in groups for name in group}) > 1:
+            if (
+                len(
+                    {group_name for change_by_group in changes_per_resource for group_name in change_by_group}
+                )
+                > 1
+            ):
                 yield MediaSpecificBlock(
                     media,
                     partial(
-                        _groups_table, title, [resource_load.resource for resource_load in shown], groups
+                        _groups_table,
+                        title,
+                        [resource_load.resource for resource_load in shown_loads],
+                        changes_per_resource,
                     ),
                 )
     yield from histogram_blocks(report.rooms)
     yield from fragmentation_blocks(report.fragmentation)
-    for media, shown, max_nodes in (
+    for media, shown_loads, max_nodes in (
         (_COMPACT_MEDIA, [] if is_unchanged else main_resources, _MAX_FULLEST_NODES),
         (_WIDE_MEDIA, used_resources, None),
     ):
-        if any(resource_load.fullest for resource_load in shown):
+        if any(resource_load.fullest for resource_load in shown_loads):
             yield MediaSpecificBlock(
-                media, partial(_fullest_nodes_table, shown, unschedulable_nodes, max_nodes)
+                media, partial(_fullest_nodes_table, shown_loads, unschedulable_nodes, max_nodes)
             )
 
 
 def _has_changed(load: ResourceLoad) -> bool:
-    before, after = load.before, load.after
-    return before is None or after is None or before.share != after.share
+    load_before, load_after = load.before, load.after
+    return load_before is None or load_after is None or load_before.share != load_after.share
 
 
-def _totals_table(load: Sequence[ResourceLoad], notes: Sequence[str], *, draw_bars: bool) -> Table:
+def _totals_table(resource_loads: Sequence[ResourceLoad], notes: Sequence[str], *, draw_bars: bool) -> Table:
     columns = [
         Column("resource", CellKind.NAME),
         Column("before", CellKind.SHARE),
@@ -90,15 +98,16 @@ def _totals_table(load: Sequence[ResourceLoad], notes: Sequence[str], *, draw_ba
         Column("REQUESTED/ALLOCATABLE", CellKind.NAME, long_title="requested/allocatable"),
     ]
     rows = []
-    for resource_load in load:
-        shares = [
-            _share_cell(side, draw_bars=draw_bars) for side in (resource_load.before, resource_load.after)
+    for resource_load in resource_loads:
+        share_cells = [
+            _share_cell(side_load, draw_bars=draw_bars)
+            for side_load in (resource_load.before, resource_load.after)
         ]
         rows.append(
             Row(
                 [
                     resource_load.resource,
-                    *shares,
+                    *share_cells,
                     sentences.usage_text(resource_load.resource, resource_load.after),
                 ]
             )
@@ -106,23 +115,35 @@ def _totals_table(load: Sequence[ResourceLoad], notes: Sequence[str], *, draw_ba
     return Table(columns, rows, limits=UNLIMITED, notes=notes)
 
 
-def _groups_table(title: str, resources: Sequence[str], groups: Sequence[Mapping[str, LoadChange]]) -> Table:
-    names = dict.fromkeys(name for group in groups for name in group)
+def _groups_table(
+    title: str, resources: Sequence[str], changes_per_resource: Sequence[Mapping[str, LoadChange]]
+) -> Table:
+    group_names = dict.fromkeys(
+        group_name for change_by_group in changes_per_resource for group_name in change_by_group
+    )
     columns = [Column(title, CellKind.NAME_CUT), *(Column(resource, CellKind.NAME) for resource in resources)]
-    rows = [Row([name, *(_change_text(group.get(name)) for group in groups)]) for name in names]
+    rows = [
+        Row(
+            [
+                group_name,
+                *(_change_text(change_by_group.get(group_name)) for change_by_group in changes_per_resource),
+            ]
+        )
+        for group_name in group_names
+    ]
     return Table(columns, rows, limits=UNLIMITED)
 
 
 def _change_text(change: LoadChange | None) -> str:
-    before, after = (change.before, change.after) if change else (None, None)
-    if not any(load and load.allocatable for load in (before, after)):
+    load_before, load_after = (change.before, change.after) if change else (None, None)
+    if not any(load and load.allocatable for load in (load_before, load_after)):
         return "-"
-    is_removed = after is None and before is not None
-    return f"{sentences.percent_text(before)} -> {'none' if is_removed else sentences.percent_text(after)}"
+    is_removed = load_after is None and load_before is not None
+    return f"{sentences.percent_text(load_before)} -> {'none' if is_removed else sentences.percent_text(load_after)}"
 
 
 def _fullest_nodes_table(
-    load: Sequence[ResourceLoad], unschedulable_nodes: Mapping[str, str], max_nodes: int | None
+    resource_loads: Sequence[ResourceLoad], unschedulable_nodes: Mapping[str, str], max_nodes: int | None
 ) -> Table:
     columns = [
         Column("resource", CellKind.NAME, merge_repeats=True),
@@ -130,11 +151,15 @@ def _fullest_nodes_table(
         Column("fullest nodes", CellKind.NAMES),
     ]
     rows = []
-    for resource_load in load:
+    for resource_load in resource_loads:
         for node in resource_load.fullest[:max_nodes]:
-            share = _share_cell(Load(requested=round(node.share * 1000), allocatable=1000))
-            suffix = f" ({unschedulable_nodes[node.node]})" if node.node in unschedulable_nodes else ""
-            rows.append(Row([resource_load.resource, share, NodeNames([(node.node, suffix)])]))
+            share_cell = _share_cell(Load(requested=round(node.share * 1000), allocatable=1000))
+            node_state_suffix = (
+                f" ({unschedulable_nodes[node.node]})" if node.node in unschedulable_nodes else ""
+            )
+            rows.append(
+                Row([resource_load.resource, share_cell, NodeNames([(node.node, node_state_suffix)])])
+            )
     return Table(columns, rows, limits=UNLIMITED)
 
 

@@ -74,83 +74,103 @@ class SnapshotDiff(ReportObject, frozen=True, kw_only=True):
     requested: Annotated[list[TotalChange], doc("Total requests of bound pods for each resource.")]
 
 
-def diff_snapshots(before: tuple[str, LoadedObjects], after: tuple[str, LoadedObjects]) -> SnapshotDiff:
+def diff_snapshots(
+    old_snapshot: tuple[str, LoadedObjects], new_snapshot: tuple[str, LoadedObjects]
+) -> SnapshotDiff:
     """Compare the scheduling-related fields of two clusters, each given with its input name."""
-    old, new = before[1].objects, after[1].objects
-    kinds = list(_kind_diffs(old, new))
+    old_objects, new_objects = old_snapshot[1].objects, new_snapshot[1].objects
+    kind_diffs = list(_kind_diffs(old_objects, new_objects))
     return SnapshotDiff(
-        before=_diff_side(*before),
-        after=_diff_side(*after),
-        same=not kinds,
-        kinds=kinds,
-        allocatable=_total_changes(allocatable_total(old), allocatable_total(new)),
-        requested=_total_changes(requested_total(old), requested_total(new)),
+        before=_diff_side(*old_snapshot),
+        after=_diff_side(*new_snapshot),
+        same=not kind_diffs,
+        kinds=kind_diffs,
+        allocatable=_total_changes(allocatable_total(old_objects), allocatable_total(new_objects)),
+        requested=_total_changes(requested_total(old_objects), requested_total(new_objects)),
     )
 
 
-def _diff_side(source: str, loaded: LoadedObjects) -> DiffSide:
-    return DiffSide(source=[source], snapshots=[snapshot_origin(header) for header in loaded.snapshots])
+def _diff_side(source: str, loaded_objects: LoadedObjects) -> DiffSide:
+    return DiffSide(
+        source=[source], snapshots=[snapshot_origin(header) for header in loaded_objects.snapshots]
+    )
 
 
-def _kind_diffs(old: Sequence[TopLevel], new: Sequence[TopLevel]) -> Iterator[KindDiff]:
-    before, after = _index_by_kind(old), _index_by_kind(new)
+def _kind_diffs(old_objects: Sequence[TopLevel], new_objects: Sequence[TopLevel]) -> Iterator[KindDiff]:
+    old_by_kind, new_by_kind = _index_by_kind(old_objects), _index_by_kind(new_objects)
     for kind in STORED_KINDS:
-        first, second = before.get(kind.type, {}), after.get(kind.type, {})
-        common_names = sorted(first.keys() & second.keys())
-        changed = [
-            _object_change(name, first[name], second[name])
-            for name in common_names
-            if first[name] != second[name]
+        old_by_name, new_by_name = old_by_kind.get(kind.type, {}), new_by_kind.get(kind.type, {})
+        common_names = sorted(old_by_name.keys() & new_by_name.keys())
+        object_changes = [
+            _object_change(object_name, old_by_name[object_name], new_by_name[object_name])
+            for object_name in common_names
+            if old_by_name[object_name] != new_by_name[object_name]
         ]
-        diff = KindDiff(
+        kind_diff = KindDiff(
             resource=kind.resource,
-            added=sorted(second.keys() - first.keys()),
-            removed=sorted(first.keys() - second.keys()),
-            changed=[change for change in changed if change.fields],
+            added=sorted(new_by_name.keys() - old_by_name.keys()),
+            removed=sorted(old_by_name.keys() - new_by_name.keys()),
+            changed=[change for change in object_changes if change.fields],
         )
-        if diff.added or diff.removed or diff.changed:
-            yield diff
+        if kind_diff.added or kind_diff.removed or kind_diff.changed:
+            yield kind_diff
 
 
 def _index_by_kind(objects: Sequence[TopLevel]) -> dict[type[TopLevel], dict[str, TopLevel]]:
-    by_kind: dict[type[TopLevel], dict[str, TopLevel]] = {}
-    for obj in objects:
-        by_kind.setdefault(type(obj), {})[_object_name(KIND_BY_TYPE[type(obj)], obj)] = reduce_object(obj)
-    return by_kind
+    objects_by_kind: dict[type[TopLevel], dict[str, TopLevel]] = {}
+    for api_object in objects:
+        objects_by_kind.setdefault(type(api_object), {})[
+            _object_name(KIND_BY_TYPE[type(api_object)], api_object)
+        ] = reduce_object(api_object)
+    return objects_by_kind
 
 
-def _object_name(kind: Kind, obj: TopLevel) -> str:
-    return obj.full_name if kind.namespaced else obj.name
+def _object_name(kind: Kind, api_object: TopLevel) -> str:
+    return api_object.full_name if kind.namespaced else api_object.name
 
 
-def _object_change(name: str, before: TopLevel, after: TopLevel) -> ObjectChange:
-    fields = [
-        FieldChange(field=path_text(path), before=old, after=new)
-        for path, old, new in _differences(_comparable_data(before), _comparable_data(after), ())
-        if path[-1] != "kschedctlDigest"  # it covers only fields that scheduling ignores
+def _object_change(object_name: str, old_object: TopLevel, new_object: TopLevel) -> ObjectChange:
+    field_changes = [
+        FieldChange(field=path_text(field_path), before=old_value, after=new_value)
+        for field_path, old_value, new_value in _differences(
+            _comparable_data(old_object), _comparable_data(new_object), ()
+        )
+        if field_path[-1] != "kschedctlDigest"  # it covers only fields that scheduling ignores
     ]
-    return ObjectChange(name=name, fields=fields)
+    return ObjectChange(name=object_name, fields=field_changes)
 
 
-def _comparable_data(obj: TopLevel) -> dict[str, Any]:
-    data: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(obj))
-    return {key: value for key, value in data.items() if key not in _TYPE_META_KEYS}
+def _comparable_data(api_object: TopLevel) -> dict[str, Any]:
+    raw_object: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(api_object))
+    return {
+        field_name: field_value
+        for field_name, field_value in raw_object.items()
+        if field_name not in _TYPE_META_KEYS
+    }
 
 
-def _differences(before: Any, after: Any, path: FieldPath) -> Iterator[tuple[FieldPath, Any, Any]]:
-    if isinstance(before, dict | None) and isinstance(after, dict | None) and (before or after):
-        old, new = before or {}, after or {}
-        for key in sorted({*old, *new}):
-            yield from _differences(old.get(key), new.get(key), (*path, key))
-    elif isinstance(before, list) and isinstance(after, list) and len(before) == len(after):
-        for i, (first, second) in enumerate(zip(before, after, strict=True)):
-            yield from _differences(first, second, (*path, i))
-    elif before != after and (before or after):
-        yield path, before, after
+def _differences(
+    old_value: Any, new_value: Any, field_path: FieldPath
+) -> Iterator[tuple[FieldPath, Any, Any]]:
+    if isinstance(old_value, dict | None) and isinstance(new_value, dict | None) and (old_value or new_value):
+        old_fields, new_fields = old_value or {}, new_value or {}
+        for field_name in sorted({*old_fields, *new_fields}):
+            yield from _differences(
+                old_fields.get(field_name), new_fields.get(field_name), (*field_path, field_name)
+            )
+    elif isinstance(old_value, list) and isinstance(new_value, list) and len(old_value) == len(new_value):
+        for i, (old_element, new_element) in enumerate(zip(old_value, new_value, strict=True)):
+            yield from _differences(old_element, new_element, (*field_path, i))
+    elif old_value != new_value and (old_value or new_value):
+        yield field_path, old_value, new_value
 
 
-def _total_changes(before: Resources, after: Resources) -> list[TotalChange]:
+def _total_changes(old_totals: Resources, new_totals: Resources) -> list[TotalChange]:
     return [
-        TotalChange(resource=name, before=str(before.get(name, ZERO)), after=str(after.get(name, ZERO)))
-        for name in sorted({*before, *after})
+        TotalChange(
+            resource=resource_name,
+            before=str(old_totals.get(resource_name, ZERO)),
+            after=str(new_totals.get(resource_name, ZERO)),
+        )
+        for resource_name in sorted({*old_totals, *new_totals})
     ]

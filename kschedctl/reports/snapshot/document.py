@@ -54,11 +54,14 @@ def _info_document(report: SnapshotInfo, now: datetime | None) -> ReportDocument
 
 
 def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
-    pods = report.pods
-    counts = [(entry.resource, str(entry.count)) for entry in report.objects]
-    by_state = f"{pods.on_nodes} on nodes, {pods.pending} pending, {pods.finished} finished"
+    pod_counts = report.pods
+    count_by_resource = [(kind_count.resource, str(kind_count.count)) for kind_count in report.objects]
+    pods_by_state_text = (
+        f"{pod_counts.on_nodes} on nodes, {pod_counts.pending} pending, {pod_counts.finished} finished"
+    )
     yield FactList.from_pairs(
-        (name, f"{count}  {by_state}" if name == "pods" else count) for name, count in counts
+        (resource_name, f"{count_text}  {pods_by_state_text}" if resource_name == "pods" else count_text)
+        for resource_name, count_text in count_by_resource
     )
     if report.resources:
         columns = [
@@ -69,47 +72,62 @@ def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
         rows = [
             Row(
                 [
-                    r.resource,
-                    *(_amount_text(r.resource, quantity) for quantity in (r.allocatable, r.requested)),
+                    resource_total.resource,
+                    *(
+                        _amount_text(resource_total.resource, quantity)
+                        for quantity in (resource_total.allocatable, resource_total.requested)
+                    ),
                 ]
             )
-            for r in report.resources
+            for resource_total in report.resources
         ]
         yield Table(columns, rows, limits=UNLIMITED)
-    if check := report.self_check:
-        text = f"{check.same} of {plural(check.compared, 'pending pod')} explained as the cluster did"
-        others = f"; run kschedctl explain on {format_names(check.different)}" if check.different else ""
-        yield FactList.from_pairs([("self-check", text + others)], is_separate=True)
+    if self_check := report.self_check:
+        fact_text = (
+            f"{self_check.same} of {plural(self_check.compared, 'pending pod')} explained as the cluster did"
+        )
+        explain_hint = (
+            f"; run kschedctl explain on {format_names(self_check.different)}" if self_check.different else ""
+        )
+        yield FactList.from_pairs([("self-check", fact_text + explain_hint)], is_separate=True)
     missing_kinds = [missing_kind for missing_kind in report.missing if missing_kind.weakens]
     yield FactList.from_pairs(
         [*map(_missing_kind_row, missing_kinds), *(("note", note.text) for note in report.notes)],
         is_separate=True,
     )
-    if unserved := [missing_kind.resource for missing_kind in report.missing if not missing_kind.weakens]:
-        yield FactList.from_pairs([("not served", ", ".join(unserved))], is_separate=True)
+    if unserved_resources := [
+        missing_kind.resource for missing_kind in report.missing if not missing_kind.weakens
+    ]:
+        yield FactList.from_pairs([("not served", ", ".join(unserved_resources))], is_separate=True)
     if report.unstored:
-        text = f"{', '.join(report.unstored)}; take a new snapshot to include them"
-        yield FactList.from_pairs([("not stored", text)], is_separate=True)
+        fact_text = f"{', '.join(report.unstored)}; take a new snapshot to include them"
+        yield FactList.from_pairs([("not stored", fact_text)], is_separate=True)
 
 
 def _one_line_summary(report: SnapshotInfo, now: datetime | None) -> str:
     """The report in one line."""
-    nodes = sum(entry.count for entry in report.objects if entry.resource == "nodes")
-    pods = report.pods
-    pod_total = pods.on_nodes + pods.pending + pods.finished
-    parts = [f"{', '.join(report.source)}: {plural(nodes, 'node')}, {plural(pod_total, 'pod')}"]
-    parts += [f"{pods.pending} pending"] if pods.pending else []
-    parts += [f"taken {_age_text(o.taken_at, now)}" for o in report.snapshots if o.taken_at and now]
+    node_count = sum(kind_count.count for kind_count in report.objects if kind_count.resource == "nodes")
+    pod_counts = report.pods
+    pod_total = pod_counts.on_nodes + pod_counts.pending + pod_counts.finished
+    summary_parts = [f"{', '.join(report.source)}: {plural(node_count, 'node')}, {plural(pod_total, 'pod')}"]
+    summary_parts += [f"{pod_counts.pending} pending"] if pod_counts.pending else []
+    summary_parts += [
+        f"taken {_age_text(snapshot_origin.taken_at, now)}"
+        for snapshot_origin in report.snapshots
+        if snapshot_origin.taken_at and now
+    ]
     missing_kinds = [missing_kind.resource for missing_kind in report.missing if missing_kind.weakens]
-    parts += [f"{format_names(missing_kinds)} missing"] if missing_kinds else []
-    return ", ".join(parts)
+    summary_parts += [f"{format_names(missing_kinds)} missing"] if missing_kinds else []
+    return ", ".join(summary_parts)
 
 
 def _amount_text(resource: str, quantity: str) -> str:
     """Format a quantity in a readable unit."""
     # A total can exceed the scheduler's int64 range and the length limit for one quantity.
-    value = parse_quantity(quantity, max_length=len(quantity))
-    return format_resource_amount(resource, -(-value.nano // (10**6 if resource == "cpu" else 10**9)))
+    parsed_quantity = parse_quantity(quantity, max_length=len(quantity))
+    return format_resource_amount(
+        resource, -(-parsed_quantity.nano // (10**6 if resource == "cpu" else 10**9))
+    )
 
 
 def _origin_rows(origin: SnapshotOrigin, now: datetime | None) -> Iterator[tuple[str, str]]:
@@ -128,65 +146,76 @@ def _origin_rows(origin: SnapshotOrigin, now: datetime | None) -> Iterator[tuple
 
 
 def _age_text(taken_at: str, now: datetime) -> str:
-    seconds = int((now - datetime.fromisoformat(taken_at)).total_seconds())
-    for unit, length in (("d", 86400), ("h", 3600), ("min", 60)):
-        if seconds >= length:
-            return f"{seconds // length} {unit} ago"
+    age_seconds = int((now - datetime.fromisoformat(taken_at)).total_seconds())
+    for unit, unit_seconds in (("d", 86400), ("h", 3600), ("min", 60)):
+        if age_seconds >= unit_seconds:
+            return f"{age_seconds // unit_seconds} {unit} ago"
     return "just now"
 
 
 def _missing_kind_row(missing_kind: Gap) -> tuple[str, str]:
-    text = f"{missing_kind.resource} ({missing_kind.reason}): {missing_kind.weakens}"
+    gap_text = f"{missing_kind.resource} ({missing_kind.reason}): {missing_kind.weakens}"
     if missing_kind.rule:
-        groups, verbs = (
+        api_groups_text, verbs = (
             ", ".join(f'"{group}"' for group in missing_kind.rule.api_groups),
             ", ".join(missing_kind.rule.verbs),
         )
         resources = ", ".join(missing_kind.rule.resources)
-        text += f"; requires apiGroups [{groups}], resources [{resources}], verbs [{verbs}]"
+        gap_text += f"; requires apiGroups [{api_groups_text}], resources [{resources}], verbs [{verbs}]"
         if missing_kind.rule.resource_names:
-            text += f", resourceNames [{', '.join(missing_kind.rule.resource_names)}]"
-    return "missing", text
+            gap_text += f", resourceNames [{', '.join(missing_kind.rule.resource_names)}]"
+    return "missing", gap_text
 
 
 def _diff_document(report: SnapshotDiff) -> ReportDocument:
-    names = f"{', '.join(report.before.source)} and {', '.join(report.after.source)}"
+    sources_text = f"{', '.join(report.before.source)} and {', '.join(report.after.source)}"
     if report.same:
-        return ReportDocument(Headline(Tone.YES, f"{names} are the same for scheduling"))
-    count = sum(len(kind.added) + len(kind.removed) + len(kind.changed) for kind in report.kinds)
-    totals = [*_total_rows("allocatable", report.allocatable), *_total_rows("requested", report.requested)]
+        return ReportDocument(Headline(Tone.YES, f"{sources_text} are the same for scheduling"))
+    differing_count = sum(
+        len(kind_diff.added) + len(kind_diff.removed) + len(kind_diff.changed) for kind_diff in report.kinds
+    )
+    total_rows = [
+        *_total_rows("allocatable", report.allocatable),
+        *_total_rows("requested", report.requested),
+    ]
     return ReportDocument(
-        Headline(Tone.NO, f"{names} differ in {plural(count, 'object')}"),
+        Headline(Tone.NO, f"{sources_text} differ in {plural(differing_count, 'object')}"),
         blocks=[
-            *(Section(kind.resource, [TextLines(list(_diff_lines(kind)))]) for kind in report.kinds),
-            FactList.from_pairs(totals),
+            *(
+                Section(kind_diff.resource, [TextLines(list(_diff_lines(kind_diff)))])
+                for kind_diff in report.kinds
+            ),
+            FactList.from_pairs(total_rows),
         ],
     )
 
 
-def _diff_lines(kind: KindDiff) -> Iterator[str]:
-    lines = [
-        *(f"- {name}" for name in kind.removed),
-        *(f"+ {name}" for name in kind.added),
-        *(f"~ {change.name}  {_fields_text(change.fields)}" for change in kind.changed),
+def _diff_lines(kind_diff: KindDiff) -> Iterator[str]:
+    diff_lines = [
+        *(f"- {object_name}" for object_name in kind_diff.removed),
+        *(f"+ {object_name}" for object_name in kind_diff.added),
+        *(f"~ {change.name}  {_fields_text(change.fields)}" for change in kind_diff.changed),
     ]
-    yield from lines[:_MAX_OBJECTS]
-    if len(lines) > _MAX_OBJECTS:
-        yield f"{len(lines) - _MAX_OBJECTS} more; -o json has all"
+    yield from diff_lines[:_MAX_OBJECTS]
+    if len(diff_lines) > _MAX_OBJECTS:
+        yield f"{len(diff_lines) - _MAX_OBJECTS} more; -o json has all"
 
 
 def _fields_text(fields: Sequence[FieldChange]) -> str:
-    shown = [f"{f.field}: {_value_text(f.before)} -> {_value_text(f.after)}" for f in fields[:_MAX_FIELDS]]
+    field_texts = [
+        f"{field_change.field}: {_value_text(field_change.before)} -> {_value_text(field_change.after)}"
+        for field_change in fields[:_MAX_FIELDS]
+    ]
     if len(fields) > _MAX_FIELDS:
-        shown.append(f"{len(fields) - _MAX_FIELDS} more fields")
-    return "; ".join(shown)
+        field_texts.append(f"{len(fields) - _MAX_FIELDS} more fields")
+    return "; ".join(field_texts)
 
 
-def _value_text(value: Any) -> str:
-    if value is None:
+def _value_text(field_value: Any) -> str:
+    if field_value is None:
         return "none"
-    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
-    return text if len(text) <= _MAX_VALUE_LENGTH else text[: _MAX_VALUE_LENGTH - 1] + "…"
+    value_text = field_value if isinstance(field_value, str) else json.dumps(field_value, ensure_ascii=False)
+    return value_text if len(value_text) <= _MAX_VALUE_LENGTH else value_text[: _MAX_VALUE_LENGTH - 1] + "…"
 
 
 def _total_rows(label: str, changes: Sequence[TotalChange]) -> Iterator[tuple[str, str]]:

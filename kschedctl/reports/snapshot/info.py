@@ -115,17 +115,25 @@ class SnapshotInfo(ReportObject, frozen=True, kw_only=True):
         return replace(self, rooms=[])
 
 
-def snapshot_info(loaded: LoadedObjects, source: Sequence[str]) -> SnapshotInfo:
+def snapshot_info(loaded_objects: LoadedObjects, source: Sequence[str]) -> SnapshotInfo:
     """Build the `snapshot info` report."""
     return SnapshotInfo(
         source=list(source),
-        snapshots=[snapshot_origin(header) for header in loaded.snapshots],
-        objects=_kind_counts(loaded.objects),
-        pods=_pod_counts(loaded.objects),
-        resources=_resource_totals(loaded.objects),
-        missing=[_missing_kind_report(entry) for header in loaded.headers for entry in header.missing],
-        notes=[NoteReport(code=n.code, text=n.text) for header in loaded.headers for n in header.notes],
-        unstored=[kind.resource for kind in STORED_KINDS if kind.type in loaded.unstored],
+        snapshots=[snapshot_origin(header) for header in loaded_objects.snapshots],
+        objects=_kind_counts(loaded_objects.objects),
+        pods=_pod_counts(loaded_objects.objects),
+        resources=_resource_totals(loaded_objects.objects),
+        missing=[
+            _missing_kind_report(missing_kind)
+            for header in loaded_objects.headers
+            for missing_kind in header.missing
+        ],
+        notes=[
+            NoteReport(code=header_note.code, text=header_note.text)
+            for header in loaded_objects.headers
+            for header_note in header.notes
+        ],
+        unstored=[kind.resource for kind in STORED_KINDS if kind.type in loaded_objects.unstored],
     )
 
 
@@ -144,40 +152,44 @@ def snapshot_origin(header: Header) -> SnapshotOrigin:
 
 
 def _kind_counts(objects: Sequence[TopLevel]) -> list[KindCount]:
-    counts = Counter(type(obj) for obj in objects)
+    count_by_type = Counter(type(api_object) for api_object in objects)
     return [
-        KindCount(resource=kind.resource, count=counts[kind.type])
+        KindCount(resource=kind.resource, count=count_by_type[kind.type])
         for kind in STORED_KINDS
-        if counts[kind.type]
+        if count_by_type[kind.type]
     ]
 
 
 def _pod_counts(objects: Sequence[TopLevel]) -> PodCounts:
-    pods = [obj for obj in objects if isinstance(obj, Pod)]
-    live = [pod for pod in pods if not pod.is_terminal]
-    on_nodes = sum(bool(pod.spec.node_name) for pod in live)
-    return PodCounts(on_nodes=on_nodes, pending=len(live) - on_nodes, finished=len(pods) - len(live))
+    pods = [api_object for api_object in objects if isinstance(api_object, Pod)]
+    active_pods = [pod for pod in pods if not pod.is_terminal]
+    bound_pod_count = sum(bool(pod.spec.node_name) for pod in active_pods)
+    return PodCounts(
+        on_nodes=bound_pod_count,
+        pending=len(active_pods) - bound_pod_count,
+        finished=len(pods) - len(active_pods),
+    )
 
 
 def _resource_totals(objects: Sequence[TopLevel]) -> list[ResourceTotal]:
     allocatable, requested = allocatable_total(objects), requested_total(objects)
     return [
         ResourceTotal(
-            resource=name,
-            allocatable=str(allocatable.get(name, ZERO)),
-            requested=str(requested.get(name, ZERO)),
+            resource=resource_name,
+            allocatable=str(allocatable.get(resource_name, ZERO)),
+            requested=str(requested.get(resource_name, ZERO)),
         )
-        for name in sorted({*allocatable, *requested})
+        for resource_name in sorted({*allocatable, *requested})
     ]
 
 
-def _missing_kind_report(entry: MissingKind) -> Gap:
+def _missing_kind_report(missing_kind: MissingKind) -> Gap:
     return Gap(
-        resource=entry.resource,
-        reason=entry.reason,
-        message=entry.message or None,
-        weakens=entry.weakens or None,
-        rule=None if entry.rule is None else _access_rule(entry.rule),
+        resource=missing_kind.resource,
+        reason=missing_kind.reason,
+        message=missing_kind.message or None,
+        weakens=missing_kind.weakens or None,
+        rule=None if missing_kind.rule is None else _access_rule(missing_kind.rule),
     )
 
 

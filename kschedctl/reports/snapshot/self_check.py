@@ -10,15 +10,29 @@ from kschedctl.scheduler.framework.recorded_message import has_same_reasons, rec
 from kschedctl.sources.load import LoadedObjects
 
 
-def recorded_messages(loaded: LoadedObjects) -> dict[str, str]:
+def recorded_messages(loaded_objects: LoadedObjects) -> dict[str, str]:
     """Map each pending pod's `namespace/name` to the message that kube-scheduler recorded, if any."""
-    pending = (obj for obj in loaded.objects if isinstance(obj, Pod) and not obj.spec.node_name)
+    unbound_pods = (
+        api_object
+        for api_object in loaded_objects.objects
+        if isinstance(api_object, Pod) and not api_object.spec.node_name
+    )
     return {
-        p.full_name: text for p in pending if not p.is_terminating and (text := recorded_scheduler_message(p))
+        unbound_pod.full_name: event_message
+        for unbound_pod in unbound_pods
+        if not unbound_pod.is_terminating and (event_message := recorded_scheduler_message(unbound_pod))
     }
 
 
-def self_check(recorded: Mapping[str, str], simulated: Mapping[str, str]) -> SelfCheck:
+def self_check(recorded_by_pod: Mapping[str, str], simulated_by_pod: Mapping[str, str]) -> SelfCheck:
     """Compare the reasons in each simulated message with those in the pod's recorded message."""
-    different = sorted(pod for pod, text in simulated.items() if not has_same_reasons(recorded[pod], text))
-    return SelfCheck(compared=len(simulated), same=len(simulated) - len(different), different=different)
+    mismatched_pods = sorted(
+        pod
+        for pod, event_message in simulated_by_pod.items()
+        if not has_same_reasons(recorded_by_pod[pod], event_message)
+    )
+    return SelfCheck(
+        compared=len(simulated_by_pod),
+        same=len(simulated_by_pod) - len(mismatched_pods),
+        different=mismatched_pods,
+    )

@@ -51,7 +51,7 @@ def suggestion_reports(
             node=suggestion.verification.node,
             nodes=list(suggestion.verification.nodes),
             preempts=list(suggestion.verification.victims),
-            moves=[_move_report(move) for move in suggestion.verification.evicted_pods],
+            moves=[_move_report(displacement) for displacement in suggestion.verification.evicted_pods],
             needs_new_pod=patch_target.needs_new_pod(suggestion),
             changes=_change_reports(suggestion, patch_target),
             commands=fix_commands(suggestion, patch_target),
@@ -85,24 +85,31 @@ def mark_verified_for_one_pod(fix: SuggestionReport) -> SuggestionReport:
 
 
 def _edits_workload(fix: Suggestion) -> bool:
-    kinds = {change.kind for change in fix.changes}
-    return "rollout" in kinds or ("gate" not in kinds and bool(pod_patches(fix.changes)))
+    change_kinds = {change.kind for change in fix.changes}
+    return "rollout" in change_kinds or ("gate" not in change_kinds and bool(pod_patches(fix.changes)))
 
 
 def _consequences(fix: Suggestion, patch_target: PatchTarget) -> Iterator[str]:
     verification = fix.verification
     yield from (change.note or RISK_BY_KIND[change.kind][1] for change in fix.changes)
-    evicted = {
+    evicted_pod_names = {
         f"{edit.target.namespace}/{edit.target.name}"
         for change in fix.changes
         if change.kind in ("move", "evict")
         for edit in change.edits
         if isinstance(edit, PodEviction)
     }
-    for move in (move for move in verification.evicted_pods if move.pod in evicted):
-        outcome = "is down until the autoscaler adds a node" if move.new_node else "stays pending"
-        outcome = f"restarts on {move.target_node}" if move.target_node else outcome
-        yield f"{move.pod.rpartition('/')[2]} {outcome if move.is_recreated else 'is not recreated'}"
+    for displacement in (
+        displacement for displacement in verification.evicted_pods if displacement.pod in evicted_pod_names
+    ):
+        outcome_text = (
+            "is down until the autoscaler adds a node" if displacement.new_node else "stays pending"
+        )
+        outcome_text = f"restarts on {displacement.target_node}" if displacement.target_node else outcome_text
+        yield (
+            f"{displacement.pod.rpartition('/')[2]} "
+            f"{outcome_text if displacement.is_recreated else 'is not recreated'}"
+        )
     if verification.victims:
         yield f"preempts {format_names(verification.victims, 2)}"
     if verification.restarts and patch_target.file is None:
@@ -111,8 +118,8 @@ def _consequences(fix: Suggestion, patch_target: PatchTarget) -> Iterator[str]:
         is_job = patch_target.target.kind in ("Job", "CronJob")
         yield "the Job must be recreated and its progress is lost" if is_job else "the pod must be recreated"
     if verification.unscheduled_replicas:
-        state = f"waiting for {verification.waits_for}" if verification.waits_for else "unscheduled"
-        yield f"leaves {plural(verification.unscheduled_replicas, 'replica')} {state}"
+        replica_state = f"waiting for {verification.waits_for}" if verification.waits_for else "unscheduled"
+        yield f"leaves {plural(verification.unscheduled_replicas, 'replica')} {replica_state}"
     elif _is_for_one_pod(verification, patch_target):
         yield _ONE_POD_NOTE
 
@@ -123,18 +130,18 @@ def _is_for_one_pod(verification: Verification, patch_target: PatchTarget) -> bo
     )
 
 
-def _move_report(move: PodDisplacement) -> MoveReport:
+def _move_report(displacement: PodDisplacement) -> MoveReport:
     return MoveReport(
-        pod=move.pod,
-        source=move.source,
-        returns=move.is_recreated,
-        target=move.target_node or move.new_node,
-        may_come_first=move.fits_if_replaced_first,
+        pod=displacement.pod,
+        source=displacement.source,
+        returns=displacement.is_recreated,
+        target=displacement.target_node or displacement.new_node,
+        may_come_first=displacement.fits_if_replaced_first,
     )
 
 
 def _change_reports(suggestion: Suggestion, patch_target: PatchTarget) -> list[ChangeReport]:
-    patches = {
+    patches_by_target = {
         target: iter(patch_target.patches(suggestion, target) or ()) for target in patch_target.targets
     }
     return [
@@ -142,27 +149,33 @@ def _change_reports(suggestion: Suggestion, patch_target: PatchTarget) -> list[C
             kind=change.kind,
             text=change.text,
             note=change.note,
-            edits=[report for edit in change.edits for report in _edit_reports(edit, patch_target, patches)],
+            edits=[
+                report
+                for edit in change.edits
+                for report in _edit_reports(edit, patch_target, patches_by_target)
+            ],
         )
         for change in suggestion.changes
     ]
 
 
 def _edit_reports(
-    edit: Edit, patch_target: PatchTarget, patches: Mapping[Reference, Iterator[list[dict[str, Any]]]]
+    edit: Edit,
+    patch_target: PatchTarget,
+    patches_by_target: Mapping[Reference, Iterator[list[dict[str, Any]]]],
 ) -> Iterator[EditReport]:
     match edit:
         case PodPatch():
-            for target, target_patches in patches.items():
+            for target, target_patches in patches_by_target.items():
                 yield _edit_report(target, file=patch_target.file, patch=next(target_patches))
         case ObjectPatch(target, operations):
             file = patch_target.manifests.files.get(target)
             yield _edit_report(target, file=file, patch=[dict(operation) for operation in operations])
         case ObjectCreation(objects):
-            for obj in objects:
-                yield _edit_report(_object_reference(obj), added=to_document(obj))
-        case ObjectReplacement(obj):
-            yield _edit_report(_object_reference(obj), added=to_document(obj), deleted=True)
+            for api_object in objects:
+                yield _edit_report(_object_reference(api_object), added=to_document(api_object))
+        case ObjectReplacement(api_object):
+            yield _edit_report(_object_reference(api_object), added=to_document(api_object), deleted=True)
         case ControllerEffect():
             pass
         case PodEviction():
@@ -178,12 +191,12 @@ def _edit_report(
     deleted: bool = False,
 ) -> EditReport:
     reference = TargetReference(kind=target.kind, namespace=target.namespace or None, name=target.name)
-    descriptions = [describe_operation(operation) for operation in patch or []]
+    operation_texts = [describe_operation(operation) for operation in patch or []]
     return EditReport(
-        target=reference, file=file, patch=patch or [], words=descriptions, added=added, deleted=deleted
+        target=reference, file=file, patch=patch or [], words=operation_texts, added=added, deleted=deleted
     )
 
 
-def _object_reference(obj: TopLevel) -> Reference:
-    kind = KIND_BY_TYPE[type(obj)]
-    return Reference(kind.kind, obj.namespace if kind.namespaced else "", obj.name)
+def _object_reference(api_object: TopLevel) -> Reference:
+    kind = KIND_BY_TYPE[type(api_object)]
+    return Reference(kind.kind, api_object.namespace if kind.namespaced else "", api_object.name)

@@ -103,40 +103,43 @@ def next_steps(
     if (main_reason := _main_reason(reasons)) is None:
         return
     reason, nodes = main_reason
-    code = reason.cause.code
+    cause_code = reason.cause.code
     if not all(map(_is_last_resort, fixes)):
-        has_own_rule = any(r.cause.code == CauseCode.POD_ANTI_AFFINITY for r in reasons)
-        is_repelled = code == CauseCode.EXISTING_POD_ANTI_AFFINITY and not has_own_rule
+        has_own_rule = any(reason_group.cause.code == CauseCode.POD_ANTI_AFFINITY for reason_group in reasons)
+        is_repelled = cause_code == CauseCode.EXISTING_POD_ANTI_AFFINITY and not has_own_rule
         if is_repelled and fixes[0].changes[0].kind == "new-node":
             yield _EXISTING_ANTI_AFFINITY_ADVICE
         return
-    if code == CauseCode.DEVICES and (device_consumers or reason.cause.name):
+    if cause_code == CauseCode.DEVICES and (device_consumers or reason.cause.name):
         yield _release_advice(reason.cause, device_consumers)
         return
-    advice = _ADVICE_BY_CAUSE.get(code, _DEFAULT_ADVICE)
-    if code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
-        advice = _LARGER_NODE_ADVICE
-    elif code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) and reason.cause.key == HOSTNAME:
-        advice = _PINNED_POD_ADVICE
-    elif code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.startswith(_STATUS_TAINTS):
-        advice = _ADVICE_BY_CAUSE[CauseCode.CORDONED]
-    elif code == CauseCode.UNTOLERATED_TAINT and reason.cause.key in unrequested_devices:
+    advice_template = _ADVICE_BY_CAUSE.get(cause_code, _DEFAULT_ADVICE)
+    if cause_code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
+        advice_template = _LARGER_NODE_ADVICE
+    elif cause_code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) and reason.cause.key == HOSTNAME:
+        advice_template = _PINNED_POD_ADVICE
+    elif cause_code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.startswith(_STATUS_TAINTS):
+        advice_template = _ADVICE_BY_CAUSE[CauseCode.CORDONED]
+    elif cause_code == CauseCode.UNTOLERATED_TAINT and reason.cause.key in unrequested_devices:
         selects_nodes = any(
-            r.cause.code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) for r in reasons
+            reason_group.cause.code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
+            for reason_group in reasons
         )
-        advice = (
+        advice_template = (
             "Change the pod's node selection to allow other nodes" if selects_nodes else "Add other nodes"
         ) + _RESERVED_NODES_ADVICE
-    elif code in SHORTAGE_CODES and any(r.cause.code == CauseCode.POD_AFFINITY for r in reasons):
-        if largest := next(
+    elif cause_code in SHORTAGE_CODES and any(
+        reason_group.cause.code == CauseCode.POD_AFFINITY for reason_group in reasons
+    ):
+        if largest_consumer := next(
             (consumer for consumer in resource_consumers if _is_movable(consumer, reason, nodes)), None
         ):
-            yield _move_advice(largest)
+            yield _move_advice(largest_consumer)
             return
-        advice += ", except those that the affinity needs"
-    elif code in SHORTAGE_CODES and not fixes:
-        advice += ", or add capacity that this pod can use"
-    yield advice.format(key=reason.cause.key, nodes=nodes_phrase(nodes))
+        advice_template += ", except those that the affinity needs"
+    elif cause_code in SHORTAGE_CODES and not fixes:
+        advice_template += ", or add capacity that this pod can use"
+    yield advice_template.format(key=reason.cause.key, nodes=nodes_phrase(nodes))
 
 
 def failed_domain_step(reasons: Sequence[ReasonGroup], spec: PodSpec, failed_keys: Collection[str]) -> str:
@@ -145,20 +148,24 @@ def failed_domain_step(reasons: Sequence[ReasonGroup], spec: PodSpec, failed_key
     if (
         main_reason is None
         or main_reason[0].cause.code != CauseCode.SPREAD_SKEW
-        or (key := main_reason[0].cause.key) not in failed_keys
+        or (topology_key := main_reason[0].cause.key) not in failed_keys
     ):
         return ""
     if not any(reason.cause.key == UNREACHABLE_TAINT for reason in reasons):
         return ""
     for constraint in spec.topology_spread_constraints:
-        is_deciding = (constraint.topology_key, constraint.when_unsatisfiable) == (key, "DoNotSchedule")
+        is_deciding = (constraint.topology_key, constraint.when_unsatisfiable) == (
+            topology_key,
+            "DoNotSchedule",
+        )
         if is_deciding and constraint.node_taints_policy != "Honor":
-            domain = "node" if key == HOSTNAME else "zone"
-            min_domains_text = f", and keep minDomains at or below the number of remaining {domain}s"
+            domain_noun = "node" if topology_key == HOSTNAME else "zone"
+            min_domains_text = f", and keep minDomains at or below the number of remaining {domain_noun}s"
             return (
                 "Set nodeTaintsPolicy: Honor in its spread "
                 f"constraint{min_domains_text if constraint.min_domains else ''}. "
-                f"The failed {domain} still counts, with 0 replicas, so any other {domain} would exceed maxSkew"
+                f"The failed {domain_noun} still counts, with 0 replicas, so any "
+                f"other {domain_noun} would exceed maxSkew"
             )
     return ""
 
@@ -174,23 +181,27 @@ def is_alternative(reasons: Sequence[ReasonGroup], fixes: Sequence[SuggestionRep
 def fallback_clause(reasons: Sequence[ReasonGroup]) -> str:
     """Return the words that introduce an alternative to the next step."""
     main_reason = _main_reason(reasons)
-    code = main_reason[0].cause.code if main_reason else None
+    cause_code = main_reason[0].cause.code if main_reason else None
     too_large = (
-        main_reason is not None and main_reason[0].too_large and code == CauseCode.INSUFFICIENT_RESOURCE
+        main_reason is not None and main_reason[0].too_large and cause_code == CauseCode.INSUFFICIENT_RESOURCE
     )
-    if code == CauseCode.PROFILE_NODE_AFFINITY:
+    if cause_code == CauseCode.PROFILE_NODE_AFFINITY:
         return "If it must run there"
     return "Otherwise" if too_large else FALLBACK_CLAUSE
 
 
 def _main_reason(reasons: Sequence[ReasonGroup]) -> tuple[ReasonGroup, list[str]] | None:
     """Return the closest nodes' hardest reason, and the nodes on which it is the hardest."""
-    pairs = hardest_reasons(reasons)
-    if len(pairs) < 2 or reason_difficulty(pairs[0][0]) < reason_difficulty(pairs[1][0]):
-        return next(iter(pairs), None)
-    by_node = reasons_by_node(reasons)
-    reason = min(by_node.values(), key=lambda node_reasons: list(map(reason_difficulty, node_reasons)))[0]
-    return reason, [node for node, node_reasons in by_node.items() if node_reasons[0] is reason]
+    reason_node_pairs = hardest_reasons(reasons)
+    if len(reason_node_pairs) < 2 or reason_difficulty(reason_node_pairs[0][0]) < reason_difficulty(
+        reason_node_pairs[1][0]
+    ):
+        return next(iter(reason_node_pairs), None)
+    reasons_per_node = reasons_by_node(reasons)
+    reason = min(
+        reasons_per_node.values(), key=lambda node_reasons: list(map(reason_difficulty, node_reasons))
+    )[0]
+    return reason, [node for node, node_reasons in reasons_per_node.items() if node_reasons[0] is reason]
 
 
 def _is_movable(consumer: Holder, reason: ReasonGroup, nodes: Sequence[str]) -> bool:
@@ -202,33 +213,37 @@ def _is_movable(consumer: Holder, reason: ReasonGroup, nodes: Sequence[str]) -> 
 
 
 def _move_advice(consumer: Holder) -> str:
-    text = (
+    advice_text = (
         f"Free {consumer.resource} on {consumer.node}, which satisfies the affinity: "
         f"ask the owner of {consumer.pod} to move it. "
         f"To see where else it fits, run kschedctl explain {shlex.quote(consumer.pod)} on the same cluster input"
     )
     return (
-        text
+        advice_text
         if consumer.owner
-        else f"{text}. It has no controller, so an eviction would delete it permanently"
+        else f"{advice_text}. It has no controller, so an eviction would delete it permanently"
     )
 
 
 def _release_advice(cause: Cause, device_consumers: Sequence[DeviceHolder]) -> str:
     """Name the users of the devices. Without `device_consumers`, only the one in `cause` is known."""
-    name = f"{cause.namespace}/{cause.name}"
-    pods = list(dict.fromkeys(pod for holder in device_consumers for pod in holder.pods))
+    holder_name = f"{cause.namespace}/{cause.name}"
+    pods = list(dict.fromkeys(pod for device_consumer in device_consumers for pod in device_consumer.pods))
     if pods or (not device_consumers and cause.kind == "Pod"):
-        noun, their = ("pods", "their") if pods[1:] else ("pod", "its")
-        return f"Check whether {noun} {join_names(pods or [name], 3)} can finish or move to release {their} devices"
+        pod_noun, possessive_pronoun = ("pods", "their") if pods[1:] else ("pod", "its")
+        return (
+            f"Check whether {pod_noun} {join_names(pods or [holder_name], 3)} can finish "
+            f"or move to release {possessive_pronoun} devices"
+        )
     return (
-        f"Check whether ResourceClaim {join_names([holder.claim for holder in device_consumers] or [name], 3)} "
+        "Check whether ResourceClaim "
+        f"{join_names([device_consumer.claim for device_consumer in device_consumers] or [holder_name], 3)} "
         "can be released"
     )
 
 
 def _is_last_resort(fix: SuggestionReport) -> bool:
-    kinds = {change.kind for change in fix.changes}
+    change_kinds = {change.kind for change in fix.changes}
     return fix.risk == "disruptive" or (
-        fix.risk != "safe" and kinds <= {"request", "pod-limit", "new-node", "profile"}
+        fix.risk != "safe" and change_kinds <= {"request", "pod-limit", "new-node", "profile"}
     )

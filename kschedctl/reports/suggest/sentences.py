@@ -22,32 +22,43 @@ def fix_rows(
     With `show_node`, name the node that a smaller request fits.
     """
     for index, fix in enumerate(fix for fix in fixes if fix.risk != "disruptive"):
-        node = f" to fit {fix.node}" if show_node and [c.kind for c in fix.changes] == ["request"] else ""
-        effect = f" ({_effect_text(fix)})" if fix.risk else ""
-        text = f"or {fix.text[:1].lower()}{fix.text[1:]}" if index else fix.text
-        yield "" if index else label, f"{text}{node}{effect}"
+        node_clause = (
+            f" to fit {fix.node}"
+            if show_node and [fix_change.kind for fix_change in fix.changes] == ["request"]
+            else ""
+        )
+        effect_clause = f" ({_effect_text(fix)})" if fix.risk else ""
+        fix_text = f"or {fix.text[:1].lower()}{fix.text[1:]}" if index else fix.text
+        yield "" if index else label, f"{fix_text}{node_clause}{effect_clause}"
 
 
 def _effect_text(fix: SuggestionReport) -> str:
     """Describe what to expect. "verified" sets a simulated fix apart from general advice."""
-    is_verified = not fix.one_pod_only and all(c.kind not in _INVESTIGATION_KINDS for c in fix.changes)
-    parts = [
+    is_verified = not fix.one_pod_only and all(
+        fix_change.kind not in _INVESTIGATION_KINDS for fix_change in fix.changes
+    )
+    effect_phrases = [
         "verified by simulation" if is_verified else "",
         fix.consequence if fix.risk == "safe" else f"{fix.risk}: {fix.consequence}",
         fix.change_in and f"change it in {fix.change_in}",
     ]
-    return "; ".join(filter(None, parts))
+    return "; ".join(filter(None, effect_phrases))
 
 
-def with_leading_clause(rows: Iterable[tuple[str, str]], clause: str) -> Iterator[tuple[str, str]]:
+def with_leading_clause(rows: Iterable[tuple[str, str]], leading_clause: str) -> Iterator[tuple[str, str]]:
     """Start the labeled row of `fix_rows` with a clause, if one is given."""
-    for label, text in rows:
-        yield label, f"{clause}, {text[:1].lower()}{text[1:]}" if label and clause else text
+    for label, row_text in rows:
+        yield (
+            label,
+            f"{leading_clause}, {row_text[:1].lower()}{row_text[1:]}"
+            if label and leading_clause
+            else row_text,
+        )
 
 
 def fix_sections(fixes: Sequence[SuggestionReport]) -> Iterator[Block]:
     """Yield a section for each fix, with its consequence and commands."""
-    for number, fix in enumerate(fixes, 1):
+    for fix_number, fix in enumerate(fixes, 1):
         node_text = f"{fix.node}, {plural(len(fix.nodes), 'node')} feasible" if fix.nodes[1:] else fix.node
         rows = [
             ("risk", fix.risk),
@@ -59,8 +70,8 @@ def fix_sections(fixes: Sequence[SuggestionReport]) -> Iterator[Block]:
         blocks: list[Block] = [FactList.from_pairs(facts)]
         if fix.commands:
             blocks.append(TextLines(fix.commands, no_wrap=True))
-        mark = "[disruptive] " if fix.risk == "disruptive" else ""
-        yield Section(f"{number}. {mark}{fix.text}", blocks)
+        risk_marker = "[disruptive] " if fix.risk == "disruptive" else ""
+        yield Section(f"{fix_number}. {risk_marker}{fix.text}", blocks)
 
 
 def _manifest_edit_rows(fix: SuggestionReport) -> Iterator[tuple[str, str]]:
@@ -69,8 +80,8 @@ def _manifest_edit_rows(fix: SuggestionReport) -> Iterator[tuple[str, str]]:
     for edit in (edit for change in fix.changes for edit in change.edits):
         if edit.file is not None and not any(edit.file in command for command in fix.commands):
             namespace_prefix = f"{edit.target.namespace}/" if edit.target.namespace else ""
-            for text in edit.words:
-                names = names_by_edit.setdefault((edit.file, edit.target.kind, text), [])
-                names.append(f"{namespace_prefix}{edit.target.name}")
-    for (file, kind, text), names in names_by_edit.items():
-        yield "edit", f"{file}, {kind} {format_names(names, _MAX_NAMES)}: {text}"
+            for edit_text in edit.words:
+                object_names = names_by_edit.setdefault((edit.file, edit.target.kind, edit_text), [])
+                object_names.append(f"{namespace_prefix}{edit.target.name}")
+    for (file, kind, edit_text), object_names in names_by_edit.items():
+        yield "edit", f"{file}, {kind} {format_names(object_names, _MAX_NAMES)}: {edit_text}"

@@ -13,7 +13,7 @@ from kschedctl.whatif.sweeps.sweep_file import Axis, SweepFile
 
 
 def sweep_report(
-    file: SweepFile,
+    sweep_file: SweepFile,
     scheduler: SchedulerSummary,
     cluster: ClusterSummary,
     axes: Sequence[Axis],
@@ -26,11 +26,19 @@ def sweep_report(
     allowed_caveats: Sequence[str] = (),
 ) -> SweepReport:
     """Build the report, adding each scenario's caveats to the cluster's."""
-    trials = [replace(t, caveats=[c for c in t.caveats if c not in cluster.caveats]) for t in trials]
+    trials = [
+        replace(
+            sweep_trial,
+            caveats=[
+                trial_caveat for trial_caveat in sweep_trial.caveats if trial_caveat not in cluster.caveats
+            ],
+        )
+        for sweep_trial in trials
+    ]
     caveats = dict.fromkeys(caveat for trial in trials for caveat in trial.caveats)
     return SweepReport(
-        name=file.base_scenario.name,
-        description=file.base_scenario.description,
+        name=sweep_file.base_scenario.name,
+        description=sweep_file.base_scenario.description,
         scheduler=scheduler,
         cluster=with_caveats(cluster, *caveats),
         axes=[

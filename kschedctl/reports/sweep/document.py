@@ -54,7 +54,7 @@ def names(reports: Iterable[SweepReport]) -> Iterator[str]:
 
 def document(report: SweepReport, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    layout = ReportDocument(
+    report_document = ReportDocument(
         Headline(_tone(report), _verdict_text(report)),
         lead_lines=[report.description] if report.description else [],
         header_line=header_line(report, context.now),
@@ -63,13 +63,18 @@ def document(report: SweepReport, context: DocumentContext) -> ReportDocument:
         min_width=120,
         nodes=_lost_nodes(report),
     )
-    return with_findings(layout, report.cluster.caveats)
+    return with_findings(report_document, report.cluster.caveats)
 
 
 def _lost_nodes(report: SweepReport) -> list[NamedNode]:
-    values = (value for axis in report.axes if axis.kind == "loseNodes" for value in axis.values)
+    lose_nodes_values = (
+        axis_value for axis in report.axes if axis.kind == "loseNodes" for axis_value in axis.values
+    )
     return [
-        NamedNode(name) for name in sorted({name for value in values for name in _NODE_NAME.findall(value)})
+        NamedNode(node_name)
+        for node_name in sorted(
+            {node_name for axis_value in lose_nodes_values for node_name in _NODE_NAME.findall(axis_value)}
+        )
     ]
 
 
@@ -82,36 +87,38 @@ def _tone(report: SweepReport) -> Tone:
 
 
 def _verdict_text(report: SweepReport) -> str:
-    total = plural(report.scenarios, "scenario")
+    scenario_count_text = plural(report.scenarios, "scenario")
     if report.passed is None:
-        remaining = report.scenarios - report.resumed
-        remaining_text = f", {remaining} left to run" if report.resumed else ""
-        return f"{report.name}: {total}{remaining_text}"
+        remaining_count = report.scenarios - report.resumed
+        remaining_text = f", {remaining_count} left to run" if report.resumed else ""
+        return f"{report.name}: {scenario_count_text}{remaining_text}"
     if report.passed:
-        return f"{report.name}: " + ("1 scenario passed" if report.scenarios == 1 else f"all {total} passed")
-    parts = []
-    if failed := len(report.failed):
-        parts.append(f"{failed} of {total} failed")
-    if errors := len(report.errors):
-        parts.append(f"{errors} of {total} could not be run")
-    return f"{report.name}: {', '.join(parts)}"
+        return f"{report.name}: " + (
+            "1 scenario passed" if report.scenarios == 1 else f"all {scenario_count_text} passed"
+        )
+    outcome_phrases = []
+    if failed_count := len(report.failed):
+        outcome_phrases.append(f"{failed_count} of {scenario_count_text} failed")
+    if error_count := len(report.errors):
+        outcome_phrases.append(f"{error_count} of {scenario_count_text} could not be run")
+    return f"{report.name}: {', '.join(outcome_phrases)}"
 
 
 def _blocks(report: SweepReport) -> Iterator[Block]:
-    failed = sorted((trial for trial in report.trials if not trial.passed), key=_severity_key)
-    is_only_cause = bool(failed) and all(trial.only_already_pending for trial in failed)
+    failed_trials = sorted((trial for trial in report.trials if not trial.passed), key=_severity_key)
+    is_only_cause = bool(failed_trials) and all(trial.only_already_pending for trial in failed_trials)
     if max_new_nodes := max((trial.new_nodes or 0 for trial in report.trials), default=0):
         yield FactList.from_pairs(
             [("new nodes", f"Autoscaling adds up to {plural(max_new_nodes, 'node')} in a scenario")]
         )
     yield FactList.from_pairs(
-        [*_cause_rows(report, failed), *cluster_facts(report.cluster, is_only_cause=is_only_cause)]
+        [*_cause_rows(report, failed_trials), *cluster_facts(report.cluster, is_only_cause=is_only_cause)]
     )
     if report.trials:
-        if (heat := heat_map(report)) is not None:
-            yield heat
+        if (heat_map_block := heat_map(report)) is not None:
+            yield heat_map_block
         yield MediaSpecificBlock(FULL_MEDIA, lambda: _scenarios_table(report))
-        yield from _failures_by_axis_value(report, failed)
+        yield from _failures_by_axis_value(report, failed_trials)
     yield FactList.from_pairs(_note_rows(report), is_separate=True)
 
 
@@ -119,29 +126,31 @@ def _severity_key(trial: SweepTrial) -> tuple[bool, int, int]:
     return trial.error is None, -trial.left, -trial.evictions
 
 
-def _cause_rows(report: SweepReport, failed: Sequence[SweepTrial]) -> Iterator[tuple[str, str]]:
+def _cause_rows(report: SweepReport, failed_trials: Sequence[SweepTrial]) -> Iterator[tuple[str, str]]:
     """Yield the worst causes and their scenarios. Findings that differ only in numbers count as one cause."""
-    causes: dict[tuple[str, ...], list[SweepTrial]] = {}
-    for trial in failed:
+    trials_by_cause: dict[tuple[str, ...], list[SweepTrial]] = {}
+    for trial in failed_trials:
         # kube-scheduler sorts reasons by their counts, so the order of the words is ignored as well.
-        words = _NUMBER.sub("0", trial.error or trial.findings[0]).replace(",", "").split()
-        causes.setdefault(tuple(sorted(words)), []).append(trial)
-    for trials in list(causes.values())[:_MAX_CAUSES]:
-        values = [
+        failure_words = _NUMBER.sub("0", trial.error or trial.findings[0]).replace(",", "").split()
+        trials_by_cause.setdefault(tuple(sorted(failure_words)), []).append(trial)
+    for trials in list(trials_by_cause.values())[:_MAX_CAUSES]:
+        affected_axis_texts = [
             f"{axis.name}: {_axis_values_text(axis, {trial.values[index] for trial in trials})}"
             for index, axis in enumerate(report.axes)
         ]
         yield "cause", _failure_text(trials[0])
-        yield "affects", f"{plural(len(trials), 'scenario')} ({'; '.join(values)})"
-    if len(causes) > _MAX_CAUSES:
-        yield "note", f"{plural(len(causes) - _MAX_CAUSES, 'more cause')}, see -o wide"
+        yield "affects", f"{plural(len(trials), 'scenario')} ({'; '.join(affected_axis_texts)})"
+    if len(trials_by_cause) > _MAX_CAUSES:
+        yield "note", f"{plural(len(trials_by_cause) - _MAX_CAUSES, 'more cause')}, see -o wide"
 
 
-def _axis_values_text(axis: SweepAxis, selected: Collection[str]) -> str:
+def _axis_values_text(axis: SweepAxis, selected_values: Collection[str]) -> str:
     """List some of an axis's values in axis order."""
-    if len(selected) == len(axis.values) > 1:
-        return f"all {len(selected)}"
-    return format_names([value for value in axis.values if value in selected], _MAX_VALUES)
+    if len(selected_values) == len(axis.values) > 1:
+        return f"all {len(selected_values)}"
+    return format_names(
+        [axis_value for axis_value in axis.values if axis_value in selected_values], _MAX_VALUES
+    )
 
 
 def _failure_text(trial: SweepTrial) -> str:
@@ -153,68 +162,83 @@ def _failure_text(trial: SweepTrial) -> str:
 
 
 def _scenarios_table(report: SweepReport) -> Table:
-    autoscaled = any(trial.new_nodes is not None for trial in report.trials)
+    is_autoscaled = any(trial.new_nodes is not None for trial in report.trials)
     columns = [
         *(Column(axis.name, CellKind.NAME_CUT, optional=len(axis.values) == 1) for axis in report.axes),
         Column("pods", CellKind.NUMBER),
         Column("pending", CellKind.NUMBER, highlight_nonzero=True),
         Column("preempted", CellKind.NUMBER, optional=True),
-        *([Column("new nodes", CellKind.NUMBER)] if autoscaled else []),
+        *([Column("new nodes", CellKind.NUMBER)] if is_autoscaled else []),
         Column("cpu", CellKind.NUMBER),
         Column("memory", CellKind.NUMBER),
         Column("findings"),
     ]
 
-    def row(trial: SweepTrial) -> Row:
-        loads = [f"{trial.load[name]:.0%}" if name in trial.load else "" for name in ("cpu", "memory")]
+    def trial_row(trial: SweepTrial) -> Row:
+        load_texts = [
+            f"{trial.load[resource_name]:.0%}" if resource_name in trial.load else ""
+            for resource_name in ("cpu", "memory")
+        ]
         failure_text = trial.error or "; ".join(trial.findings)
-        new_nodes = [trial.new_nodes or 0] if autoscaled else []
+        new_nodes = [trial.new_nodes or 0] if is_autoscaled else []
         return Row(
-            [*trial.values, trial.wanted, trial.left, trial.evictions, *new_nodes, *loads, failure_text]
+            [*trial.values, trial.wanted, trial.left, trial.evictions, *new_nodes, *load_texts, failure_text]
         )
 
-    return Table(columns, [row(trial) for trial in report.trials], row_noun="scenario")
+    return Table(columns, [trial_row(trial) for trial in report.trials], row_noun="scenario")
 
 
-def _failures_by_axis_value(report: SweepReport, failed: Sequence[SweepTrial]) -> Iterator[Block]:
+def _failures_by_axis_value(report: SweepReport, failed_trials: Sequence[SweepTrial]) -> Iterator[Block]:
     """Count failures by axis value, skipping axes on which they are evenly spread."""
-    pairs = []
+    axis_rows = []
     for axis_index, axis in enumerate(report.axes):
-        counts = Counter(trial.values[axis_index] for trial in failed)
+        failures_by_value = Counter(trial.values[axis_index] for trial in failed_trials)
         scenarios_per_value = report.scenarios // len(axis.values)
-        is_evenly_spread = len(counts) == len(axis.values) and len(set(counts.values())) == 1
-        if not counts or is_evenly_spread:
+        is_evenly_spread = (
+            len(failures_by_value) == len(axis.values) and len(set(failures_by_value.values())) == 1
+        )
+        if not failures_by_value or is_evenly_spread:
             continue
-        texts = [f"{value} ({count} of {scenarios_per_value})" for value, count in counts.most_common()]
-        pairs.append((axis.name, join_with_remainder(texts[:_MAX_VALUES], len(texts))))
-    if pairs:
-        yield FactList.from_pairs(pairs, "failures by axis value")
+        value_texts = [
+            f"{axis_value} ({failure_count} of {scenarios_per_value})"
+            for axis_value, failure_count in failures_by_value.most_common()
+        ]
+        axis_rows.append((axis.name, join_with_remainder(value_texts[:_MAX_VALUES], len(value_texts))))
+    if axis_rows:
+        yield FactList.from_pairs(axis_rows, "failures by axis value")
 
 
 def _note_rows(report: SweepReport) -> Iterator[tuple[str, str]]:
     for axis in report.axes:
-        count = len(axis.values)
-        yield "axis" if axis is report.axes[0] else "", f"{axis.name}: {_values_text(axis.values)} ({count})"
+        value_count = len(axis.values)
+        yield (
+            "axis" if axis is report.axes[0] else "",
+            f"{axis.name}: {_values_text(axis.values)} ({value_count})",
+        )
     if report.resumed:
         yield "resumed", f"{plural(report.resumed, 'scenario')} from saved results"
     distinct_placements = len({trial.placements for trial in report.trials if trial.placements})
     if distinct_placements and all(axis.kind in _SCHEDULER_AXES for axis in report.axes):
-        outcomes = plural(distinct_placements, "distinct placement")
-        yield "outcomes", f"{outcomes} in {plural(report.scenarios, 'scenario')}"
+        placements_text = plural(distinct_placements, "distinct placement")
+        yield "outcomes", f"{placements_text} in {plural(report.scenarios, 'scenario')}"
     request_count = sum(trial.requests for trial in report.trials)
-    for cost in report.extenders:
+    for extender_cost in report.extenders:
         yield (
             "extender",
-            f"{cost.url}: about {cost.requests:,} requests, excluding preemption and retries",
+            f"{extender_cost.url}: about {extender_cost.requests:,} requests, excluding preemption and retries",
         )
     if request_count:
         yield "requests", f"{request_count:,} were sent to extenders"
 
 
-def _values_text(values: Sequence[str]) -> str:
+def _values_text(axis_values: Sequence[str]) -> str:
     """List the values, or only the first and last if the list is long."""
-    text = ", ".join(values)
-    return text if len(text) <= _MAX_LIST_WIDTH or len(values) < 3 else f"{values[0]} ... {values[-1]}"
+    joined_values = ", ".join(axis_values)
+    return (
+        joined_values
+        if len(joined_values) <= _MAX_LIST_WIDTH or len(axis_values) < 3
+        else f"{axis_values[0]} ... {axis_values[-1]}"
+    )
 
 
 def heat_map(report: SweepReport) -> HeatMap | None:
@@ -222,30 +246,37 @@ def heat_map(report: SweepReport) -> HeatMap | None:
     axis_pair = _choose_map_axes(report)
     if axis_pair is None:
         return None
-    row, column = axis_pair
+    row_axis_index, column_axis_index = axis_pair
     metric = report.map.measure
-    row_axis, column_axis = report.axes[row], report.axes[column]
-    cells: dict[tuple[str, str], list[SweepTrial]] = {}
+    row_axis, column_axis = report.axes[row_axis_index], report.axes[column_axis_index]
+    trials_by_cell: dict[tuple[str, str], list[SweepTrial]] = {}
     for trial in report.trials:
-        cells.setdefault((trial.values[row], trial.values[column]), []).append(trial)
-    worst = max((_metric_value(t, metric) for t in report.trials if t.error is None), default=0.0)
+        trials_by_cell.setdefault((trial.values[row_axis_index], trial.values[column_axis_index]), []).append(
+            trial
+        )
+    worst_metric = max(
+        (_metric_value(sweep_trial, metric) for sweep_trial in report.trials if sweep_trial.error is None),
+        default=0.0,
+    )
     other_axes = [
-        a.name
-        for axis_index, a in enumerate(report.axes)
-        if axis_index not in axis_pair and len(a.values) > 1
+        sweep_axis.name
+        for axis_index, sweep_axis in enumerate(report.axes)
+        if axis_index not in axis_pair and len(sweep_axis.values) > 1
     ]
     is_share = metric not in (_PENDING, _EVICTIONS)
 
-    def cell(row_value: str, column_value: str) -> HeatCell:
-        trials = cells[row_value, column_value]
-        completed = [trial for trial in trials if trial.error is None]
+    def heat_cell(row_value: str, column_value: str) -> HeatCell:
+        trials = trials_by_cell[row_value, column_value]
+        completed_trials = [trial for trial in trials if trial.error is None]
         tone = Tone.YES if all(trial.passed for trial in trials) else Tone.NO
-        if not completed:
+        if not completed_trials:
             return HeatCell(1.0, "error", Tone.MIXED)
-        value = max(_metric_value(trial, metric) for trial in completed)
-        heat = value if is_share else value / worst if worst else 0.0
-        text = f"{value:.0%}" if is_share else f"{value:.0f}"
-        return HeatCell(min(max(heat, 0.0), 1.0), text, Tone.MIXED if len(completed) < len(trials) else tone)
+        worst_in_cell = max(_metric_value(trial, metric) for trial in completed_trials)
+        heat = worst_in_cell if is_share else worst_in_cell / worst_metric if worst_metric else 0.0
+        cell_text = f"{worst_in_cell:.0%}" if is_share else f"{worst_in_cell:.0f}"
+        return HeatCell(
+            min(max(heat, 0.0), 1.0), cell_text, Tone.MIXED if len(completed_trials) < len(trials) else tone
+        )
 
     title = {_PENDING: "unscheduled pods", _EVICTIONS: "preempted pods"}.get(metric, f"{metric} requested")
     return HeatMap(
@@ -255,7 +286,7 @@ def heat_map(report: SweepReport) -> HeatMap | None:
         row_axis.values,
         column_axis.values,
         [
-            [cell(row_value, column_value) for column_value in column_axis.values]
+            [heat_cell(row_value, column_value) for column_value in column_axis.values]
             for row_value in row_axis.values
         ],
         limits=_ROW_LIMITS,
@@ -270,27 +301,34 @@ def _metric_value(trial: SweepTrial, metric: str) -> float:
 
 def _choose_map_axes(report: SweepReport) -> tuple[int, int] | None:
     """Choose row and column axes: those requested, or else the longest, with the wider labels as rows."""
-    names = [axis.name for axis in report.axes]
-    requested = [
-        names.index(name) if name in names else None for name in (report.map.rows, report.map.columns)
+    axis_names = [axis.name for axis in report.axes]
+    requested_axis_indexes = [
+        axis_names.index(axis_name) if axis_name in axis_names else None
+        for axis_name in (report.map.rows, report.map.columns)
     ]
-    varying = [axis_index for axis_index, axis in enumerate(report.axes) if len(axis.values) > 1]
-    unassigned = sorted(
-        (axis_index for axis_index in varying if axis_index not in requested),
+    varying_axis_indexes = [axis_index for axis_index, axis in enumerate(report.axes) if len(axis.values) > 1]
+    unassigned_axis_indexes = sorted(
+        (axis_index for axis_index in varying_axis_indexes if axis_index not in requested_axis_indexes),
         key=lambda axis_index: -len(report.axes[axis_index].values),
     )
-    row, column = requested
-    if row is not None and column is not None:
-        return row, column
-    if row is not None or column is not None:
-        if not unassigned:
+    row_axis_index, column_axis_index = requested_axis_indexes
+    if row_axis_index is not None and column_axis_index is not None:
+        return row_axis_index, column_axis_index
+    if row_axis_index is not None or column_axis_index is not None:
+        if not unassigned_axis_indexes:
             return None
-        return (row, unassigned[0]) if row is not None else (unassigned[0], column or 0)
-    if len(unassigned) < 2:
+        return (
+            (row_axis_index, unassigned_axis_indexes[0])
+            if row_axis_index is not None
+            else (unassigned_axis_indexes[0], column_axis_index or 0)
+        )
+    if len(unassigned_axis_indexes) < 2:
         return None
-    by_width = sorted(unassigned[:2], key=lambda axis_index: _label_width(report.axes[axis_index]))
-    return by_width[1], by_width[0]
+    axes_by_label_width = sorted(
+        unassigned_axis_indexes[:2], key=lambda axis_index: _label_width(report.axes[axis_index])
+    )
+    return axes_by_label_width[1], axes_by_label_width[0]
 
 
 def _label_width(axis: SweepAxis) -> int:
-    return sum(len(value) + 2 for value in axis.values)
+    return sum(len(axis_value) + 2 for axis_value in axis.values)

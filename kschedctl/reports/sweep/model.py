@@ -122,12 +122,14 @@ class SweepReport(Report, frozen=True, kw_only=True):
     @property
     def failed(self) -> list[SweepTrial]:
         """Scenarios that ran and failed."""
-        return [t for t in self.trials if not t.passed and t.error is None]
+        return [
+            sweep_trial for sweep_trial in self.trials if not sweep_trial.passed and sweep_trial.error is None
+        ]
 
     @property
     def errors(self) -> list[SweepTrial]:
         """Scenarios that could not be run."""
-        return [t for t in self.trials if t.error is not None]
+        return [sweep_trial for sweep_trial in self.trials if sweep_trial.error is not None]
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
@@ -138,7 +140,7 @@ class SweepReport(Report, frozen=True, kw_only=True):
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
         return (
-            failure("scenario-failed", f"{' '.join(t.values)}: {text}")
-            for t in self.failed
-            for text in t.findings
+            failure("scenario-failed", f"{' '.join(sweep_trial.values)}: {finding_text}")
+            for sweep_trial in self.failed
+            for finding_text in sweep_trial.findings
         )

@@ -22,7 +22,7 @@ _BLOCKED_DRAIN_BEHAVIOR: Final = {
 
 def with_upgrade(report: Drain, simulation: UpgradeSimulation, smallest_surge: int | None) -> Drain:
     """Return the report with the upgrade's steps, and with all selected nodes."""
-    reported = {blocking_pdb.budget for blocking_pdb in report.deadlocks}
+    reported_pdbs = {blocking_pdb.budget for blocking_pdb in report.deadlocks}
     upgrade = UpgradeReport(
         pools=[
             UpgradePoolReport(
@@ -41,7 +41,7 @@ def with_upgrade(report: Drain, simulation: UpgradeSimulation, smallest_surge: i
         smallest_surge=smallest_surge,
         other_blocking_pdbs=[]
         if report.possible
-        else [n for n in simulation.exhausted_pdbs if n not in reported],
+        else [pdb_name for pdb_name in simulation.exhausted_pdbs if pdb_name not in reported_pdbs],
         karpenter_blockers=simulation.karpenter_blockers,
     )
     return replace(
@@ -53,14 +53,14 @@ def with_upgrade(report: Drain, simulation: UpgradeSimulation, smallest_surge: i
 
 
 def _step_report(step: UpgradeStep) -> UpgradeStepReport:
-    waves = [pod.wave for pod in step.pods if pod.wave]
+    eviction_waves = [pod.wave for pod in step.pods if pod.wave]
     return UpgradeStepReport(
         pool=step.pool.name,
         added=_upgrade_nodes(step.surge_nodes),
         drained=_upgrade_nodes(step.nodes),
         removes_surge=step.removes_surge,
-        evicted=len(waves),
-        waves=len(set(waves)),
+        evicted=len(eviction_waves),
+        waves=len(set(eviction_waves)),
     )
 
 
@@ -69,16 +69,20 @@ def _upgrade_nodes(nodes: Sequence[Node]) -> list[UpgradeNode]:
 
 
 def _consequence_text(simulation: UpgradeSimulation) -> str:
-    step = simulation.steps[-1]
+    last_step = simulation.steps[-1]
     if simulation.karpenter_blockers:
         return "Karpenter does not replace drifted nodes while this applies. kubectl drain is not affected."
-    if simulation.pdb_blocked_pods or (simulation.returning_pods and step.pool.strategy.needs_empty_node):
-        return _BLOCKED_DRAIN_BEHAVIOR.get(step.pool.strategy.name, "The drain keeps retrying the evictions.")
+    if simulation.pdb_blocked_pods or (
+        simulation.returning_pods and last_step.pool.strategy.needs_empty_node
+    ):
+        return _BLOCKED_DRAIN_BEHAVIOR.get(
+            last_step.pool.strategy.name, "The drain keeps retrying the evictions."
+        )
     if simulation.unmanaged_pods or simulation.returning_pods or not simulation.unscheduled:
         return ""
-    nodes = "the node is" if len(step.nodes) == 1 else "the nodes are"
+    nodes_are_text = "the node is" if len(last_step.nodes) == 1 else "the nodes are"
     duration_text = (
-        f"{'until' if simulation.recovers_after_step else 'even after'} {nodes} "
-        f"{'deleted' if step.removes_surge else 'upgraded'}"
+        f"{'until' if simulation.recovers_after_step else 'even after'} {nodes_are_text} "
+        f"{'deleted' if last_step.removes_surge else 'upgraded'}"
     )
     return f"The drain does not wait for replacement pods. They stay down {duration_text}."

@@ -29,12 +29,12 @@ WITHOUT_SURGE_SETTING: Final = {"eks": "EKS", "openshift": "OpenShift"}
 
 def upgrade_verdict(report: Drain, upgrade: UpgradeReport) -> str:
     """Summarize the result in one sentence."""
-    nodes = nodes_phrase(report.nodes)
+    nodes_text = nodes_phrase(report.nodes)
     if report.possible:
-        evictions = plural(len(report.evicted), "eviction")
-        return f"{nodes} can be upgraded: {evictions} in {plural(upgrade.total_steps, 'step')}"
+        eviction_count_text = plural(len(report.evicted), "eviction")
+        return f"{nodes_text} can be upgraded: {eviction_count_text} in {plural(upgrade.total_steps, 'step')}"
     other_scheduler_count = len(other_scheduler_pods(report.pending))
-    counts = {
+    pod_count_by_problem = {
         "without a controller": len(report.treated("refuse")),
         "blocked by a PodDisruptionBudget": len(
             {pod for blocking_pdb in report.deadlocks for pod in blocking_pdb.pods}
@@ -46,15 +46,19 @@ def upgrade_verdict(report: Drain, upgrade: UpgradeReport) -> str:
         "would be rejected by the kubelet": sum(group.count for group in report.refused),
         "not evaluated": len(report.not_judged),
     }
-    problems = ", ".join(f"{plural(count, 'pod')} {text}" for text, count in counts.items() if count)
-    if upgrade.karpenter_blockers:
-        problems = "Karpenter is blocked"
-    subject = (
-        f"Cannot determine whether {nodes} can be upgraded"
-        if report.undecided
-        else f"{nodes} cannot be safely upgraded"
+    problems_text = ", ".join(
+        f"{plural(pod_count, 'pod')} {problem_text}"
+        for problem_text, pod_count in pod_count_by_problem.items()
+        if pod_count
     )
-    return f"{subject}: {problems} at step {upgrade.blocked_step} of {upgrade.total_steps}"
+    if upgrade.karpenter_blockers:
+        problems_text = "Karpenter is blocked"
+    verdict_opening = (
+        f"Cannot determine whether {nodes_text} can be upgraded"
+        if report.undecided
+        else f"{nodes_text} cannot be safely upgraded"
+    )
+    return f"{verdict_opening}: {problems_text} at step {upgrade.blocked_step} of {upgrade.total_steps}"
 
 
 def upgrade_facts(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
@@ -63,20 +67,27 @@ def upgrade_facts(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
         return
     for pool in upgrade.pools:
         procedure = _PROCEDURES.get(pool.strategy, "Rolling replacement")
-        name = f" of {pool.name}" if pool.name else ""
+        pool_clause = f" of {pool.name}" if pool.name else ""
         yield (
             "upgrade",
-            f"{procedure}{name}, max surge {pool.max_surge}, max unavailable {pool.max_unavailable}",
+            f"{procedure}{pool_clause}, max surge {pool.max_surge}, max unavailable {pool.max_unavailable}",
         )
     if upgrade.blocked_step is not None:
         step = upgrade.steps[-1]
-        surge = next((s.added for s in reversed(upgrade.steps) if s.added and s.pool == step.pool), [])
-        text = f"Drains {join_names([node.name for node in step.drained])}{_in_zones_text(step.drained)}"
+        surge_nodes = next(
+            (
+                upgrade_step.added
+                for upgrade_step in reversed(upgrade.steps)
+                if upgrade_step.added and upgrade_step.pool == step.pool
+            ),
+            [],
+        )
+        step_text = f"Drains {join_names([node.name for node in step.drained])}{_in_zones_text(step.drained)}"
         if step.removes_surge:
-            text += " to remove the surge"
-        elif surge and not upgrade.karpenter_blockers:
-            text += f", with {plural(len(surge), 'surge node')}{_in_zones_text(surge)}"
-        yield f"step {upgrade.blocked_step}", text
+            step_text += " to remove the surge"
+        elif surge_nodes and not upgrade.karpenter_blockers:
+            step_text += f", with {plural(len(surge_nodes), 'surge node')}{_in_zones_text(surge_nodes)}"
+        yield f"step {upgrade.blocked_step}", step_text
         yield from (("blocked", blocker) for blocker in upgrade.karpenter_blockers)
 
 
@@ -88,23 +99,26 @@ def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
         yield "effect", upgrade.consequence
     if upgrade.other_blocking_pdbs:
         yield "other PDBs", f"{join_names(upgrade.other_blocking_pdbs)} may block later steps"
-    surge = upgrade.smallest_surge
+    smallest_surge = upgrade.smallest_surge
     if upgrade.blocked_step is None:
-        if surge is not None:
-            yield "surge", f"The smallest --max-surge that works is {surge}"
+        if smallest_surge is not None:
+            yield "surge", f"The smallest --max-surge that works is {smallest_surge}"
     elif upgrade.karpenter_blockers:
         yield (
             "next step",
             "Lift the block when the workloads can be disrupted, then check the remaining steps",
         )
-    elif surge is None:
+    elif smallest_surge is None:
         yield "surge", "Found no --max-surge that completes the upgrade"
     else:
-        text = f"Use --max-surge {surge}, the smallest that works"
+        advice_text = f"Use --max-surge {smallest_surge}, the smallest that works"
         pool = next(pool for pool in upgrade.pools if pool.name == upgrade.steps[-1].pool)
-        if surge and (platform := WITHOUT_SURGE_SETTING.get(pool.strategy)):
-            text += f". {platform} has no such setting: add temporary nodes in another pool, and test with --add-node"
-        yield "next step", text
+        if smallest_surge and (platform := WITHOUT_SURGE_SETTING.get(pool.strategy)):
+            advice_text += (
+                f". {platform} has no such setting: add temporary nodes in "
+                "another pool, and test with --add-node"
+            )
+        yield "next step", advice_text
 
 
 def step_table(upgrade: UpgradeReport) -> Table:
@@ -118,35 +132,42 @@ def step_table(upgrade: UpgradeReport) -> Table:
     rows = [
         Row(
             [
-                number,
+                step_number,
                 NodeNames([(node.name, "") for node in step.drained]),
                 step.evicted,
                 step.waves,
-                _step_result_text(upgrade, number),
+                _step_result_text(upgrade, step_number),
             ]
         )
-        for number, step in enumerate(upgrade.steps, 1)
+        for step_number, step in enumerate(upgrade.steps, 1)
     ]
     return Table(columns, rows, row_noun="step", limits=_ROW_LIMITS)
 
 
 def upgrade_charts(report: Drain, upgrade: UpgradeReport) -> list[Chart]:
     """Chart the nodes by how far the upgrade got."""
-    groups: dict[str, dict[str, str]] = {"fails": {}, "upgraded": {}}
-    for number, step in enumerate(upgrade.steps, 1):
-        if (result := _step_result_text(upgrade, number)) in groups:
-            groups[result].update({node.name: f"step {number}: {result}" for node in step.drained})
-    drained = {node.name for step in upgrade.steps for node in step.drained}
-    groups["not reached"] = {name: "not reached" for name in report.nodes if name not in drained}
+    nodes_by_result: dict[str, dict[str, str]] = {"fails": {}, "upgraded": {}}
+    for step_number, step in enumerate(upgrade.steps, 1):
+        if (step_result := _step_result_text(upgrade, step_number)) in nodes_by_result:
+            nodes_by_result[step_result].update(
+                {node.name: f"step {step_number}: {step_result}" for node in step.drained}
+            )
+    drained_node_names = {node.name for step in upgrade.steps for node in step.drained}
+    nodes_by_result["not reached"] = {
+        node_name: "not reached" for node_name in report.nodes if node_name not in drained_node_names
+    }
     return capacity_charts(
-        "Nodes by upgrade result", list(groups.items()), report.rooms, bad_labels=("fails", "not reached")
+        "Nodes by upgrade result",
+        list(nodes_by_result.items()),
+        report.rooms,
+        bad_labels=("fails", "not reached"),
     )
 
 
-def _step_result_text(upgrade: UpgradeReport, number: int) -> str:
-    if number == upgrade.blocked_step:
+def _step_result_text(upgrade: UpgradeReport, step_number: int) -> str:
+    if step_number == upgrade.blocked_step:
         return "fails"
-    return "surge removed" if upgrade.steps[number - 1].removes_surge else "upgraded"
+    return "surge removed" if upgrade.steps[step_number - 1].removes_surge else "upgraded"
 
 
 def _in_zones_text(nodes: Sequence[UpgradeNode]) -> str:

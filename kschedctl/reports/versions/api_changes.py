@@ -32,37 +32,40 @@ def api_changes(objects: Sequence[TopLevel], gates_by_version: Sequence[FeatureG
     """Return the API problems that differ between two versions, given the feature gates of `gates_by_version`."""
     problems_by_version = [list(_rejected_or_dropped(objects, gates)) for gates in gates_by_version]
     return [
-        ApiChange(version=str(gates.version), text=text)
+        ApiChange(version=str(gates.version), text=problem_text)
         for gates, problems, other_problems in zip(
             gates_by_version, problems_by_version, reversed(problems_by_version), strict=True
         )
-        for text in problems
-        if text not in other_problems
+        for problem_text in problems
+        if problem_text not in other_problems
     ]
 
 
 def _rejected_or_dropped(objects: Sequence[TopLevel], gates: FeatureGates) -> Iterator[str]:
     admission_gates = AdmissionGates.from_gates(gates.enabled, gates.version.facts.admission)
-    for obj in objects:
-        kind = KIND_BY_TYPE[type(obj)]
-        name = f"{kind.kind} {obj.full_name if kind.namespaced else obj.name}"
-        if text := unserved_api_error(kind.kind, obj.api_version, gates.version):
-            yield f"{name}: {text}"
-        fields = dropped_fields(_raw_pod_spec(obj), admission_gates)
-        if fields:
-            yield f"{name}: {format_names(fields, _MAX_NAMES)} {'is' if len(fields) == 1 else 'are'} dropped"
+    for api_object in objects:
+        kind = KIND_BY_TYPE[type(api_object)]
+        object_title = f"{kind.kind} {api_object.full_name if kind.namespaced else api_object.name}"
+        if problem_text := unserved_api_error(kind.kind, api_object.api_version, gates.version):
+            yield f"{object_title}: {problem_text}"
+        dropped_field_paths = dropped_fields(_raw_pod_spec(api_object), admission_gates)
+        if dropped_field_paths:
+            yield (
+                f"{object_title}: {format_names(dropped_field_paths, _MAX_NAMES)} "
+                f"{'is' if len(dropped_field_paths) == 1 else 'are'} dropped"
+            )
 
 
-def _raw_pod_spec(obj: TopLevel) -> dict[str, Any]:
+def _raw_pod_spec(api_object: TopLevel) -> dict[str, Any]:
     """Return an object's pod spec as written, or an empty dict if it has none."""
     spec: PodSpec | None = None
-    match obj:
+    match api_object:
         case Pod():
-            spec = obj.spec
+            spec = api_object.spec
         case CronJob():
-            spec = obj.spec.job_template.spec.template.spec
+            spec = api_object.spec.job_template.spec.template.spec
         case Deployment() | StatefulSet() | DaemonSet() | ReplicaSet() | ReplicationController() | Job():
-            spec = None if obj.spec.template is None else obj.spec.template.spec
+            spec = None if api_object.spec.template is None else api_object.spec.template.spec
         case _:
             pass
     raw_spec = spec.written.get("spec") if isinstance(spec, ManifestPodSpec) else None

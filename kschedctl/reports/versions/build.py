@@ -26,39 +26,49 @@ _PodResult = tuple[str, str | None]
 
 
 def compare_explanations(
-    before: Explanation, after: Explanation, api_differences: Sequence[ApiChange] = ()
+    first_report: Explanation, second_report: Explanation, api_differences: Sequence[ApiChange] = ()
 ) -> ExplanationVersions:
     """Compare two explanations of the same pod."""
-    reports = [before, after]
-    nodes = list(_differing_nodes(before, after))
-    outcomes, selected = [report.outcome for report in reports], [report.selected_node for report in reports]
-    events = [report.event.message if report.event else report.message for report in reports]
-    same = not nodes and not api_differences and len({*outcomes}) == len({*selected}) == len({*events}) == 1
+    reports = [first_report, second_report]
+    nodes = list(_differing_nodes(first_report, second_report))
+    outcomes, selected_nodes = (
+        [report.outcome for report in reports],
+        [report.selected_node for report in reports],
+    )
+    event_messages = [report.event.message if report.event else report.message for report in reports]
+    is_same = (
+        not nodes
+        and not api_differences
+        and len({*outcomes}) == len({*selected_nodes}) == len({*event_messages}) == 1
+    )
     return ExplanationVersions(
         versions=[report.scheduler.version for report in reports],
-        pod=before.pod,
-        cluster=_merged_cluster_summary(before.cluster, after.cluster),
-        same=same,
+        pod=first_report.pod,
+        cluster=_merged_cluster_summary(first_report.cluster, second_report.cluster),
+        same=is_same,
         outcomes=[*outcomes],
-        selected_nodes=selected,
+        selected_nodes=selected_nodes,
         nodes=nodes,
-        events=events if len({*events}) > 1 else [],
+        events=event_messages if len({*event_messages}) > 1 else [],
         api=list(api_differences),
         answers=reports,
     )
 
 
 def compare_simulations(
-    before: Simulation, after: Simulation, api_differences: Sequence[ApiChange] = ()
+    first_report: Simulation, second_report: Simulation, api_differences: Sequence[ApiChange] = ()
 ) -> SimulationVersions:
     """Compare two simulations of the same input."""
-    reports = [before, after]
-    pods = list(_differing_pods(before, after))
-    evicted = [{victim.pod for victim in side.evictions} for side in reports]
-    preempted_in_one = {pod: [pod in side for side in evicted] for pod in sorted(evicted[0] ^ evicted[1])}
+    reports = [first_report, second_report]
+    pods = list(_differing_pods(first_report, second_report))
+    victims_per_version = [{victim.pod for victim in side.evictions} for side in reports]
+    preempted_in_one = {
+        pod: [pod in side for side in victims_per_version]
+        for pod in sorted(victims_per_version[0] ^ victims_per_version[1])
+    }
     return SimulationVersions(
         versions=[side.scheduler.version for side in reports],
-        cluster=_merged_cluster_summary(before.cluster, after.cluster),
+        cluster=_merged_cluster_summary(first_report.cluster, second_report.cluster),
         same=not pods and not preempted_in_one and not api_differences,
         wanted=[side.wanted for side in reports],
         placed=[side.placed for side in reports],
@@ -69,30 +79,44 @@ def compare_simulations(
     )
 
 
-def _merged_cluster_summary(before: ClusterSummary, after: ClusterSummary) -> ClusterSummary:
+def _merged_cluster_summary(first_cluster: ClusterSummary, second_cluster: ClusterSummary) -> ClusterSummary:
     """Merge both summaries. That one of the versions is not the cluster's is the point of the comparison."""
-    pending = list(dict.fromkeys([*before.already_pending, *after.already_pending]))
-    caveats = (caveat for caveat in (*before.caveats, *after.caveats) if caveat.code != "other-version")
-    return with_caveats(replace(before, already_pending=pending, caveats=[]), *caveats)
+    already_pending_pods = list(
+        dict.fromkeys([*first_cluster.already_pending, *second_cluster.already_pending])
+    )
+    caveats = (
+        caveat
+        for caveat in (*first_cluster.caveats, *second_cluster.caveats)
+        if caveat.code != "other-version"
+    )
+    return with_caveats(replace(first_cluster, already_pending=already_pending_pods, caveats=[]), *caveats)
 
 
-def _differing_nodes(before: Explanation, after: Explanation) -> Iterator[VersionNode]:
-    nodes_after = {node.name: node for node in after.nodes}
-    for node in before.nodes:
-        other = nodes_after.get(node.name)
-        if other is None:
+def _differing_nodes(first_report: Explanation, second_report: Explanation) -> Iterator[VersionNode]:
+    nodes_after = {node.name: node for node in second_report.nodes}
+    for node in first_report.nodes:
+        second_version_node = nodes_after.get(node.name)
+        if second_version_node is None:
             continue
-        verdicts, totals = (
-            [_filter_reasons_text(node), _filter_reasons_text(other)],
-            [node.total, other.total],
+        verdicts, total_scores = (
+            [_filter_reasons_text(node), _filter_reasons_text(second_version_node)],
+            [node.total, second_version_node.total],
         )
-        plugins = {
-            name: scores
-            for name in {**node.scores, **other.scores}
-            if (scores := [_weighted_score(node, name), _weighted_score(other, name)])[0] != scores[1]
+        differing_scores = {
+            plugin_name: scores
+            for plugin_name in {**node.scores, **second_version_node.scores}
+            if (
+                scores := [
+                    _weighted_score(node, plugin_name),
+                    _weighted_score(second_version_node, plugin_name),
+                ]
+            )[0]
+            != scores[1]
         }
-        if verdicts[0] != verdicts[1] or totals[0] != totals[1] or plugins:
-            yield VersionNode(node=node.name, verdicts=verdicts, totals=totals, plugins=plugins)
+        if verdicts[0] != verdicts[1] or total_scores[0] != total_scores[1] or differing_scores:
+            yield VersionNode(
+                node=node.name, verdicts=verdicts, totals=total_scores, plugins=differing_scores
+            )
 
 
 def _filter_reasons_text(node: NodeReport) -> str:
@@ -104,35 +128,42 @@ def _weighted_score(node: NodeReport, plugin: str) -> int:
     return 0 if score is None else score.weighted
 
 
-def _differing_pods(before: Simulation, after: Simulation) -> Iterator[PodVersions]:
+def _differing_pods(first_report: Simulation, second_report: Simulation) -> Iterator[PodVersions]:
     """Yield the pods whose results differ, ignoring replicas that only swap nodes."""
-    sides = [{f"{pod.namespace}/{pod.name}": pod for pod in report.pods} for report in (before, after)]
-    differing: dict[str, list[tuple[str, list[_PodResult]]]] = {}
-    for name in dict.fromkeys([*sides[0], *sides[1]]):
-        pod_by_version = [side.get(name) for side in sides]
-        results: list[_PodResult] = [
+    pods_per_version = [
+        {f"{pod.namespace}/{pod.name}": pod for pod in report.pods}
+        for report in (first_report, second_report)
+    ]
+    differences_by_owner: dict[str, list[tuple[str, list[_PodResult]]]] = {}
+    for pod_name in dict.fromkeys([*pods_per_version[0], *pods_per_version[1]]):
+        pod_by_version = [pods_by_name.get(pod_name) for pods_by_name in pods_per_version]
+        outcome_node_pairs: list[_PodResult] = [
             (ABSENT, None) if pod is None else (pod.outcome, pod.node) for pod in pod_by_version
         ]
-        if results[0] != results[1]:
+        if outcome_node_pairs[0] != outcome_node_pairs[1]:
             pod = next(pod for pod in pod_by_version if pod is not None)
-            key = pod.workload if _is_replica(pod) else name
-            differing.setdefault(key, []).append((name, results))
-    for pods in differing.values():
-        result_counts = [Counter(results[i] for _, results in pods) for i in (0, 1)]
+            owner_key = pod.workload if _is_replica(pod) else pod_name
+            differences_by_owner.setdefault(owner_key, []).append((pod_name, outcome_node_pairs))
+    for pods in differences_by_owner.values():
+        result_counts = [Counter(outcome_node_pairs[i] for _, outcome_node_pairs in pods) for i in (0, 1)]
         only_before, only_after = (
             result_counts[0] - result_counts[1],
             iter((result_counts[1] - result_counts[0]).elements()),
         )
-        for name, results in pods:
-            if only_before[results[0]]:
-                only_before[results[0]] -= 1
+        for pod_name, outcome_node_pairs in pods:
+            if only_before[outcome_node_pairs[0]]:
+                only_before[outcome_node_pairs[0]] -= 1
                 result_after = next(only_after)
-                workload = next(side[name].workload for side in sides if name in side)
+                workload = next(
+                    pods_by_name[pod_name].workload
+                    for pods_by_name in pods_per_version
+                    if pod_name in pods_by_name
+                )
                 yield PodVersions(
-                    pod=name,
+                    pod=pod_name,
                     workload=workload,
-                    outcomes=[results[0][0], result_after[0]],
-                    nodes=[results[0][1], result_after[1]],
+                    outcomes=[outcome_node_pairs[0][0], result_after[0]],
+                    nodes=[outcome_node_pairs[0][1], result_after[1]],
                 )
 
 

@@ -73,7 +73,7 @@ def names(reports: Iterable[Report]) -> Iterator[str]:
 def _explanation_document(report: ExplanationVersions, registry: Registry) -> ReportDocument:
     return ReportDocument(
         Headline(
-            _tone([explanation.scheduled for explanation in report.answers], same=report.same),
+            _tone([explanation.scheduled for explanation in report.answers], is_same=report.same),
             _explanation_headline(report),
         ),
         header_line=_header_line(report.versions, report.cluster),
@@ -83,13 +83,13 @@ def _explanation_document(report: ExplanationVersions, registry: Registry) -> Re
 
 
 def _explanation_headline(report: ExplanationVersions) -> str:
-    pod = subject_text(report.pod)
-    first, second = report.versions
-    outcomes = [_outcome_text(explanation) for explanation in report.answers]
-    if outcomes[0] == outcomes[1]:
-        suffix = "" if report.same else ", but details differ"
-        return f"{pod} {outcomes[0]} in both {first} and {second}{suffix}"
-    return f"{pod} {outcomes[0]} in {first}, but {outcomes[1]} in {second}"
+    pod_title = subject_text(report.pod)
+    first_version, second_version = report.versions
+    outcome_texts = [_outcome_text(explanation) for explanation in report.answers]
+    if outcome_texts[0] == outcome_texts[1]:
+        details_clause = "" if report.same else ", but details differ"
+        return f"{pod_title} {outcome_texts[0]} in both {first_version} and {second_version}{details_clause}"
+    return f"{pod_title} {outcome_texts[0]} in {first_version}, but {outcome_texts[1]} in {second_version}"
 
 
 def _outcome_text(version_report: Explanation) -> str:
@@ -99,14 +99,16 @@ def _outcome_text(version_report: Explanation) -> str:
 
 
 def _pod_blocks(report: ExplanationVersions, registry: Registry) -> Iterator[Block]:
-    verdicts = [node for node in report.nodes if node.verdicts[0] != node.verdicts[1]]
-    if verdicts:
+    nodes_with_verdict_diffs = [node for node in report.nodes if node.verdicts[0] != node.verdicts[1]]
+    if nodes_with_verdict_diffs:
         columns = [Column("node", CellKind.NAME_CUT), *map(Column, report.versions)]
-        rows = [Row([node.node, *(text or "fits" for text in node.verdicts)]) for node in verdicts]
+        rows = [
+            Row([node.node, *(text or "fits" for text in node.verdicts)]) for node in nodes_with_verdict_diffs
+        ]
         yield Table(columns, rows, row_noun="node", limits=_ROW_LIMITS)
-    scored = [node for node in report.nodes if node.plugins]
-    if scored:
-        yield _scores_table(scored, report, registry)
+    nodes_with_score_diffs = [node for node in report.nodes if node.plugins]
+    if nodes_with_score_diffs:
+        yield _scores_table(nodes_with_score_diffs, report, registry)
     yield FactList.from_pairs(
         [
             *(
@@ -134,12 +136,12 @@ def _scores_table(nodes: Sequence[VersionNode], report: ExplanationVersions, reg
         Row(
             [
                 node.node,
-                *(_score_text(total) for total in node.totals),
+                *(_score_text(total_score) for total_score in node.totals),
                 *(" -> ".join(map(str, node.plugins.get(plugin, ()))) for plugin in plugins),
             ],
             is_highlighted=node.node in report.selected_nodes,
         )
-        for node in sorted(nodes, key=lambda node: -max(total or 0 for total in node.totals))
+        for node in sorted(nodes, key=lambda node: -max(total_score or 0 for total_score in node.totals))
     ]
     return Table(columns, rows, row_noun="node", limits=_ROW_LIMITS)
 
@@ -164,12 +166,12 @@ def _simulation_document(report: SimulationVersions) -> ReportDocument:
     if report.evicted:
         columns = [Column("preempted", CellKind.NAME_CUT), *map(Column, report.versions)]
         rows = [
-            Row([pod, *("yes" if is_preempted else "no" for is_preempted in flags)])
-            for pod, flags in report.evicted.items()
+            Row([pod, *("yes" if is_preempted else "no" for is_preempted in preempted_flags)])
+            for pod, preempted_flags in report.evicted.items()
         ]
         blocks.append(Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS))
     return ReportDocument(
-        Headline(_tone(fits_by_version, same=report.same), _simulation_headline(report)),
+        Headline(_tone(fits_by_version, is_same=report.same), _simulation_headline(report)),
         header_line=_header_line(report.versions, report.cluster),
         blocks=[
             FactList.from_pairs(_cause_rows(report)),
@@ -177,42 +179,54 @@ def _simulation_document(report: SimulationVersions) -> ReportDocument:
             *blocks,
         ],
         nodes=[
-            NamedNode(name) for name in sorted({node for pod in report.pods for node in pod.nodes if node})
+            NamedNode(node_name)
+            for node_name in sorted({node for pod in report.pods for node in pod.nodes if node})
         ],
     )
 
 
 def _cause_rows(report: SimulationVersions) -> Iterator[tuple[str, str]]:
     """Say why pods do not run, and in which versions."""
-    versions: dict[tuple[str, str], list[str]] = {}
+    versions_by_cause: dict[tuple[str, str], list[str]] = {}
     for version, version_report in zip(report.versions, report.answers, strict=True):
-        pending = [
+        pending_rows = [
             ("pending", f"{pending_group_title(group, 0)}: {without_post_filter(group.message)}")
             for group in version_report.pending
         ]
-        for cause in dict.fromkeys([*blocker_rows(version_report), *pending][:_MAX_CAUSES]):
-            versions.setdefault(cause, []).append(version)
-    for (label, text), affected in versions.items():
-        yield label, f"{text} (in {' and '.join(affected)})"
-    if versions:
+        for cause in dict.fromkeys([*blocker_rows(version_report), *pending_rows][:_MAX_CAUSES]):
+            versions_by_cause.setdefault(cause, []).append(version)
+    for (label, cause_message), affected_versions in versions_by_cause.items():
+        yield label, f"{cause_message} (in {' and '.join(affected_versions)})"
+    if versions_by_cause:
         yield "next step", "To see fixes, run the same command with a single --kubernetes-version"
 
 
 def _simulation_headline(report: SimulationVersions) -> str:
-    first, second = report.versions
-    counts = [f"{placed} of {wanted}" for wanted, placed in zip(report.wanted, report.placed, strict=True)]
+    first_version, second_version = report.versions
+    placed_count_texts = [
+        f"{placed} of {wanted}" for wanted, placed in zip(report.wanted, report.placed, strict=True)
+    ]
     if report.same:
-        return f"{counts[0]} pods scheduled, with no difference between {first} and {second}"
-    moved = f"the result differs for {plural(len(report.pods), 'pod')}"
-    if counts[0] == counts[1]:
-        return f"{counts[0]} pods scheduled in both {first} and {second}; {moved}"
-    return f"{counts[0]} pods scheduled in {first}, {counts[1]} in {second}; {moved}"
+        return (
+            f"{placed_count_texts[0]} pods scheduled, with no difference "
+            f"between {first_version} and {second_version}"
+        )
+    difference_text = f"the result differs for {plural(len(report.pods), 'pod')}"
+    if placed_count_texts[0] == placed_count_texts[1]:
+        return (
+            f"{placed_count_texts[0]} pods scheduled in both {first_version} "
+            f"and {second_version}; {difference_text}"
+        )
+    return (
+        f"{placed_count_texts[0]} pods scheduled in {first_version}, {placed_count_texts[1]} "
+        f"in {second_version}; {difference_text}"
+    )
 
 
-def _tone(successes: Sequence[bool], *, same: bool) -> Tone:
-    if not all(successes):
+def _tone(success_per_version: Sequence[bool], *, is_same: bool) -> Tone:
+    if not all(success_per_version):
         return Tone.NO
-    return Tone.YES if same else Tone.MIXED
+    return Tone.YES if is_same else Tone.MIXED
 
 
 def _header_line(versions: Sequence[str], cluster: ClusterSummary) -> str:

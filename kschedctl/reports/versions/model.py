@@ -63,12 +63,14 @@ class ExplanationVersions(Report, frozen=True, kw_only=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
-        return worst_answer(answer.simulated_answer() for answer in self.answers)
+        return worst_answer(version_report.simulated_answer() for version_report in self.answers)
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
-        failed = (answer for answer in self.answers if answer.simulated_answer() == "no")
-        return (finding for answer in failed for finding in answer.failures())
+        failed_reports = (
+            version_report for version_report in self.answers if version_report.simulated_answer() == "no"
+        )
+        return (finding for version_report in failed_reports for finding in version_report.failures())
 
 
 class PodVersions(ReportObject, frozen=True, kw_only=True):
@@ -101,9 +103,11 @@ class SimulationVersions(Report, frozen=True, kw_only=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
-        return worst_answer(answer.simulated_answer() for answer in self.answers)
+        return worst_answer(version_report.simulated_answer() for version_report in self.answers)
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
-        failed = (answer for answer in self.answers if answer.simulated_answer() == "no")
-        return (finding for answer in failed for finding in answer.failures())
+        failed_reports = (
+            version_report for version_report in self.answers if version_report.simulated_answer() == "no"
+        )
+        return (finding for version_report in failed_reports for finding in version_report.failures())

@@ -28,39 +28,39 @@ class BoundedCache(Generic[K, V]):
 
     def __init__(self, max_bytes: int) -> None:
         self._max_bytes = max_bytes
-        self._entries: OrderedDict[K, tuple[V, int]] = OrderedDict()
+        self._sized_values: OrderedDict[K, tuple[V, int]] = OrderedDict()
         self.nbytes = 0
 
     def __len__(self) -> int:
-        return len(self._entries)
+        return len(self._sized_values)
 
     def __contains__(self, key: K) -> bool:
-        return key in self._entries
+        return key in self._sized_values
 
     def get(self, key: K) -> V | None:
         """Return the cached value and mark it as recently used, or return None."""
-        entry = self._entries.get(key)
-        if entry is None:
+        sized_value = self._sized_values.get(key)
+        if sized_value is None:
             return None
-        self._entries.move_to_end(key)
-        return entry[0]
+        self._sized_values.move_to_end(key)
+        return sized_value[0]
 
     def put(self, key: K, value: V, nbytes: int) -> None:
         """Add or replace an entry whose arrays occupy `nbytes`."""
-        self._subtract_size(self._entries.pop(key, None))
-        self._entries[key] = (value, nbytes + _ENTRY_OVERHEAD_BYTES)
+        self._subtract_size(self._sized_values.pop(key, None))
+        self._sized_values[key] = (value, nbytes + _ENTRY_OVERHEAD_BYTES)
         self.nbytes += nbytes + _ENTRY_OVERHEAD_BYTES
-        while self.nbytes > self._max_bytes and len(self._entries) > 1:
-            self._subtract_size(self._entries.popitem(last=False)[1])
+        while self.nbytes > self._max_bytes and len(self._sized_values) > 1:
+            self._subtract_size(self._sized_values.popitem(last=False)[1])
 
     def clear(self) -> None:
         """Remove all entries."""
-        self._entries.clear()
+        self._sized_values.clear()
         self.nbytes = 0
 
-    def _subtract_size(self, entry: tuple[V, int] | None) -> None:
-        if entry is not None:
-            self.nbytes -= entry[1]
+    def _subtract_size(self, sized_value: tuple[V, int] | None) -> None:
+        if sized_value is not None:
+            self.nbytes -= sized_value[1]
 
 
 def array_bytes(*values: Any) -> int:
@@ -69,23 +69,23 @@ def array_bytes(*values: Any) -> int:
     An array shared by several cache entries counts toward each of them, so a cache may evict early but never
     late.
     """
-    total, visited_ids, stack = 0, set[int](), list(values)
-    while stack:
-        value = stack.pop()
+    total_bytes, visited_ids, unvisited_values = 0, set[int](), list(values)
+    while unvisited_values:
+        value = unvisited_values.pop()
         if id(value) in visited_ids:
             continue
         visited_ids.add(id(value))
         if isinstance(value, np.ndarray):
-            total += value.nbytes
+            total_bytes += value.nbytes
         elif isinstance(value, (tuple, list)):
-            stack += _non_scalar_values(value)
+            unvisited_values += _non_scalar_values(value)
         elif isinstance(value, Mapping):
-            stack += _non_scalar_values(value.values())
+            unvisited_values += _non_scalar_values(value.values())
         elif isinstance(value, Struct):
-            stack += structs.astuple(value)
+            unvisited_values += structs.astuple(value)
         elif is_dataclass(value):
-            stack += (getattr(value, field.name) for field in fields(value))
-    return total
+            unvisited_values += (getattr(value, field.name) for field in fields(value))
+    return total_bytes
 
 
 def _non_scalar_values(values: Collection[Any]) -> list[Any]:

@@ -43,14 +43,14 @@ def build_cluster(
     """
     known_records = known_records or {}
     nodes, pods, other_objects = [], [], []
-    for obj in objects:
-        if isinstance(obj, Pod):
-            if not obj.is_terminal:
-                pods.append(obj)
-        elif isinstance(obj, Node):
-            nodes.append(obj)
+    for api_object in objects:
+        if isinstance(api_object, Pod):
+            if not api_object.is_terminal:
+                pods.append(api_object)
+        elif isinstance(api_object, Node):
+            nodes.append(api_object)
         else:
-            other_objects.append(obj)
+            other_objects.append(api_object)
     nodes.sort(key=attrgetter("name"))
     pods.sort(key=attrgetter("full_name"))
     with paused_gc():

@@ -37,38 +37,42 @@ class ChangeLog(Generic[T]):
 
     def __init__(self, min_retained: int) -> None:
         self._min_retained = min_retained
-        self._entries: list[T] = []
+        self._retained_changes: list[T] = []
         self._dropped_count = 0
         self.end = 0
         """The total number of changes ever recorded."""
 
     def append(self, change: T) -> None:
         """Record a change."""
-        self._entries.append(change)
+        self._retained_changes.append(change)
         self.end += 1
-        if len(self._entries) > 2 * self._min_retained:
+        if len(self._retained_changes) > 2 * self._min_retained:
             self._drop_oldest()
 
     def extend(self, changes: Iterable[T]) -> None:
         """Record several changes."""
-        self._entries += changes
-        self.end = self._dropped_count + len(self._entries)
-        if len(self._entries) > 2 * self._min_retained:
+        self._retained_changes += changes
+        self.end = self._dropped_count + len(self._retained_changes)
+        if len(self._retained_changes) > 2 * self._min_retained:
             self._drop_oldest()
 
     def invalidate(self) -> None:
         """Make every reader recompute."""
         self.end += 1
-        self._entries, self._dropped_count = [], self.end
+        self._retained_changes, self._dropped_count = [], self.end
 
     def _drop_oldest(self) -> None:
-        dropped = len(self._entries) - self._min_retained
-        del self._entries[:dropped]
-        self._dropped_count += dropped
+        drop_count = len(self._retained_changes) - self._min_retained
+        del self._retained_changes[:drop_count]
+        self._dropped_count += drop_count
 
     def since(self, position: int) -> Sequence[T] | None:
         """Return the changes after the first `position`, or None if some have been discarded."""
-        return self._entries[position - self._dropped_count :] if position >= self._dropped_count else None
+        return (
+            self._retained_changes[position - self._dropped_count :]
+            if position >= self._dropped_count
+            else None
+        )
 
     def cursor(self) -> LogCursor[T]:
         """Return a cursor at the end of the log."""

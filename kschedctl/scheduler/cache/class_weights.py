@@ -18,25 +18,28 @@ class ClassWeights:
         size: The number of classes C that have been evaluated.
     """
 
-    __slots__ = ("_columns", "amounts", "size")
+    __slots__ = ("_index_weight_arrays", "amounts", "size")
 
     def __init__(self, amounts: Mapping[int, int], size: int) -> None:
         self.amounts, self.size = dict(amounts), size
-        self._columns: Ints | None = None
+        self._index_weight_arrays: Ints | None = None
 
     @classmethod
-    def from_dense(cls, dense: Ints) -> ClassWeights:
+    def from_dense(cls, dense_weights: Ints) -> ClassWeights:
         """Convert an int64 (C,) array."""
-        indexes = np.flatnonzero(dense)
-        return cls(dict(zip(indexes.tolist(), dense[indexes].tolist(), strict=True)), len(dense))
+        class_indexes = np.flatnonzero(dense_weights)
+        return cls(
+            dict(zip(class_indexes.tolist(), dense_weights[class_indexes].tolist(), strict=True)),
+            len(dense_weights),
+        )
 
     def to_dense(self) -> Ints:
         """Return a new int64 (C,) array."""
-        if self._columns is None or self._columns.shape[1] < len(self.amounts):
-            self._columns = np.array([list(self.amounts), list(self.amounts.values())], np.int64)
-        dense = np.zeros(self.size, np.int64)
-        dense[self._columns[0]] = self._columns[1]
-        return dense
+        if self._index_weight_arrays is None or self._index_weight_arrays.shape[1] < len(self.amounts):
+            self._index_weight_arrays = np.array([list(self.amounts), list(self.amounts.values())], np.int64)
+        dense_weights = np.zeros(self.size, np.int64)
+        dense_weights[self._index_weight_arrays[0]] = self._index_weight_arrays[1]
+        return dense_weights
 
     def __array__(self, dtype: npt.DTypeLike | None = None, copy: bool | None = None) -> Ints:
         return self.to_dense()

@@ -20,9 +20,9 @@ HostPort: TypeAlias = tuple[str, str, int]
 ANY_IP = "0.0.0.0"
 
 
-def ports_conflict(port: HostPort, other: HostPort) -> bool:
+def ports_conflict(port: HostPort, other_port: HostPort) -> bool:
     """Return whether two host ports conflict. The wildcard address overlaps every address."""
-    return port[1:] == other[1:] and (port[0] == other[0] or ANY_IP in (port[0], other[0]))
+    return port[1:] == other_port[1:] and (port[0] == other_port[0] or ANY_IP in (port[0], other_port[0]))
 
 
 class UsedPorts:
@@ -31,39 +31,46 @@ class UsedPorts:
     Each port gets a bool (R,) column on first use. The number of distinct ports is small.
     """
 
-    __slots__ = ("_count", "_used")
+    __slots__ = ("_masks_by_port", "_node_count")
 
-    def __init__(self, count: int, used: dict[tuple[str, int], dict[str, Mask]] | None = None) -> None:
-        self._count = count
-        self._used = used if used is not None else {}
+    def __init__(
+        self, node_count: int, masks_by_port: dict[tuple[str, int], dict[str, Mask]] | None = None
+    ) -> None:
+        self._node_count = node_count
+        self._masks_by_port = masks_by_port if masks_by_port is not None else {}
 
     def take(self, index: npt.NDArray[np.int64]) -> UsedPorts:
         """Return a copy for chosen rows, int64 (R,)."""
-        selected = {k: {ip: mask[index] for ip, mask in by_ip.items()} for k, by_ip in self._used.items()}
-        return UsedPorts(len(index), selected)
+        selected_port_masks = {
+            protocol_and_port: {ip: in_use_mask[index] for ip, in_use_mask in masks_by_ip.items()}
+            for protocol_and_port, masks_by_ip in self._masks_by_port.items()
+        }
+        return UsedPorts(len(index), selected_port_masks)
 
     def rearranged(self, rows: npt.NDArray[np.int64]) -> UsedPorts:
         """Return a copy reindexed by `rows`, int64 (M,). An index of -1 gives a row with no ports in use."""
-        reindexed = {
-            k: {ip: np.append(mask, False)[rows] for ip, mask in by_ip.items()}
-            for k, by_ip in self._used.items()
+        reindexed_port_masks = {
+            protocol_and_port: {
+                ip: np.append(in_use_mask, False)[rows] for ip, in_use_mask in masks_by_ip.items()
+            }
+            for protocol_and_port, masks_by_ip in self._masks_by_port.items()
         }
-        return UsedPorts(len(rows), reindexed)
+        return UsedPorts(len(rows), reindexed_port_masks)
 
     def column(self, port: HostPort) -> Mask:
         """Return the writable mask of rows that use exactly this port, bool (R,)."""
-        ip, protocol, number = port
-        by_ip = self._used.setdefault((protocol, number), {})
-        mask = by_ip.get(ip)
-        if mask is None:
-            mask = by_ip[ip] = np.zeros(self._count, bool)
-        return mask
+        ip, protocol, port_number = port
+        masks_by_ip = self._masks_by_port.setdefault((protocol, port_number), {})
+        in_use_mask = masks_by_ip.get(ip)
+        if in_use_mask is None:
+            in_use_mask = masks_by_ip[ip] = np.zeros(self._node_count, bool)
+        return in_use_mask
 
     def conflicts(self, port: HostPort) -> Mask:
         """Return the rows on which the port is taken. The wildcard address overlaps every address."""
-        ip, protocol, number = port
-        in_use = np.zeros(self._count, bool)
-        for used_ip, mask in self._used.get((protocol, number), {}).items():
+        ip, protocol, port_number = port
+        in_use = np.zeros(self._node_count, bool)
+        for used_ip, in_use_mask in self._masks_by_port.get((protocol, port_number), {}).items():
             if ANY_IP in (ip, used_ip) or ip == used_ip:
-                in_use |= mask
+                in_use |= in_use_mask
         return in_use

@@ -39,8 +39,8 @@ class ImageSpread(Struct, frozen=True):
             return float_to_int64(self.size * (len(self.rows) / node_count))
         return np.array(
             [
-                float_to_int64(self.size * (count / node_count))
-                for count in self.snapshot_node_counts.tolist()
+                float_to_int64(self.size * (nodes_with_image / node_count))
+                for nodes_with_image in self.snapshot_node_counts.tolist()
             ],
             np.int64,
         )
@@ -73,30 +73,35 @@ class ImageTable(Mapping[str, ImageSpread]):
         previous_table: ImageTable | None = None,
     ) -> None:
         rows = [row for row in insertion_order if nodes[row].status.images]
-        self._rows, self._retained_sizes = np.array(rows, np.int64), retained_sizes
+        self._rows_with_images, self._retained_sizes = np.array(rows, np.int64), retained_sizes
         self._image_lists: list[Sequence[ContainerImage]] = [nodes[row].status.images for row in rows]
-        self._spreads: dict[str, ImageSpread] = {}
-        self._sizes: dict[str, dict[int, int]] = {}
+        self._spread_by_image: dict[str, ImageSpread] = {}
+        self._sizes_by_image: dict[str, dict[int, int]] = {}
         if previous_table is not None and previous_table._image_lists == self._image_lists:
-            self._sizes = previous_table._sizes
+            self._sizes_by_image = previous_table._sizes_by_image
             return
         for position, images in enumerate(self._image_lists):
             for image in images:
-                for name in image.names:
-                    self._sizes.setdefault(name, {}).setdefault(position, image.size_bytes)
+                for image_name in image.names:
+                    self._sizes_by_image.setdefault(image_name, {}).setdefault(position, image.size_bytes)
 
-    def __getitem__(self, name: str) -> ImageSpread:
-        if name not in self._spreads:
-            sizes = self._sizes[name]
-            rows, reported_sizes = self._rows[list(sizes)], np.array(list(sizes.values()), np.int64)
-            self._spreads[name] = ImageSpread(rows, reported_sizes, self._retained_sizes.get(name))
-        return self._spreads[name]
+    def __getitem__(self, image_name: str) -> ImageSpread:
+        if image_name not in self._spread_by_image:
+            size_by_position = self._sizes_by_image[image_name]
+            rows, reported_sizes = (
+                self._rows_with_images[list(size_by_position)],
+                np.array(list(size_by_position.values()), np.int64),
+            )
+            self._spread_by_image[image_name] = ImageSpread(
+                rows, reported_sizes, self._retained_sizes.get(image_name)
+            )
+        return self._spread_by_image[image_name]
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self._sizes)
+        return iter(self._sizes_by_image)
 
     def __len__(self) -> int:
-        return len(self._sizes)
+        return len(self._sizes_by_image)
 
 
 def image_table(

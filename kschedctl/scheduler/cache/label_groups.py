@@ -18,61 +18,63 @@ class LabelGroups:
     """
 
     def __init__(self) -> None:
-        self._labels: list[Mapping[str, str]] = []
-        self._namespaces: list[str] = []
+        self._labels_by_group: list[Mapping[str, str]] = []
+        self._namespace_by_group: list[str] = []
         self._namespace_codes = _GrowingColumn()
-        self._columns: dict[str, _GrowingColumn] = {}
-        self._masks: dict[Selector, Mask] = {}
+        self._column_by_label_key: dict[str, _GrowingColumn] = {}
+        self._mask_by_selector: dict[Selector, Mask] = {}
 
     def __len__(self) -> int:
-        return len(self._labels)
+        return len(self._labels_by_group)
 
     def add(self, namespace: str, labels: Mapping[str, str]) -> int:
         """Add a group and return its index."""
-        self._namespaces.append(namespace)
-        self._labels.append(labels)
-        return len(self._labels) - 1
+        self._namespace_by_group.append(namespace)
+        self._labels_by_group.append(labels)
+        return len(self._labels_by_group) - 1
 
     def namespace(self, group: int) -> str:
         """Return the namespace of a group."""
-        return self._namespaces[group]
+        return self._namespace_by_group[group]
 
     def labels(self, group: int) -> Mapping[str, str]:
         """Return a group's labels. Do not modify the result."""
-        return self._labels[group]
+        return self._labels_by_group[group]
 
     def matching(self, selector: Selector) -> Mask:
         """Return the groups whose labels match, in any namespace, bool (G,). Do not modify the result."""
-        mask = self._masks.get(selector, np.zeros(0, bool))
-        if len(mask) < len(self._labels):
-            mask = self._masks[selector] = np.append(mask, self._match(selector, len(mask)))
-        return mask
+        group_mask = self._mask_by_selector.get(selector, np.zeros(0, bool))
+        if len(group_mask) < len(self._labels_by_group):
+            group_mask = self._mask_by_selector[selector] = np.append(
+                group_mask, self._match_groups_from(selector, len(group_mask))
+            )
+        return group_mask
 
     def matching_in(self, namespace: str, selector: Selector) -> Mask:
         """Return the groups of one namespace whose labels match, bool (G,)."""
         column = self._namespace_codes
-        if column.size < len(self._namespaces):
-            column.extend(self._namespaces[column.size :])
+        if column.size < len(self._namespace_by_group):
+            column.extend(self._namespace_by_group[column.size :])
         in_namespace: Mask = column.codes == column.code_of.get(namespace, -1)
         return self.matching(selector) & in_namespace
 
-    def in_namespaces(self, accepts: Callable[[str], bool]) -> Mask:
-        """Return the groups whose namespace passes `accepts`, bool (G,), calling it once per namespace."""
+    def in_namespaces(self, accepts_namespace: Callable[[str], bool]) -> Mask:
+        """Return the groups whose namespace passes `accepts_namespace`, bool (G,), calling it once per namespace."""
         column = self._namespace_codes
-        column.extend(self._namespaces[column.size :])
-        return np.fromiter(map(accepts, column.code_of), bool, len(column.code_of))[column.codes]
+        column.extend(self._namespace_by_group[column.size :])
+        return np.fromiter(map(accepts_namespace, column.code_of), bool, len(column.code_of))[column.codes]
 
-    def _match(self, selector: Selector, start: int) -> Mask:
-        """Return which groups from `start` on match."""
-        matches = np.full(len(self._labels) - start, not selector.matches_nothing)
+    def _match_groups_from(self, selector: Selector, first_group: int) -> Mask:
+        """Return which groups from `first_group` on match."""
+        group_matches = np.full(len(self._labels_by_group) - first_group, not selector.matches_nothing)
         for requirement in selector.requirements:
-            column = self._column(requirement.key)
-            matches &= requirement_mask(requirement, column.codes[start:], column.code_of)
-        return matches
+            column = self._label_column(requirement.key)
+            group_matches &= requirement_mask(requirement, column.codes[first_group:], column.code_of)
+        return group_matches
 
-    def _column(self, key: str) -> _GrowingColumn:
-        column = self._columns.setdefault(key, _GrowingColumn())
-        column.extend([labels.get(key) for labels in self._labels[column.size :]])
+    def _label_column(self, label_key: str) -> _GrowingColumn:
+        column = self._column_by_label_key.setdefault(label_key, _GrowingColumn())
+        column.extend([labels.get(label_key) for labels in self._labels_by_group[column.size :]])
         return column
 
 
@@ -87,6 +89,6 @@ class _GrowingColumn:
     def size(self) -> int:
         return len(self.codes)
 
-    def extend(self, values: Sequence[str | None]) -> None:
-        if values:
-            self.codes = np.append(self.codes, encode_label_values(values, self.code_of))
+    def extend(self, label_values: Sequence[str | None]) -> None:
+        if label_values:
+            self.codes = np.append(self.codes, encode_label_values(label_values, self.code_of))

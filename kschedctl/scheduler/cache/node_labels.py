@@ -39,97 +39,103 @@ class LabelColumn(Struct, frozen=True, dict=True):
 class NodeLabels:
     """The labels of N nodes. Columns are built on first use and cached."""
 
-    def __init__(self, names: Sequence[str], labels: Sequence[Mapping[str, str]]) -> None:
-        self._names = names
-        self._row_of = {name: row for row, name in enumerate(names)}
-        self._labels = labels
-        self._columns: dict[str, LabelColumn] = {}
+    def __init__(self, node_names: Sequence[str], labels: Sequence[Mapping[str, str]]) -> None:
+        self._node_names = node_names
+        self._row_of = {name: row for row, name in enumerate(node_names)}
+        self._labels_by_row = labels
+        self._column_by_label_key: dict[str, LabelColumn] = {}
         self._requirement_masks: dict[Requirement, Mask] = {}
         self._term_masks: dict[NodeTerm, Mask] = {}
 
     def patched(self, labels_by_row: Mapping[int, Mapping[str, str]]) -> NodeLabels:
         """Return a copy with new labels on some rows, reusing cached results that involve no changed key."""
-        labels = list(self._labels)
+        labels = list(self._labels_by_row)
         changed_keys: set[str] = set()
         for row, new_labels in labels_by_row.items():
             changed_keys |= {
-                key
-                for key in labels[row].keys() | new_labels.keys()
-                if labels[row].get(key) != new_labels.get(key)
+                label_key
+                for label_key in labels[row].keys() | new_labels.keys()
+                if labels[row].get(label_key) != new_labels.get(label_key)
             }
             labels[row] = new_labels
-        clone = NodeLabels(self._names, labels)
-        clone._columns = {key: column for key, column in self._columns.items() if key not in changed_keys}
-        clone._requirement_masks = {
+        patched_labels = NodeLabels(self._node_names, labels)
+        patched_labels._column_by_label_key = {
+            label_key: column
+            for label_key, column in self._column_by_label_key.items()
+            if label_key not in changed_keys
+        }
+        patched_labels._requirement_masks = {
             requirement: mask
             for requirement, mask in self._requirement_masks.items()
             if requirement.key not in changed_keys
         }
-        clone._term_masks = {
+        patched_labels._term_masks = {
             term: mask
             for term, mask in self._term_masks.items()
-            if changed_keys.isdisjoint(e.key for e in term.expressions)
+            if changed_keys.isdisjoint(expression.key for expression in term.expressions)
         }
-        return clone
+        return patched_labels
 
-    def column(self, key: str) -> LabelColumn:
+    def column(self, label_key: str) -> LabelColumn:
         """Return the column for a label key. Nodes without the label have code -1."""
-        column = self._columns.get(key)
+        column = self._column_by_label_key.get(label_key)
         if column is None:
             code_of: dict[str, int] = {}
-            codes = encode_label_values([labels.get(key) for labels in self._labels], code_of)
+            codes = encode_label_values([labels.get(label_key) for labels in self._labels_by_row], code_of)
             codes.flags.writeable = False
-            column = self._columns[key] = LabelColumn(codes, tuple(code_of), code_of)
+            column = self._column_by_label_key[label_key] = LabelColumn(codes, tuple(code_of), code_of)
         return column
 
     def match_requirement(self, requirement: Requirement) -> Mask:
         """Return which nodes meet a requirement, bool (N,), read-only."""
-        matches = self._requirement_masks.get(requirement)
-        if matches is None:
+        node_mask = self._requirement_masks.get(requirement)
+        if node_mask is None:
             column = self.column(requirement.key)
-            matches = self._requirement_masks[requirement] = requirement_mask(
+            node_mask = self._requirement_masks[requirement] = requirement_mask(
                 requirement, column.codes, column.code_of
             )
-        return matches
+        return node_mask
 
     def match_terms(self, terms: Sequence[NodeTerm]) -> Mask:
         """Return the nodes that match at least one term, bool (N,). An empty list matches no node."""
-        matches = np.zeros(len(self._names), bool)
+        node_mask = np.zeros(len(self._node_names), bool)
         for term in terms:
-            matches |= self._term_mask(term)
-        return matches
+            node_mask |= self._term_mask(term)
+        return node_mask
 
     def match_labels(self, labels: Mapping[str, str]) -> Mask:
         """Return the nodes that have all these labels, bool (N,). An empty mapping matches every node."""
-        matches = np.ones(len(self._names), bool)
-        for key, value in labels.items():
-            matches &= self.match_requirement(Requirement(key, "In", (value,)))
-        return matches
+        node_mask = np.ones(len(self._node_names), bool)
+        for label_key, label_value in labels.items():
+            node_mask &= self.match_requirement(Requirement(label_key, "In", (label_value,)))
+        return node_mask
 
     def _term_mask(self, term: NodeTerm) -> Mask:
-        matches = self._term_masks.get(term)
-        if matches is None:
-            matches = np.ones(len(self._names), bool)
+        node_mask = self._term_masks.get(term)
+        if node_mask is None:
+            node_mask = np.ones(len(self._node_names), bool)
             for requirement in term.expressions:
-                matches &= self.match_requirement(requirement)
-            for field in term.fields:
-                matches &= self._field_mask(field)
-            self._term_masks[term] = matches
-        return matches
+                node_mask &= self.match_requirement(requirement)
+            for field_requirement in term.fields:
+                node_mask &= self._field_mask(field_requirement)
+            self._term_masks[term] = node_mask
+        return node_mask
 
-    def _field_mask(self, field: Requirement) -> Mask:
+    def _field_mask(self, field_requirement: Requirement) -> Mask:
         """Evaluate a field requirement. Any field other than `metadata.name` reads as empty."""
-        if field.key != "metadata.name":
-            return np.full(len(self._names), field.accepts(""))
-        return requirement_mask(field, np.arange(len(self._names)), self._row_of)
+        if field_requirement.key != "metadata.name":
+            return np.full(len(self._node_names), field_requirement.accepts(""))
+        return requirement_mask(field_requirement, np.arange(len(self._node_names)), self._row_of)
 
 
-def encode_label_values(values: Sequence[str | None], code_of: dict[str, int]) -> Ints:
+def encode_label_values(label_values: Sequence[str | None], code_of: dict[str, int]) -> Ints:
     """Return the code of each cell, int64 (cells,), -1 for None; values that are new get the next codes."""
-    for value in dict.fromkeys(values):
-        if value is not None:
-            code_of.setdefault(value, len(code_of))
-    return np.array([-1 if value is None else code_of[value] for value in values], np.int64)
+    for label_value in dict.fromkeys(label_values):
+        if label_value is not None:
+            code_of.setdefault(label_value, len(code_of))
+    return np.array(
+        [-1 if label_value is None else code_of[label_value] for label_value in label_values], np.int64
+    )
 
 
 def requirement_mask(requirement: Requirement, codes: Ints, code_of: Mapping[str, int]) -> Mask:
@@ -143,11 +149,13 @@ def requirement_mask(requirement: Requirement, codes: Ints, code_of: Mapping[str
     match requirement.operator:
         case "In" | "NotIn":
             is_listed = np.zeros(len(code_of) + 1, bool)
-            is_listed[[code_of[value] for value in requirement.values if value in code_of]] = True
+            is_listed[
+                [code_of[label_value] for label_value in requirement.values if label_value in code_of]
+            ] = True
             return is_listed[codes] if requirement.operator == "In" else ~is_listed[codes]
         case "Exists":
             return np.asarray(codes >= 0)
         case "DoesNotExist":
             return np.asarray(codes < 0)
-    accepted_by_code = [requirement.accepts(value) for value in code_of]
+    accepted_by_code = [requirement.accepts(label_value) for label_value in code_of]
     return np.array([*accepted_by_code, requirement.accepts(None)], bool)[codes]

@@ -50,9 +50,11 @@ class NodeOperations:
         """
         old_present, old_start = self.present, self.next_start
         assert not any(self.usage.pods[row] for row in rows), "cannot remove a node that still has pods"
-        mask = old_present.mask.copy()
-        mask[list(rows)] = False
-        self.present = PresentNodes.from_mask(mask, np.array(self.nodes.insertion_order), self.nodes.zones)
+        present_mask = old_present.mask.copy()
+        present_mask[list(rows)] = False
+        self.present = PresentNodes.from_mask(
+            present_mask, np.array(self.nodes.insertion_order), self.nodes.zones
+        )
         self.next_start = old_start % max(self.present.count, 1)
 
         def undo() -> None:
@@ -70,27 +72,27 @@ class NodeOperations:
             reorder: Recompute the snapshot order from the new zones. A running scheduler keeps its order
                 until a node is added or removed.
         """
-        table, zones, present = self.nodes, self.nodes.zones, self.present
-        self.nodes = table.patched({table.row_of[node.name]: node for node in nodes})
-        if reorder and self.nodes.zones is not zones:
+        old_table, old_zones, old_present = self.nodes, self.nodes.zones, self.present
+        self.nodes = old_table.patched({old_table.row_of[node.name]: node for node in nodes})
+        if reorder and self.nodes.zones is not old_zones:
             self.present = PresentNodes.from_mask(
-                present.mask, np.array(table.insertion_order), self.nodes.zones
+                old_present.mask, np.array(old_table.insertion_order), self.nodes.zones
             )
 
         def undo() -> None:
-            self.nodes, self.present = table, present
+            self.nodes, self.present = old_table, old_present
 
         self.journal.record(undo)
 
     def see_images(self, images: Mapping[str, ImageSpread]) -> None:
         """Override the images that nodes report, to reproduce stale entries in the scheduler's cache."""
-        table = self.nodes
-        if not images and table.images is table.reported_images:
+        old_table = self.nodes
+        if not images and old_table.images is old_table.reported_images:
             return
-        self.nodes = table.with_image_overrides(images)
+        self.nodes = old_table.with_image_overrides(images)
 
         def undo() -> None:
-            self.nodes = table
+            self.nodes = old_table
 
         self.journal.record(undo)
 
@@ -104,21 +106,21 @@ class NodeOperations:
             nodes: Admitted nodes in the order they were added.
             order: Node names in snapshot order, or None to derive the order from `nodes`.
         """
-        table, usage, old_start, present = self.nodes, self.usage, self.next_start, self.present
+        old_table, old_usage, old_start, old_present = self.nodes, self.usage, self.next_start, self.present
         old_pod_rows, old_positions = self.pods.node.copy(), self.pods.place.copy()
-        self.nodes = NodeTable(nodes, self._resources, table, order)
+        self.nodes = NodeTable(nodes, self._resources, old_table, order)
         self.changes = new_pod_move_log(self.nodes.count)
         self.present = PresentNodes.all_rows(self.nodes.count)
-        old_rows = np.fromiter((table.row_of.get(name, -1) for name in self.nodes.names), np.int64)
-        new_rows = np.fromiter((self.nodes.row_of.get(name, -1) for name in table.names), np.int64)
-        self.usage = usage.rearranged(old_rows)
+        old_rows = np.fromiter((old_table.row_of.get(name, -1) for name in self.nodes.names), np.int64)
+        new_rows = np.fromiter((self.nodes.row_of.get(name, -1) for name in old_table.names), np.int64)
+        self.usage = old_usage.rearranged(old_rows)
         self.pods.node[:] = np.append(new_rows, -1)[old_pod_rows]
         self.next_start = old_start % max(self.nodes.count, 1)
 
         def undo() -> None:
             # Start a new log so that caches built in the meantime are not mistaken for current.
-            self.nodes, self.changes, self.present = table, new_pod_move_log(table.count), present
-            self.usage, self.next_start = usage, old_start
+            self.nodes, self.changes, self.present = old_table, new_pod_move_log(old_table.count), old_present
+            self.usage, self.next_start = old_usage, old_start
             self.pods.node[: len(old_pod_rows)] = old_pod_rows
             self.pods.place[: len(old_positions)] = old_positions
 

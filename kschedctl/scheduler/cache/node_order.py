@@ -20,10 +20,10 @@ def zone_key(labels: Mapping[str, str]) -> ZoneKey:
     return (region, zone) if zone or region else None
 
 
-def _first_label_value(labels: Mapping[str, str], names: Sequence[str]) -> str:
-    for name in names:
-        if name in labels:
-            return labels[name]
+def _first_label_value(labels: Mapping[str, str], label_keys: Sequence[str]) -> str:
+    for label_key in label_keys:
+        if label_key in labels:
+            return labels[label_key]
     return ""
 
 
@@ -42,7 +42,12 @@ def snapshot_order(labels: Sequence[Mapping[str, str]]) -> list[int]:
 
 def _round_robin(zones: Collection[Sequence[T]]) -> list[T]:
     max_zone_size = max(map(len, zones), default=0)
-    return [nodes[turn] for turn in range(max_zone_size) for nodes in zones if turn < len(nodes)]
+    return [
+        nodes[position_in_zone]
+        for position_in_zone in range(max_zone_size)
+        for nodes in zones
+        if position_in_zone < len(nodes)
+    ]
 
 
 class NodeTree:
@@ -54,52 +59,52 @@ class NodeTree:
 
     def __init__(self, nodes: Iterable[tuple[str, Mapping[str, str]]] = ()) -> None:
         """Start with `(name, labels)` pairs in the order the nodes were added."""
-        self._zones: dict[ZoneKey, list[str]] = {}
+        self._nodes_by_zone: dict[ZoneKey, list[str]] = {}
         self._zone_by_node: dict[str, ZoneKey] = {}
-        self._order: list[str] = []
-        for name, labels in nodes:
-            self._add_to_zone(name, zone_key(labels))
+        self._node_order: list[str] = []
+        for node_name, labels in nodes:
+            self._add_to_zone(node_name, zone_key(labels))
         self._rebuild_order()
 
     @property
     def order(self) -> Sequence[str]:
         """Node names in the order of the scheduler's snapshot."""
-        return self._order
+        return self._node_order
 
-    def add(self, name: str, labels: Mapping[str, str]) -> None:
+    def add(self, node_name: str, labels: Mapping[str, str]) -> None:
         """Add a node and rebuild the order."""
-        self._add_to_zone(name, zone_key(labels))
+        self._add_to_zone(node_name, zone_key(labels))
         self._rebuild_order()
 
-    def update(self, name: str, labels: Mapping[str, str], *, rebuild_order: bool = False) -> bool:
+    def update(self, node_name: str, labels: Mapping[str, str], *, rebuild_order: bool = False) -> bool:
         """Update a node's zone from its labels, and return whether the order was rebuilt.
 
         Set `rebuild_order` if the scheduler has taken no snapshot since a node was last added or removed. The pending
         rebuild then picks up the zone change too.
         """
         zone = zone_key(labels)
-        if zone == self._zone_by_node[name]:
+        if zone == self._zone_by_node[node_name]:
             return False
-        self._remove_from_zone(name)
-        self._add_to_zone(name, zone)
+        self._remove_from_zone(node_name)
+        self._add_to_zone(node_name, zone)
         if rebuild_order:
             self._rebuild_order()
         return rebuild_order
 
-    def remove(self, name: str) -> None:
+    def remove(self, node_name: str) -> None:
         """Remove a node and rebuild the order."""
-        self._remove_from_zone(name)
+        self._remove_from_zone(node_name)
         self._rebuild_order()
 
-    def _add_to_zone(self, name: str, zone: ZoneKey) -> None:
-        self._zones.setdefault(zone, []).append(name)
-        self._zone_by_node[name] = zone
+    def _add_to_zone(self, node_name: str, zone: ZoneKey) -> None:
+        self._nodes_by_zone.setdefault(zone, []).append(node_name)
+        self._zone_by_node[node_name] = zone
 
-    def _remove_from_zone(self, name: str) -> None:
-        zone = self._zone_by_node.pop(name)
-        self._zones[zone].remove(name)
-        if not self._zones[zone]:
-            del self._zones[zone]
+    def _remove_from_zone(self, node_name: str) -> None:
+        zone = self._zone_by_node.pop(node_name)
+        self._nodes_by_zone[zone].remove(node_name)
+        if not self._nodes_by_zone[zone]:
+            del self._nodes_by_zone[zone]
 
     def _rebuild_order(self) -> None:
-        self._order = _round_robin(self._zones.values())
+        self._node_order = _round_robin(self._nodes_by_zone.values())

@@ -22,14 +22,14 @@ Column = TypeVar("Column", bound=npt.NDArray[np.generic])
 class _LazyColumn:
     """`functools.cached_property` without its lock, which in Python 3.11 costs more than selecting a column."""
 
-    def __init__(self, compute: Callable[[Rows], Ints]) -> None:
-        self._compute, self.__doc__ = compute, compute.__doc__
+    def __init__(self, compute_column: Callable[[Rows], Ints]) -> None:
+        self._compute_column, self.__doc__ = compute_column, compute_column.__doc__
 
     def __get__(self, rows: Rows | None, owner: type | None = None) -> Ints:
         if rows is None:
             return self  # type: ignore[return-value]
-        column = self._compute(rows)
-        setattr(rows, self._compute.__name__, column)
+        column = self._compute_column(rows)
+        setattr(rows, self._compute_column.__name__, column)
         return column
 
 
@@ -164,25 +164,25 @@ class HypotheticalRows(Rows):
         super().__init__(cluster, index)
         self.requested = cluster.usage.requested[index]
         self.pod_count = cluster.usage.pod_count[index]
-        self._ports: UsedPorts | None = None
+        self._used_ports: UsedPorts | None = None
         self._pod_changes: list[tuple[int, Ints]] = []
 
     def take(self, positions: Ints) -> HypotheticalRows:
         """Return an independent copy of the rows at positions `positions`, int64 (k,)."""
-        clone = HypotheticalRows.__new__(HypotheticalRows)
-        Rows.__init__(clone, self.cluster, self.index[positions])
-        clone.requested = self.requested[positions]
-        clone.pod_count = self.pod_count[positions]
-        clone._ports = self._ports and self._ports.take(positions)
-        clone._pod_changes = [(sign, pods[positions]) for sign, pods in self._pod_changes]
-        clone.row_states = {name: state.take(positions) for name, state in self.row_states.items()}
-        return clone
+        selected_rows = HypotheticalRows.__new__(HypotheticalRows)
+        Rows.__init__(selected_rows, self.cluster, self.index[positions])
+        selected_rows.requested = self.requested[positions]
+        selected_rows.pod_count = self.pod_count[positions]
+        selected_rows._used_ports = self._used_ports and self._used_ports.take(positions)
+        selected_rows._pod_changes = [(sign, pods[positions]) for sign, pods in self._pod_changes]
+        selected_rows.row_states = {name: state.take(positions) for name, state in self.row_states.items()}
+        return selected_rows
 
     def port_conflicts(self, port: HostPort) -> Mask:
         """Return the rows on which a host port is taken after the hypothetical changes, bool (R,)."""
-        if self._ports is None:
+        if self._used_ports is None:
             return super().port_conflicts(port)
-        return self._ports.conflicts(port)
+        return self._used_ports.conflicts(port)
 
     def change(self, pods: Ints, sign: int) -> None:
         """Add (+1) or remove (-1) one pod per row: ids int64 (R,), -1 where nothing changes.
@@ -190,19 +190,21 @@ class HypotheticalRows(Rows):
         A `sign` above 1 adds that many copies of the pod.
         """
         rows = np.flatnonzero(pods >= 0)
-        table = self.cluster.pods
-        pod_class = table.pod_class[pods[rows]]
-        self.requested[rows] += sign * table.classes.requests[pod_class]
+        pod_table = self.cluster.pods
+        pod_class = pod_table.pod_class[pods[rows]]
+        self.requested[rows] += sign * pod_table.classes.requests[pod_class]
         self.pod_count[rows] += sign
         self._pod_changes.append((sign, pods))
-        for row in rows.tolist() if table.classes.resources.may_saturate else ():
-            self.requested[row] = saturated_sum(table.classes.requests[table.pod_class[self.pods(row)]])
-        has_ports = table.classes.has_ports[pod_class]
+        for row in rows.tolist() if pod_table.classes.resources.may_saturate else ():
+            self.requested[row] = saturated_sum(
+                pod_table.classes.requests[pod_table.pod_class[self.pods(row)]]
+            )
+        has_ports = pod_table.classes.has_ports[pod_class]
         for class_index in set(pod_class[has_ports].tolist()):
-            for port in table.classes[class_index].ports:
-                if self._ports is None:
-                    self._ports = self.cluster.usage.ports.take(self.index)
-                self._ports.column(port)[rows[pod_class == class_index]] = sign > 0
+            for port in pod_table.classes[class_index].ports:
+                if self._used_ports is None:
+                    self._used_ports = self.cluster.usage.ports.take(self.index)
+                self._used_ports.column(port)[rows[pod_class == class_index]] = sign > 0
 
     def pods(self, row: int) -> list[int]:
         """Return the ids of a row's pods after the hypothetical changes, in list order."""
@@ -215,7 +217,7 @@ class HypotheticalRows(Rows):
                 pod_ids += [pod] * sign
             else:
                 position = pod_ids.index(pod)
-                last = pod_ids.pop()
+                last_pod_id = pod_ids.pop()
                 if position < len(pod_ids):
-                    pod_ids[position] = last
+                    pod_ids[position] = last_pod_id
         return pod_ids

@@ -56,16 +56,16 @@ class NodeTable:
             rows = snapshot_order([node.metadata.labels for node in nodes])
             self.objects: tuple[Node, ...] = tuple(nodes[i] for i in rows)
         else:
-            by_name = {node.name: node for node in nodes}
-            self.objects = tuple(by_name[name] for name in order)
+            node_by_name = {node.name: node for node in nodes}
+            self.objects = tuple(node_by_name[name] for name in order)
         self.names: list[str] = [node.name for node in self.objects]
         self.row_of: dict[str, int] = {name: row for row, name in enumerate(self.names)}
         self.insertion_order: list[int] = [self.row_of[node.name] for node in nodes]
-        self._resources = resources
-        count = len(self.objects)
-        self.unschedulable = np.fromiter((n.spec.unschedulable for n in self.objects), bool, count)
-        self.allowed_pods = np.zeros(count, np.int64)
-        self._allocatable = np.zeros((count, len(resources)), np.int64)
+        self._resource_index = resources
+        node_count = len(self.objects)
+        self.unschedulable = np.fromiter((n.spec.unschedulable for n in self.objects), bool, node_count)
+        self.allowed_pods = np.zeros(node_count, np.int64)
+        self._allocatable = np.zeros((node_count, len(resources)), np.int64)
         self._fill_allocatable(previous_table)
         self.label_columns = NodeLabels(self.names, [node.metadata.labels for node in self.objects])
         self.taints: tuple[Taint, ...] = tuple(dict.fromkeys(t for n in self.objects for t in n.spec.taints))
@@ -78,7 +78,7 @@ class NodeTable:
             if previous_table is None
             else previous_table._image_table or previous_table._previous_image_table
         )
-        self._patches: dict[int, Node] = {}
+        self._patched_nodes: dict[int, Node] = {}
         self._image_overrides: Mapping[str, ImageSpread] = {}
         self._image_sizes = {} if previous_table is None else previous_table._retained_image_sizes(self)
 
@@ -90,16 +90,16 @@ class NodeTable:
         keeps_images = np.fromiter(
             (_has_node_with_same_images(new_table, node) for node in self.objects), bool, self.count
         )
-        names = set(self._image_sizes)
+        image_names = set(self._image_sizes)
         for row in np.flatnonzero(~keeps_images).tolist():
-            names.update(name for image in self.objects[row].status.images for name in image.names)
-        if not names:
+            image_names.update(name for image in self.objects[row].status.images for name in image.names)
+        if not image_names:
             return {}
         images = self.images
         return {
-            name: spread.size
-            for name in sorted(names)
-            if (spread := images.get(name)) is not None and keeps_images[spread.rows].any()
+            name: image_spread.size
+            for name in sorted(image_names)
+            if (image_spread := images.get(name)) is not None and keeps_images[image_spread.rows].any()
         }
 
     def patched(self, nodes: Mapping[int, Node]) -> NodeTable:
@@ -109,51 +109,58 @@ class NodeTable:
         """
         old_nodes = {row: self.objects[row] for row in nodes}
 
-        def differs(get_field: Callable[[Node], object]) -> bool:
+        def field_differs(get_field: Callable[[Node], object]) -> bool:
             return any(get_field(node) != get_field(old_nodes[row]) for row, node in nodes.items())
 
-        clone = copy(self)
-        objects = list(self.objects)
+        patched_table = copy(self)
+        node_objects = list(self.objects)
         for row, node in nodes.items():
-            objects[row] = node
-        clone.objects = tuple(objects)
-        clone._patches = {**self._patches, **nodes}
-        if differs(lambda node: replace(node, spec=replace(node.spec, taints=(), unschedulable=False))):
-            clone.generation = object()
-        if differs(lambda node: node.spec.unschedulable):
-            clone.unschedulable = self.unschedulable.copy()
-            clone.unschedulable[list(nodes)] = [node.spec.unschedulable for node in nodes.values()]
-        if differs(lambda node: node.status.allocatable):
-            clone.allowed_pods, clone._allocatable = self.allowed_pods.copy(), self.allocatable.copy()
-            clone._read_allocatable(list(nodes))
-        if differs(lambda node: node.metadata.labels):
-            clone.label_columns = self.label_columns.patched(
+            node_objects[row] = node
+        patched_table.objects = tuple(node_objects)
+        patched_table._patched_nodes = {**self._patched_nodes, **nodes}
+        if field_differs(lambda node: replace(node, spec=replace(node.spec, taints=(), unschedulable=False))):
+            patched_table.generation = object()
+        if field_differs(lambda node: node.spec.unschedulable):
+            patched_table.unschedulable = self.unschedulable.copy()
+            patched_table.unschedulable[list(nodes)] = [node.spec.unschedulable for node in nodes.values()]
+        if field_differs(lambda node: node.status.allocatable):
+            patched_table.allowed_pods, patched_table._allocatable = (
+                self.allowed_pods.copy(),
+                self.allocatable.copy(),
+            )
+            patched_table._read_allocatable(list(nodes))
+        if field_differs(lambda node: node.metadata.labels):
+            patched_table.label_columns = self.label_columns.patched(
                 {row: node.metadata.labels for row, node in nodes.items()}
             )
-        if differs(lambda node: zone_key(node.metadata.labels)):
-            vars(clone).pop("zones", None)
-        if differs(lambda node: node.spec.taints):
+        if field_differs(lambda node: zone_key(node.metadata.labels)):
+            vars(patched_table).pop("zones", None)
+        if field_differs(lambda node: node.spec.taints):
             new_taints = (taint for node in nodes.values() for taint in node.spec.taints)
-            clone.taints = tuple(dict.fromkeys((*self.taints, *new_taints)))
-            clone.taint_counts = pad_columns(self.taint_counts, len(clone.taints)).copy()
-            clone.taint_counts[list(nodes)] = _taint_counts(list(nodes.values()), clone.taints)
-        if differs(lambda node: node.status.images):
-            clone._image_table = []
-            clone._image_sizes = self._retained_image_sizes(clone)
-        return clone
+            patched_table.taints = tuple(dict.fromkeys((*self.taints, *new_taints)))
+            patched_table.taint_counts = pad_columns(self.taint_counts, len(patched_table.taints)).copy()
+            patched_table.taint_counts[list(nodes)] = _taint_counts(
+                list(nodes.values()), patched_table.taints
+            )
+        if field_differs(lambda node: node.status.images):
+            patched_table._image_table = []
+            patched_table._image_sizes = self._retained_image_sizes(patched_table)
+        return patched_table
 
-    def rows_differing_from(self, other: NodeTable) -> npt.NDArray[np.int64]:
-        """Return the rows that differ from `other`, int64 (k,). Both must be patches of the same table."""
-        rows = sorted(self._patches.keys() | other._patches.keys())
-        return np.array([row for row in rows if self.objects[row] is not other.objects[row]], np.int64)
+    def rows_differing_from(self, other_table: NodeTable) -> npt.NDArray[np.int64]:
+        """Return the rows that differ from `other_table`, int64 (k,). Both must be patches of the same table."""
+        rows = sorted(self._patched_nodes.keys() | other_table._patched_nodes.keys())
+        return np.array([row for row in rows if self.objects[row] is not other_table.objects[row]], np.int64)
 
     def _fill_allocatable(self, previous_table: NodeTable | None) -> None:
-        rows = (
+        row_by_node_id = (
             {}
             if previous_table is None
             else {id(node): row for row, node in enumerate(previous_table.objects)}
         )
-        previous_rows = np.fromiter((rows.get(id(node), -1) for node in self.objects), np.int64, self.count)
+        previous_rows = np.fromiter(
+            (row_by_node_id.get(id(node), -1) for node in self.objects), np.int64, self.count
+        )
         if previous_table is not None:
             self._allocatable = np.pad(previous_table.allocatable, ((0, 1), (0, 0)))[previous_rows]
             self.allowed_pods = np.append(previous_table.allowed_pods, 0)[previous_rows]
@@ -161,11 +168,15 @@ class NodeTable:
 
     def _read_allocatable(self, rows: Sequence[int]) -> None:
         """Parse `status.allocatable` for these rows."""
-        amounts = [node_allocatable(self.objects[row], self._resources) for row in rows]
-        self.allowed_pods[rows] = [amount.pop("pods", 0) for amount in amounts]
-        vectors = [self._resources.vector(amount) for amount in amounts]
-        self._allocatable = pad_columns(self._allocatable, len(self._resources))
-        for row, vector in zip(rows, vectors, strict=True):
+        allocatable_by_node = [node_allocatable(self.objects[row], self._resource_index) for row in rows]
+        self.allowed_pods[rows] = [
+            allocatable_amounts.pop("pods", 0) for allocatable_amounts in allocatable_by_node
+        ]
+        allocatable_vectors = [
+            self._resource_index.vector(allocatable_amounts) for allocatable_amounts in allocatable_by_node
+        ]
+        self._allocatable = pad_columns(self._allocatable, len(self._resource_index))
+        for row, vector in zip(rows, allocatable_vectors, strict=True):
             self._allocatable[row, : len(vector)] = vector
 
     def __len__(self) -> int:
@@ -179,8 +190,8 @@ class NodeTable:
     @property
     def allocatable(self) -> npt.NDArray[np.int64]:
         """int64 (N, resources): millicores for cpu, whole units otherwise."""
-        if self._allocatable.shape[1] < len(self._resources.names):
-            self._allocatable = pad_columns(self._allocatable, len(self._resources))
+        if self._allocatable.shape[1] < len(self._resource_index.names):
+            self._allocatable = pad_columns(self._allocatable, len(self._resource_index))
         return self._allocatable
 
     @cached_property
@@ -193,9 +204,9 @@ class NodeTable:
     @cached_property
     def zones(self) -> npt.NDArray[np.int64]:
         """int64 (N,): each node's zone index, used to order nodes as the scheduler's snapshot does."""
-        keys = [zone_key(node.metadata.labels) for node in self.objects]
-        index_by_zone = {key: i for i, key in enumerate(dict.fromkeys(keys))}
-        return np.fromiter(map(index_by_zone.__getitem__, keys), np.int64, self.count)
+        zone_keys = [zone_key(node.metadata.labels) for node in self.objects]
+        index_by_zone = {key: i for i, key in enumerate(dict.fromkeys(zone_keys))}
+        return np.fromiter(map(index_by_zone.__getitem__, zone_keys), np.int64, self.count)
 
     @property
     def reported_images(self) -> Mapping[str, ImageSpread]:
@@ -217,9 +228,9 @@ class NodeTable:
 
     def with_image_overrides(self, images: Mapping[str, ImageSpread]) -> NodeTable:
         """Return a table in which `images` overrides what the nodes report."""
-        clone = copy(self)
-        clone._image_overrides, clone.generation = images, object()
-        return clone
+        patched_table = copy(self)
+        patched_table._image_overrides, patched_table.generation = images, object()
+        return patched_table
 
     def labels(self, row: int) -> Mapping[str, str]:
         """Return the labels of one node."""
@@ -244,8 +255,11 @@ class NodeTable:
 
 def node_allocatable(node: Node, resources: ResourceIndex | None = None) -> dict[str, int]:
     """Return a node's allocatable resources: millicores for cpu, whole units otherwise."""
-    units = to_resource_units if resources is None else resources.units
-    return {name: units(name, parse_quantity(raw)) for name, raw in node.status.allocatable.items()}
+    to_units = to_resource_units if resources is None else resources.units
+    return {
+        name: to_units(name, parse_quantity(raw_quantity))
+        for name, raw_quantity in node.status.allocatable.items()
+    }
 
 
 def _has_node_with_same_images(table: NodeTable, node: Node) -> bool:
@@ -258,9 +272,9 @@ def _has_node_with_same_images(table: NodeTable, node: Node) -> bool:
 
 
 def _taint_counts(nodes: Sequence[Node], taints: Sequence[Taint]) -> npt.NDArray[np.int64]:
-    index = {taint: i for i, taint in enumerate(taints)}
-    counts = np.zeros((len(nodes), len(taints)), np.int64)
+    column_by_taint = {taint: i for i, taint in enumerate(taints)}
+    taint_counts = np.zeros((len(nodes), len(taints)), np.int64)
     for row, node in enumerate(nodes):
         for taint in node.spec.taints:
-            counts[row, index[taint]] += 1
-    return counts
+            taint_counts[row, column_by_taint[taint]] += 1
+    return taint_counts

@@ -31,46 +31,51 @@ class NodeUsage:
 
     def __init__(self, node_count: int, pods: PodTable) -> None:
         """Compute usage from the pods that are currently assigned to nodes, in pod id order."""
-        self._table = pods
-        assigned = np.flatnonzero(pods.node >= 0)
-        row, pod_class = pods.node[assigned], pods.pod_class[assigned]
+        self._pod_table = pods
+        assigned_pod_ids = np.flatnonzero(pods.node >= 0)
+        row, pod_class = pods.node[assigned_pod_ids], pods.pod_class[assigned_pod_ids]
         self._requested = np.zeros((node_count, pods.classes.requests.shape[1]), np.int64)
         np.add.at(self._requested, row, pods.classes.requests[pod_class])
         self.non_zero = np.zeros((node_count, 2), np.int64)
         np.add.at(self.non_zero, row, pods.classes.non_zero[pod_class])
         self.pod_count = np.bincount(row, minlength=node_count).astype(np.int64)
-        by_node, ends = assigned[np.argsort(row, kind="stable")], np.cumsum(self.pod_count)
-        pods.place[by_node] = np.arange(len(by_node)) - np.repeat(ends - self.pod_count, self.pod_count)
+        pod_ids_by_node, end_offsets = (
+            assigned_pod_ids[np.argsort(row, kind="stable")],
+            np.cumsum(self.pod_count),
+        )
+        pods.place[pod_ids_by_node] = np.arange(len(pod_ids_by_node)) - np.repeat(
+            end_offsets - self.pod_count, self.pod_count
+        )
         self.pods: list[list[int]] = [
-            by_node[start:end].tolist() for start, end in pairwise([0, *ends.tolist()])
+            pod_ids_by_node[start:end].tolist() for start, end in pairwise([0, *end_offsets.tolist()])
         ]
         self._all_pod_ids: npt.NDArray[np.int64] | None = None
         for node in range(node_count) if pods.classes.resources.may_saturate else ():
-            self._recount(node)
+            self._recount_requests(node)
         self.ports = UsedPorts(node_count)
         has_ports = pods.classes.has_ports[pod_class]
-        for index, node in zip(pod_class[has_ports].tolist(), row[has_ports].tolist(), strict=True):
-            for port in pods.classes[index].ports:
+        for class_index, node in zip(pod_class[has_ports].tolist(), row[has_ports].tolist(), strict=True):
+            for port in pods.classes[class_index].ports:
                 self.ports.column(port)[node] = True
 
     def rearranged(self, rows: npt.NDArray[np.int64]) -> NodeUsage:
         """Return a copy reindexed by `rows`, int64 (M,). An index of -1 gives an empty node."""
-        clone = NodeUsage.__new__(NodeUsage)
-        clone._table = self._table
-        clone._all_pod_ids = None
-        clone._requested = np.pad(self._requested, ((0, 1), (0, 0)))[rows]
-        clone.non_zero = np.pad(self.non_zero, ((0, 1), (0, 0)))[rows]
-        clone.pod_count = np.append(self.pod_count, 0)[rows]
-        clone.pods = [list(self.pods[row]) if row >= 0 else [] for row in rows.tolist()]
-        clone.ports = self.ports.rearranged(rows)
-        return clone
+        rearranged_usage = NodeUsage.__new__(NodeUsage)
+        rearranged_usage._pod_table = self._pod_table
+        rearranged_usage._all_pod_ids = None
+        rearranged_usage._requested = np.pad(self._requested, ((0, 1), (0, 0)))[rows]
+        rearranged_usage.non_zero = np.pad(self.non_zero, ((0, 1), (0, 0)))[rows]
+        rearranged_usage.pod_count = np.append(self.pod_count, 0)[rows]
+        rearranged_usage.pods = [list(self.pods[row]) if row >= 0 else [] for row in rows.tolist()]
+        rearranged_usage.ports = self.ports.rearranged(rows)
+        return rearranged_usage
 
     @property
     def requested(self) -> npt.NDArray[np.int64]:
         """int64 (N, resources): sums of the pods' requests."""
-        columns = self._table.classes.resource_count
-        if self._requested.shape[1] < columns:
-            self._requested = pad_columns(self._requested, columns)
+        resource_count = self._pod_table.classes.resource_count
+        if self._requested.shape[1] < resource_count:
+            self._requested = pad_columns(self._requested, resource_count)
         return self._requested
 
     def pod_ids_on(self, rows: npt.NDArray[np.int64]) -> tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]:
@@ -78,24 +83,24 @@ class NodeUsage:
 
         The list for all rows is cached until a pod is added or removed, to speed up repeated large queries.
         """
-        counts = self.pod_count[rows]
+        pod_counts = self.pod_count[rows]
         if self._all_pod_ids is None and len(rows) * _DIRECT_READ_DIVISOR < len(self.pods):
             pods = chain.from_iterable([self.pods[row] for row in rows.tolist()])
-            return np.fromiter(pods, np.int64, int(counts.sum())), counts
+            return np.fromiter(pods, np.int64, int(pod_counts.sum())), pod_counts
         if self._all_pod_ids is None:
             self._all_pod_ids = np.fromiter(
                 chain.from_iterable(self.pods), np.int64, int(self.pod_count.sum())
             )
-        starts = (np.cumsum(self.pod_count) - self.pod_count)[rows]
-        offsets = np.arange(counts.sum()) - np.repeat(np.cumsum(counts) - counts, counts)
-        return self._all_pod_ids[np.repeat(starts, counts) + offsets], counts
+        start_offsets = (np.cumsum(self.pod_count) - self.pod_count)[rows]
+        offsets = np.arange(pod_counts.sum()) - np.repeat(np.cumsum(pod_counts) - pod_counts, pod_counts)
+        return self._all_pod_ids[np.repeat(start_offsets, pod_counts) + offsets], pod_counts
 
     def add(self, pod: int, row: int) -> None:
         """Append a pod to a node's pod list."""
-        self._table.place[pod] = len(self.pods[row])
+        self._pod_table.place[pod] = len(self.pods[row])
         self.pods[row].append(pod)
         self._update_totals(pod, row, 1)
-        for port in self._table.records[pod].pod_class.demand.ports:
+        for port in self._pod_table.records[pod].pod_class.demand.ports:
             self.ports.column(port)[row] = True
 
     def add_copies(self, pods: Sequence[int], copies_per_pod: int, row: int, first_id: int) -> None:
@@ -107,9 +112,11 @@ class NodeUsage:
             row: The node.
             first_id: The id of the first copy. The others follow consecutively.
         """
-        node_pods, count = self.pods[row], copies_per_pod * len(pods)
-        self._table.place[first_id : first_id + count] = np.arange(len(node_pods), len(node_pods) + count)
-        node_pods.extend(range(first_id, first_id + count))
+        node_pods, copy_count = self.pods[row], copies_per_pod * len(pods)
+        self._pod_table.place[first_id : first_id + copy_count] = np.arange(
+            len(node_pods), len(node_pods) + copy_count
+        )
+        node_pods.extend(range(first_id, first_id + copy_count))
         for pod in pods:
             self._update_totals(pod, row, copies_per_pod)
 
@@ -122,23 +129,23 @@ class NodeUsage:
     def remove(self, pod: int, row: int) -> int:
         """Remove a pod, move the node's last pod into its slot, and return that slot."""
         node_pods = self.pods[row]
-        position = int(self._table.place[pod])
+        position = int(self._pod_table.place[pod])
         # Upstream's NodeInfo removes a pod the same way, and the resulting order can break ties.
-        last = node_pods.pop()
+        last_pod_id = node_pods.pop()
         if position < len(node_pods):
-            node_pods[position] = last
-            self._table.place[last] = position
+            node_pods[position] = last_pod_id
+            self._pod_table.place[last_pod_id] = position
         self._update_totals(pod, row, -1)
-        for port in self._table.records[pod].pod_class.demand.ports:
+        for port in self._pod_table.records[pod].pod_class.demand.ports:
             self.ports.column(port)[row] = False
         return position
 
     def undo_remove(self, pod: int, row: int, position: int) -> None:
         """Undo `remove`."""
         node_pods = self.pods[row]
-        self._table.place[pod] = position
+        self._pod_table.place[pod] = position
         if position < len(node_pods):
-            self._table.place[node_pods[position]] = len(node_pods)
+            self._pod_table.place[node_pods[position]] = len(node_pods)
             node_pods.append(node_pods[position])
             node_pods[position] = pod
         else:
@@ -153,23 +160,23 @@ class NodeUsage:
     def _update_totals(self, pod: int, row: int, multiplier: int) -> None:
         """Update a node's totals after its pod list has changed."""
         self._all_pod_ids = None
-        pod_class, classes = self._table.records[pod].pod_class.index, self._table.classes
-        amounts, non_zero_amounts = classes.request_vectors(pod_class)
-        if len(amounts) > self._requested.shape[1]:
-            self._requested = pad_columns(self._requested, len(amounts))
+        pod_class, classes = self._pod_table.records[pod].pod_class.index, self._pod_table.classes
+        request_amounts, non_zero_amounts = classes.request_vectors(pod_class)
+        if len(request_amounts) > self._requested.shape[1]:
+            self._requested = pad_columns(self._requested, len(request_amounts))
         requested, non_zero = self._requested[row], self.non_zero[row]  # views, updated in place
         if multiplier == -1:
-            requested -= amounts
+            requested -= request_amounts
             non_zero -= non_zero_amounts
         else:
-            requested += amounts if multiplier == 1 else multiplier * amounts
+            requested += request_amounts if multiplier == 1 else multiplier * request_amounts
             non_zero += non_zero_amounts if multiplier == 1 else multiplier * non_zero_amounts
         self.pod_count[row] = len(self.pods[row])
         if classes.resources.may_saturate:
-            self._recount(row)
+            self._recount_requests(row)
 
-    def _recount(self, row: int) -> None:
+    def _recount_requests(self, row: int) -> None:
         """Sum a node's pods again, because subtracting from a saturated total gives a wrong result."""
-        classes, class_indexes = self._table.classes, self._table.pod_class[self.pods[row]]
+        classes, class_indexes = self._pod_table.classes, self._pod_table.pod_class[self.pods[row]]
         self.requested[row] = saturated_sum(classes.requests[class_indexes])
         self.non_zero[row] = saturated_sum(classes.non_zero[class_indexes])

@@ -31,10 +31,10 @@ class Nominations(Mapping[str, list[int]]):
         self._node_by_pod: dict[int, str] = {}
         self._nodes_by_uid: dict[str, list[str]] = {}
         """Nominated nodes by pod UID. There is only one, unless the pod was added again as a new record."""
-        self._cleared: set[int] = set()
+        self._cleared_pod_ids: set[int] = set()
         self._row_of: Mapping[str, int] | None = None
-        """The row mapping that `_by_row` was built for, or None if it must be rebuilt."""
-        self._by_row: tuple[Ints, Ints] = np.zeros(0, np.int64), np.zeros(0, np.int64)
+        """The row mapping that `_rows_and_pod_ids` was built for, or None if it must be rebuilt."""
+        self._rows_and_pod_ids: tuple[Ints, Ints] = np.zeros(0, np.int64), np.zeros(0, np.int64)
 
     def __getitem__(self, node: str) -> list[int]:
         return self._pods_by_node[node]
@@ -55,7 +55,7 @@ class Nominations(Mapping[str, list[int]]):
 
     def was_cleared(self, pod: int) -> bool:
         """Return whether the pod's nomination was cleared, regardless of its `status.nominatedNodeName`."""
-        return pod in self._cleared
+        return pod in self._cleared_pod_ids
 
     def by_row(self, nodes: NodeTable) -> tuple[Ints, Ints]:
         """Return all nominations as parallel arrays of node rows (ascending) and pod ids, int64 (K,).
@@ -68,15 +68,18 @@ class Nominations(Mapping[str, list[int]]):
                 (row_of[node], pods) for node, pods in self._pods_by_node.items() if node in row_of
             )
             rows = np.array([row for row, pods in pods_by_row for _ in pods], np.int64)
-            self._by_row = rows, np.array([pod for _, pods in pods_by_row for pod in pods], np.int64)
-        return self._by_row
+            self._rows_and_pod_ids = (
+                rows,
+                np.array([pod for _, pods in pods_by_row for pod in pods], np.int64),
+            )
+        return self._rows_and_pod_ids
 
     def add_nominated_pod(self, pod: PodRecord, node: str) -> None:
         """Append a pod to a node's nominations."""
-        self._insert(pod, node, len(self._pods_by_node.get(node, ())))
+        self._insert_nomination(pod, node, len(self._pods_by_node.get(node, ())))
 
         def undo() -> None:
-            self._remove(pod, node)
+            self._remove_nomination(pod, node)
 
         self._journal.record(undo)
 
@@ -85,22 +88,22 @@ class Nominations(Mapping[str, list[int]]):
         node = self.nominated_node(pod.id)
         if not node:
             return
-        position = self._remove(pod, node)
-        self._cleared.add(pod.id)
+        position = self._remove_nomination(pod, node)
+        self._cleared_pod_ids.add(pod.id)
 
         def undo() -> None:
-            self._insert(pod, node, position)
-            self._cleared.discard(pod.id)
+            self._insert_nomination(pod, node, position)
+            self._cleared_pod_ids.discard(pod.id)
 
         self._journal.record(undo)
 
-    def _insert(self, pod: PodRecord, node: str, position: int) -> None:
+    def _insert_nomination(self, pod: PodRecord, node: str, position: int) -> None:
         self._pods_by_node.setdefault(node, []).insert(position, pod.id)
         self._node_by_pod[pod.id] = node
         self._nodes_by_uid.setdefault(pod.pod.uid, []).append(node)
         self._record_change(node)
 
-    def _remove(self, pod: PodRecord, node: str) -> int:
+    def _remove_nomination(self, pod: PodRecord, node: str) -> int:
         """Remove a pod from a node's list and return its former index."""
         node_pods, uid_nodes = self._pods_by_node[node], self._nodes_by_uid[pod.pod.uid]
         position = node_pods.index(pod.id)

@@ -39,7 +39,7 @@ class NewObjectAdmitter:
 
     def __init__(self, cluster: ClusterState, loaded: ObjectStore) -> None:
         self._cluster, self.loaded = cluster, loaded
-        self._usage: dict[str, ObjectUsage] = {}
+        self._usage_by_namespace: dict[str, ObjectUsage] = {}
 
     def admit(
         self, pod: AdmittedPod, quotas: Sequence[ResourceQuota], context: AdmissionContext
@@ -48,23 +48,23 @@ class NewObjectAdmitter:
         limit_ranges = context.limit_ranges.get(pod.namespace, ())
         if not (quotas or limit_ranges):
             return None
-        usage = self._usage_in(pod.namespace)
+        object_usage = self._usage_in(pod.namespace)
         new_objects = {
-            id(obj): obj
-            for obj in self._required_objects(pod)
-            if obj and usage.get(type(obj), obj.name) is None
+            id(api_object): api_object
+            for api_object in self._required_objects(pod)
+            if api_object and object_usage.get(type(api_object), api_object.name) is None
         }
-        for obj, limit_range in product(new_objects.values(), limit_ranges):
-            if isinstance(obj, PersistentVolumeClaim) and (
-                problem := pvc_limit_range_problem(obj, [limit_range])
+        for api_object, limit_range in product(new_objects.values(), limit_ranges):
+            if isinstance(api_object, PersistentVolumeClaim) and (
+                limit_problem := pvc_limit_range_problem(api_object, [limit_range])
             ):
-                text = f"a PVC that a LimitRange rejects ({problem})"
-                return ObjectRejection(text, by_quota=False, name=limit_range.name)
+                rejection_text = f"a PVC that a LimitRange rejects ({limit_problem})"
+                return ObjectRejection(rejection_text, by_quota=False, name=limit_range.name)
         for quota in quotas if new_objects else ():
-            if exceeded := usage.exceeded_quota_message([quota], list(new_objects.values())):
-                return ObjectRejection(exceeded, by_quota=True, name=quota.name)
-        for obj in new_objects.values():
-            self._record_usage(usage, type(obj), obj.name, obj)
+            if quota_message := object_usage.exceeded_quota_message([quota], list(new_objects.values())):
+                return ObjectRejection(quota_message, by_quota=True, name=quota.name)
+        for api_object in new_objects.values():
+            self._record_usage(object_usage, type(api_object), api_object.name, api_object)
         return None
 
     def release(self, pod: Pod) -> None:
@@ -76,32 +76,41 @@ class NewObjectAdmitter:
                 )
 
     def _record_usage(
-        self, usage: ObjectUsage, kind: type[TopLevel], name: str, obj: TopLevel | None
+        self, object_usage: ObjectUsage, kind: type[TopLevel], name: str, api_object: TopLevel | None
     ) -> None:
         self._cluster.journal.record(
-            partial(usage.put, kind, name, usage.get(kind, name)), visible_to_plugins=False
+            partial(object_usage.put, kind, name, object_usage.get(kind, name)), visible_to_plugins=False
         )
-        usage.put(kind, name, obj)
+        object_usage.put(kind, name, api_object)
 
     def _required_objects(self, pod: AdmittedPod) -> Iterator[TopLevel | None]:
-        find, owner = self._cluster.objects.find, pod.metadata.controller
-        replica_set = find(ReplicaSet, owner.name, pod.namespace) if owner else None
-        if replica_set and (parent := replica_set.metadata.controller) and parent.kind == "Deployment":
+        find_object, owner = self._cluster.objects.find, pod.metadata.controller
+        replica_set = find_object(ReplicaSet, owner.name, pod.namespace) if owner else None
+        if (
+            replica_set
+            and (replica_set_owner := replica_set.metadata.controller)
+            and replica_set_owner.kind == "Deployment"
+        ):
             yield replica_set
         for volume in pod.spec.volumes:
             if volume.persistent_volume_claim is not None:
-                yield find(PersistentVolumeClaim, volume.persistent_volume_claim.claim_name, pod.namespace)
+                yield find_object(
+                    PersistentVolumeClaim, volume.persistent_volume_claim.claim_name, pod.namespace
+                )
             elif volume.ephemeral is not None:
-                yield find(PersistentVolumeClaim, f"{pod.name}-{volume.name}", pod.namespace)
+                yield find_object(PersistentVolumeClaim, f"{pod.name}-{volume.name}", pod.namespace)
 
     def _usage_in(self, namespace: str) -> ObjectUsage:
-        if namespace not in self._usage:
-            self._usage[namespace] = ObjectUsage(self._by_namespace.get(namespace, ()))
-        return self._usage[namespace]
+        if namespace not in self._usage_by_namespace:
+            self._usage_by_namespace[namespace] = ObjectUsage(self._objects_by_namespace.get(namespace, ()))
+        return self._usage_by_namespace[namespace]
 
     @cached_property
-    def _by_namespace(self) -> dict[str, list[TopLevel]]:
-        objects: dict[str, list[TopLevel]] = {}
-        for obj in (*self.loaded.all(PersistentVolumeClaim).values(), *self.loaded.all(ReplicaSet).values()):
-            objects.setdefault(obj.namespace, []).append(obj)
-        return objects
+    def _objects_by_namespace(self) -> dict[str, list[TopLevel]]:
+        objects_by_namespace: dict[str, list[TopLevel]] = {}
+        for api_object in (
+            *self.loaded.all(PersistentVolumeClaim).values(),
+            *self.loaded.all(ReplicaSet).values(),
+        ):
+            objects_by_namespace.setdefault(api_object.namespace, []).append(api_object)
+        return objects_by_namespace

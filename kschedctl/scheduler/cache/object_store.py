@@ -17,38 +17,42 @@ class ObjectStore:
     """All objects other than nodes and pods, indexed by type and name."""
 
     def __init__(self, objects: Iterable[TopLevel] = ()) -> None:
-        self._by_type: dict[type[TopLevel], dict[tuple[str, str], TopLevel]] = {}
-        for item in objects:
-            self._by_type.setdefault(type(item), {})[object_key(item)] = item
+        self._objects_by_type: dict[type[TopLevel], dict[tuple[str, str], TopLevel]] = {}
+        for api_object in objects:
+            self._objects_by_type.setdefault(type(api_object), {})[object_key(api_object)] = api_object
 
     def __iter__(self) -> Iterator[TopLevel]:
         """Yield all objects, by kind in input order."""
-        return chain.from_iterable(items.values() for items in self._by_type.values())
+        return chain.from_iterable(
+            objects_by_key.values() for objects_by_key in self._objects_by_type.values()
+        )
 
-    def with_object(self, item: TopLevel) -> ObjectStore:
-        """Return a copy with `item` added or replaced."""
-        return self.updated([item], [])
+    def with_object(self, api_object: TopLevel) -> ObjectStore:
+        """Return a copy with `api_object` added or replaced."""
+        return self.updated([api_object], [])
 
-    def without(self, item: TopLevel) -> ObjectStore:
-        """Return a copy without `item`."""
-        return self.updated([], [item])
+    def without(self, api_object: TopLevel) -> ObjectStore:
+        """Return a copy without `api_object`."""
+        return self.updated([], [api_object])
 
     def updated(self, upserted: Sequence[TopLevel], deleted: Sequence[TopLevel]) -> ObjectStore:
         """Return a copy with some objects added or replaced, and others deleted."""
-        store, kinds = ObjectStore(), dict.fromkeys(map(type, (*upserted, *deleted)))
-        store._by_type = self._by_type | {kind: dict(self._by_type.get(kind, {})) for kind in kinds}
-        for item in upserted:
-            store._by_type[type(item)][object_key(item)] = item
-        for item in deleted:
-            store._by_type[type(item)].pop(object_key(item), None)
-        return store
+        updated_store, changed_kinds = ObjectStore(), dict.fromkeys(map(type, (*upserted, *deleted)))
+        updated_store._objects_by_type = self._objects_by_type | {
+            kind: dict(self._objects_by_type.get(kind, {})) for kind in changed_kinds
+        }
+        for api_object in upserted:
+            updated_store._objects_by_type[type(api_object)][object_key(api_object)] = api_object
+        for api_object in deleted:
+            updated_store._objects_by_type[type(api_object)].pop(object_key(api_object), None)
+        return updated_store
 
     def all(self, kind: type[T]) -> Mapping[tuple[str, str], T]:
         """Return objects by `(namespace, name)`, in input order. The namespace is empty if cluster-scoped."""
-        by_key: dict[tuple[str, str], T] = self._by_type.get(kind, {})  # type: ignore[assignment]
-        return MappingProxyType(by_key)
+        objects_by_key: dict[tuple[str, str], T] = self._objects_by_type.get(kind, {})  # type: ignore[assignment]
+        return MappingProxyType(objects_by_key)
 
     def find(self, kind: type[T], name: str, namespace: str = "") -> T | None:
         """Return one object, or None."""
-        stored = self._by_type.get(kind)
-        return None if stored is None else stored.get((namespace, name))  # type: ignore[return-value]
+        objects_by_key = self._objects_by_type.get(kind)
+        return None if objects_by_key is None else objects_by_key.get((namespace, name))  # type: ignore[return-value]

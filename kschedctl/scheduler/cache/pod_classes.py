@@ -39,8 +39,8 @@ class _SpecIdentity:
     def __hash__(self) -> int:
         return id(self.spec)
 
-    def __eq__(self, other: object) -> bool:
-        return isinstance(other, _SpecIdentity) and self.spec is other.spec
+    def __eq__(self, other_pod: object) -> bool:
+        return isinstance(other_pod, _SpecIdentity) and self.spec is other_pod.spec
 
 
 class PodClasses:
@@ -58,10 +58,10 @@ class PodClasses:
         """Start empty. Pass `resize_rules=None` if the InPlacePodVerticalScaling feature gate is disabled."""
         self.resources = ResourceIndex(saturates=resize_rules is not None and resize_rules.saturates)
         self.groups = LabelGroups()
-        self._demands = DemandCache(resize_rules)
+        self._demand_cache = DemandCache(resize_rules)
         self._classes: list[PodClass] = []
-        self._templates: dict[object, int] = {}
-        self._by_key: dict[object, PodClass] = {}
+        self._template_ids: dict[object, int] = {}
+        self._class_by_key: dict[object, PodClass] = {}
         self._last_lookup: tuple[AdmittedPod, PodClass] | None = None
         self._first_class_by_demand: dict[PodDemand, int] = {}
         self._group_by_labels: dict[object, int] = {}
@@ -74,7 +74,7 @@ class PodClasses:
         self._min_priority = INT64_MAX
         self._filled_rows = 0
         """The number of classes in the columns, which have spare rows."""
-        self._by_label: dict[str, tuple[int, dict[str | None, list[int]]]] = {}
+        self._classes_by_label: dict[str, tuple[int, dict[str | None, list[int]]]] = {}
         """By label key: the number of indexed classes, and their indexes by value."""
         self._with_affinity: list[PodClass] = []
         self._templates_with_affinity: set[int] = set()
@@ -82,12 +82,12 @@ class PodClasses:
     def __len__(self) -> int:
         return len(self._classes)
 
-    def __getitem__(self, index: int) -> PodClass:
-        return self._classes[index]
+    def __getitem__(self, class_index: int) -> PodClass:
+        return self._classes[class_index]
 
-    def since(self, index: int) -> list[PodClass]:
-        """Return the classes from `index` on, for callers that extend a per-class cache."""
-        return self._classes[index:]
+    def since(self, class_index: int) -> list[PodClass]:
+        """Return the classes from `class_index` on, for callers that extend a per-class cache."""
+        return self._classes[class_index:]
 
     def classify(self, pod: AdmittedPod) -> PodClass:
         """Return the pod's class, creating it if needed."""
@@ -97,7 +97,7 @@ class PodClasses:
         template_key = (pod.namespace, _SpecIdentity(pod.spec), pod.metadata.controller, _status_key(pod))
         self._last_lookup = (
             pod,
-            self._get_or_create(self._templates.setdefault(template_key, len(self._templates)), pod),
+            self._get_or_create(self._template_ids.setdefault(template_key, len(self._template_ids)), pod),
         )
         return self._last_lookup[1]
 
@@ -107,17 +107,17 @@ class PodClasses:
 
     def _get_or_create(self, template: int, pod: AdmittedPod, base_class: PodClass | None = None) -> PodClass:
         labels = tuple(sorted(pod.labels.items()))
-        key = (template, labels)
-        pod_class = self._by_key.get(key)
+        class_key = (template, labels)
+        pod_class = self._class_by_key.get(class_key)
         if pod_class is None:
             group = self._group_by_labels.setdefault((pod.namespace, labels), len(self.groups))
             if group == len(self.groups):
                 self.groups.add(pod.namespace, pod.labels)
-            demand = self._demands.for_pod(pod) if base_class is None else base_class.demand
+            demand = self._demand_cache.for_pod(pod) if base_class is None else base_class.demand
             pod_class = PodClass(len(self._classes), template, group, pod, demand)
             if base_class is not None:
                 vars(pod_class)["terms"] = base_class.terms
-            self._by_key[key] = pod_class
+            self._class_by_key[class_key] = pod_class
             self._classes.append(pod_class)
             self._min_priority = min(self._min_priority, pod.priority)
         return pod_class
@@ -182,75 +182,89 @@ class PodClasses:
         """Return whether any class has a lower priority."""
         return self._min_priority < priority
 
-    def request_vectors(self, index: int) -> tuple[Ints, Ints]:
+    def request_vectors(self, class_index: int) -> tuple[Ints, Ints]:
         """Return one class's rows of `requests` and `non_zero`."""
-        if index >= self._filled_rows or self._requests.shape[1] < len(self.resources.names):
-            return self.requests[index], self.non_zero[index]
-        return self._requests[index], self._non_zero[index]
+        if class_index >= self._filled_rows or self._requests.shape[1] < len(self.resources.names):
+            return self.requests[class_index], self.non_zero[class_index]
+        return self._requests[class_index], self._non_zero[class_index]
 
     def matching(self, groups: Mask) -> Mask:
         """Return the classes whose group is in a mask bool (G,): bool (C,)."""
         return groups[self.group]
 
-    def matching_indexes(self, selector: Selector, namespaces: Container[str], start: int = 0) -> list[int]:
-        """Return the indexes, from `start` on, of the classes that a selector matches in some namespaces."""
-        candidates: range | list[int] = range(start, len(self._classes))
+    def matching_indexes(
+        self, selector: Selector, namespaces: Container[str], first_class: int = 0
+    ) -> list[int]:
+        """Return the indexes, from `first_class` on, of the classes that a selector matches in some namespaces."""
+        candidate_classes: range | list[int] = range(first_class, len(self._classes))
         for requirement in selector.requirements:
-            if requirement.operator == "In" and len(requirement.values) == 1 and len(candidates) > 1:
-                labeled = self._indexes_with_label(requirement.key, requirement.values[0])
-                if len(labeled) - (first := bisect_left(labeled, start)) < len(candidates):
-                    candidates = labeled[first:]
-        if len(candidates) > _MAX_LOOP:
+            if requirement.operator == "In" and len(requirement.values) == 1 and len(candidate_classes) > 1:
+                labeled_classes = self._indexes_with_label(requirement.key, requirement.values[0])
+                if len(labeled_classes) - (first_position := bisect_left(labeled_classes, first_class)) < len(
+                    candidate_classes
+                ):
+                    candidate_classes = labeled_classes[first_position:]
+        if len(candidate_classes) > _MAX_LOOP:
             groups = self.groups.matching(selector) & self.groups.in_namespaces(namespaces.__contains__)
-            return list((np.flatnonzero(groups[self.group[start:]]) + start).tolist())
+            return list((np.flatnonzero(groups[self.group[first_class:]]) + first_class).tolist())
         return [
-            index
-            for index in candidates
-            if (pod := self._classes[index].pod).namespace in namespaces and selector.matches(pod.labels)
+            class_index
+            for class_index in candidate_classes
+            if (pod := self._classes[class_index].pod).namespace in namespaces
+            and selector.matches(pod.labels)
         ]
 
-    def _indexes_with_label(self, key: str, value: str) -> list[int]:
-        indexed, by_value = self._by_label.get(key) or (0, {})
-        if indexed < len(self._classes):
-            for pod_class in self._classes[indexed:]:
-                by_value.setdefault(pod_class.pod.labels.get(key), []).append(pod_class.index)
-            self._by_label[key] = len(self._classes), by_value
-        return by_value.get(value) or []
+    def _indexes_with_label(self, label_key: str, label_value: str) -> list[int]:
+        indexed_count, classes_by_value = self._classes_by_label.get(label_key) or (0, {})
+        if indexed_count < len(self._classes):
+            for pod_class in self._classes[indexed_count:]:
+                classes_by_value.setdefault(pod_class.pod.labels.get(label_key), []).append(pod_class.index)
+            self._classes_by_label[label_key] = len(self._classes), classes_by_value
+        return classes_by_value.get(label_value) or []
 
     def _update_columns(self) -> None:
         """Bring the columns up to date."""
-        if self._filled_rows == (count := len(self._classes)):
+        if self._filled_rows == (class_count := len(self._classes)):
             return
-        if count > len(self._group):
+        if class_count > len(self._group):
             for name in ("_requests", "_non_zero", "_group", "_template", "_priority", "_has_ports"):
                 column = getattr(self, name)
                 setattr(
-                    self, name, np.concatenate([column, np.zeros((count, *column.shape[1:]), column.dtype)])
+                    self,
+                    name,
+                    np.concatenate([column, np.zeros((class_count, *column.shape[1:]), column.dtype)]),
                 )
         for pod_class in self.since(self._filled_rows):
-            index, demand = pod_class.index, pod_class.demand
+            class_index, demand = pod_class.index, pod_class.demand
             if pod_class.terms.has_affinity:
                 self._with_affinity.append(pod_class)
                 self._templates_with_affinity.add(pod_class.template)
-            if (first := self._first_class_by_demand.setdefault(demand, index)) < index:
-                self._requests[index], self._non_zero[index] = self._requests[first], self._non_zero[first]
+            if (
+                first_with_demand := self._first_class_by_demand.setdefault(demand, class_index)
+            ) < class_index:
+                self._requests[class_index], self._non_zero[class_index] = (
+                    self._requests[first_with_demand],
+                    self._non_zero[first_with_demand],
+                )
             else:
                 for name, amount in demand.requests.items():
-                    if (resource := self.resources.column(name)) is not None:
-                        self._requests = pad_columns(self._requests, resource + 1)
-                        self._requests[index, resource] = self.resources.to_stored_amount(amount)
-                self._non_zero[index, 0], self._non_zero[index, 1] = map(wrap_int64, demand.non_zero_requests)
-            self._group[index], self._template[index] = pod_class.group, pod_class.template
-            self._priority[index], self._has_ports[index] = pod_class.priority, bool(demand.ports)
-        self._filled_rows = count
+                    if (resource_column := self.resources.column(name)) is not None:
+                        self._requests = pad_columns(self._requests, resource_column + 1)
+                        self._requests[class_index, resource_column] = self.resources.to_stored_amount(amount)
+                self._non_zero[class_index, 0], self._non_zero[class_index, 1] = map(
+                    wrap_int64, demand.non_zero_requests
+                )
+            self._group[class_index], self._template[class_index] = pod_class.group, pod_class.template
+            self._priority[class_index], self._has_ports[class_index] = pod_class.priority, bool(demand.ports)
+        self._filled_rows = class_count
 
 
-def is_equivalent(pod: AdmittedPod, other: AdmittedPod) -> bool:
+def is_equivalent(pod: AdmittedPod, other_pod: AdmittedPod) -> bool:
     """Return whether two pods are certain to have the same class."""
     return (
-        pod.spec is other.spec
-        and _class_metadata(pod.metadata) == _class_metadata(other.metadata)
-        and _class_status(pod.status) == _class_status(other.status)
+        pod.spec is other_pod.spec
+        and _class_metadata(pod.metadata) == _class_metadata(other_pod.metadata)
+        and _class_status(pod.status) == _class_status(other_pod.status)
     )
 
 
@@ -261,9 +275,9 @@ def saturated_sum(amounts: Ints) -> list[int]:
 
 def _status_key(pod: AdmittedPod) -> bytes:
     """Encode the resize and ResourceClaim status fields that affect scheduling. Empty for most pods."""
-    status, resize = pod.status, resize_key(pod)
+    status, resize_status_key = pod.status, resize_key(pod)
     has_claims = bool(pod.spec.resource_claims) or status.extended_resource_claim_status is not None
-    if not (resize or has_claims):
+    if not (resize_status_key or has_claims):
         return b""
     claim_statuses = (status.resource_claim_statuses, status.extended_resource_claim_status)
-    return msgspec.msgpack.encode((resize, claim_statuses if has_claims else None))
+    return msgspec.msgpack.encode((resize_status_key, claim_statuses if has_claims else None))

@@ -36,12 +36,12 @@ class _DomainSum(Struct, eq=False):
     in_nonempty_domain: Mask | None = None
     """Bool (N,): nodes whose domain has a positive sum. Computed on first use."""
 
-    def add(self, row: int, amount: int) -> None:
+    def add(self, row: int, count_delta: int) -> None:
         domain = self.column.codes.item(row)
         if domain < 0 or not (self.node_mask is None or self.node_mask[row]):
             return
         old_total = self.total.item(domain)
-        self.total[domain] = new_total = old_total + amount
+        self.total[domain] = new_total = old_total + count_delta
         if self.in_nonempty_domain is not None and (new_total > 0) != (old_total > 0):
             self.in_nonempty_domain[self.column.codes == domain] = new_total > 0
 
@@ -59,24 +59,24 @@ class PodCount(Struct):
     cursor: LogCursor[PodMove]
     """The cursor into the log of all pod moves."""
     _domain_sums: list[_DomainSum] = field(default_factory=list)
-    _moves: MovesByClass | None = None
+    _moves_by_class: MovesByClass | None = None
     _class_cursors: list[LogCursor[PodMove]] | None = None
-    """Cursors into `_moves` for the classes with a nonzero weight, or None if there are too many."""
+    """Cursors into `_moves_by_class` for the classes with a nonzero weight, or None if there are too many."""
 
     def read_new_moves(self, moves: MovesByClass) -> Sequence[PodMove] | None:
         """Return new moves, including at least those of weighted pods, or None if some were discarded."""
-        if self._moves is moves and self._class_cursors is not None:
+        if self._moves_by_class is moves and self._class_cursors is not None:
             new_moves: list[PodMove] = []
             for class_cursor in self._class_cursors:
                 class_moves = class_cursor.read_new() if class_cursor.position < class_cursor.log.end else ()
                 if class_moves is None:
-                    self._moves = None
+                    self._moves_by_class = None
                     break
                 new_moves += class_moves
             else:
                 self.cursor.position = self.cursor.log.end
                 return new_moves
-        if self._moves is not moves:
+        if self._moves_by_class is not moves:
             self.follow_weighted_classes(moves)
         return self.cursor.read_new()
 
@@ -84,9 +84,11 @@ class PodCount(Struct):
         """Follow only the classes with a nonzero weight, if there are few enough."""
         class_weights = self.weights.amounts
         has_few_classes = len(class_weights) <= _MAX_TRACKED_CLASSES
-        self._moves, self._class_cursors = (
+        self._moves_by_class, self._class_cursors = (
             moves,
-            [moves.log_for_class(i).cursor() for i in class_weights] if has_few_classes else None,
+            [moves.log_for_class(class_index).cursor() for class_index in class_weights]
+            if has_few_classes
+            else None,
         )
 
     def extend_from_dense(self, weights: Ints) -> None:
@@ -100,13 +102,15 @@ class PodCount(Struct):
             return
         self.weights.amounts.update(new_weights)
         if (
-            self._moves is None
+            self._moves_by_class is None
             or self._class_cursors is None
             or len(self._class_cursors) + len(new_weights) > _MAX_TRACKED_CLASSES
         ):
-            self._moves = None
+            self._moves_by_class = None
         else:
-            self._class_cursors += [LogCursor(self._moves.log_for_class(i), 0) for i in new_weights]
+            self._class_cursors += [
+                LogCursor(self._moves_by_class.log_for_class(class_index), 0) for class_index in new_weights
+            ]
 
     def nonzero_weights(self) -> dict[int, int]:
         """Return the nonzero weights by class index."""
@@ -144,19 +148,19 @@ class PodCount(Struct):
         return domain_sum.in_nonempty_domain.copy()
 
     def _get_domain_sum(self, column: LabelColumn, node_mask: Mask | None) -> _DomainSum:
-        for cached in self._domain_sums:
-            if cached.column is column and cached.node_mask is node_mask:
-                return cached
+        for cached_sum in self._domain_sums:
+            if cached_sum.column is column and cached_sum.node_mask is node_mask:
+                return cached_sum
         node_counts = self.by_node if node_mask is None else self.by_node * node_mask
         domain_sum = _DomainSum(column, node_mask, domain_sums(column, node_counts))
         self._domain_sums = [*self._domain_sums[-_MAX_DOMAIN_SUMS + 1 :], domain_sum]
         return domain_sum
 
-    def add(self, row: int, amount: int) -> None:
-        """Add `amount` to a node and to its cached domain sums."""
-        self.by_node[row] += amount
+    def add(self, row: int, count_delta: int) -> None:
+        """Add `count_delta` to a node and to its cached domain sums."""
+        self.by_node[row] += count_delta
         for domain_sum in self._domain_sums:
-            domain_sum.add(row, amount)
+            domain_sum.add(row, count_delta)
 
 
 class MovesByClass:
@@ -164,7 +168,7 @@ class MovesByClass:
 
     def __init__(self, changes: ChangeLog[PodMove]) -> None:
         self._cursor = changes.cursor()
-        self._logs: dict[int, ChangeLog[PodMove]] = {}
+        self._log_by_class: dict[int, ChangeLog[PodMove]] = {}
 
     def catch_up(self, changes: ChangeLog[PodMove]) -> bool:
         """Distribute new moves to the per-class logs. Return False if moves were missed."""
@@ -177,10 +181,10 @@ class MovesByClass:
 
     def log_for_class(self, pod_class: int) -> ChangeLog[PodMove]:
         """Return the log of a class, creating it on first use."""
-        log = self._logs.get(pod_class)
-        if log is None:
-            log = self._logs[pod_class] = ChangeLog(_RETAINED_MOVES_PER_CLASS)
-        return log
+        class_log = self._log_by_class.get(pod_class)
+        if class_log is None:
+            class_log = self._log_by_class[pod_class] = ChangeLog(_RETAINED_MOVES_PER_CLASS)
+        return class_log
 
 
 class _CountedCluster(Protocol):
@@ -196,31 +200,37 @@ class PodCountCache:
 
     def __init__(self, cluster: _CountedCluster) -> None:
         self._cluster = cluster
-        self._counts: BoundedCache[Hashable, PodCount] = BoundedCache(_MAX_CACHE_BYTES)
+        self._pod_counts: BoundedCache[Hashable, PodCount] = BoundedCache(_MAX_CACHE_BYTES)
         self._moves_by_class = MovesByClass(cluster.changes)
 
-    def get(self, key: Hashable, weights: Callable[[], Ints], *, live_only: bool = False) -> PodCount:
+    def get(self, cache_key: Hashable, weights: Callable[[], Ints], *, live_only: bool = False) -> PodCount:
         """Like `count`, but `weights` returns the weights of all classes, int64 (C,)."""
-        return self.count(key, lambda start: _sparse_weights(weights(), start), live_only=live_only)
+        return self.count(
+            cache_key, lambda first_class: _sparse_weights(weights(), first_class), live_only=live_only
+        )
 
     def count(
-        self, key: Hashable, weights_from: Callable[[int], Mapping[int, int]], *, live_only: bool = False
+        self,
+        cache_key: Hashable,
+        weights_from: Callable[[int], Mapping[int, int]],
+        *,
+        live_only: bool = False,
     ) -> PodCount:
-        """Return the up-to-date count for `key`.
+        """Return the up-to-date count for `cache_key`.
 
         Args:
-            key: Equal keys must imply equal weights and the same `live_only`.
+            cache_key: Equal keys must imply equal weights and the same `live_only`.
             weights_from: Returns the nonzero weights of the classes from a given index on.
             live_only: Exclude terminating pods.
         """
         cluster = self._cluster
         if not self._moves_by_class.catch_up(cluster.changes):
             self._moves_by_class = MovesByClass(cluster.changes)
-        pod_count, class_count = self._counts.get(key), len(cluster.pods.classes)
+        pod_count, class_count = self._pod_counts.get(cache_key), len(cluster.pods.classes)
         if pod_count is not None and pod_count.weights.size < class_count:
             pod_count.extend(new_weights := weights_from(pod_count.weights.size), class_count)
             if new_weights:
-                self._counts.put(key, pod_count, pod_count.nbytes)
+                self._pod_counts.put(cache_key, pod_count, pod_count.nbytes)
         if pod_count is not None and pod_count.cursor.log is cluster.changes:
             changes = pod_count.read_new_moves(self._moves_by_class)
             if changes:
@@ -231,23 +241,24 @@ class PodCountCache:
         by_node = cluster.pods.sum_by_node(weights, cluster.nodes.count, live_only=live_only)
         pod_count = PodCount(weights, by_node, cluster.changes.cursor())
         pod_count.follow_weighted_classes(self._moves_by_class)
-        self._counts.put(key, pod_count, pod_count.nbytes)
+        self._pod_counts.put(cache_key, pod_count, pod_count.nbytes)
         return pod_count
 
     def _apply_moves(self, pod_count: PodCount, changes: Sequence[PodMove], live_only: bool) -> None:
         # Sum by node first: the moves of a fork and those that undo it cancel out.
-        amounts = pod_count.weights.amounts
+        weight_by_class = pod_count.weights.amounts
         delta_by_row: dict[int, int] = {}
-        for change in changes:
-            weight = amounts.get(change.pod.pod_class.index, 0)
-            if weight and not (live_only and change.pod.pod.metadata.deletion_timestamp is not None):
-                delta_by_row[change.row] = delta_by_row.get(change.row, 0) + change.sign * weight
-        for row, amount in delta_by_row.items():
-            if amount:
-                pod_count.add(row, amount)
+        for pod_move in changes:
+            weight = weight_by_class.get(pod_move.pod.pod_class.index, 0)
+            if weight and not (live_only and pod_move.pod.pod.metadata.deletion_timestamp is not None):
+                delta_by_row[pod_move.row] = delta_by_row.get(pod_move.row, 0) + pod_move.sign * weight
+        for row, count_delta in delta_by_row.items():
+            if count_delta:
+                pod_count.add(row, count_delta)
 
 
-def _sparse_weights(weights: Ints, start: int) -> dict[int, int]:
+def _sparse_weights(weights: Ints, first_class: int) -> dict[int, int]:
     return {
-        start + index: weight for index, weight in ClassWeights.from_dense(weights[start:]).amounts.items()
+        first_class + class_offset: weight
+        for class_offset, weight in ClassWeights.from_dense(weights[first_class:]).amounts.items()
     }

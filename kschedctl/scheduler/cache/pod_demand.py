@@ -51,18 +51,27 @@ class PodDemand(Struct, frozen=True, eq=False, dict=True):
     def requests(self) -> dict[str, int]:
         """`quantities` in scheduler units: millicores for cpu, whole units otherwise."""
         to_units = to_saturated_units if self.rules.saturates else to_resource_units
-        return {name: to_units(name, q) for name, q in self.quantities.items()}
+        return {
+            resource_name: to_units(resource_name, quantity)
+            for resource_name, quantity in self.quantities.items()
+        }
 
     @cached_property
     def spec_requests(self) -> dict[str, int]:
         """The requests in the spec alone, in scheduler units."""
         to_units = to_saturated_units if self.rules.saturates else to_resource_units
-        return {name: to_units(name, q) for name, q in pod_requests(self.spec).items()}
+        return {
+            resource_name: to_units(resource_name, quantity)
+            for resource_name, quantity in pod_requests(self.spec).items()
+        }
 
     @cached_property
     def scoring_requests(self) -> dict[str, int]:
         """The containers' requests with the scoring defaults, in scheduler units."""
-        return {name: to_resource_units(name, q) for name, q in fit_score_requests(self.spec).items()}
+        return {
+            resource_name: to_resource_units(resource_name, quantity)
+            for resource_name, quantity in fit_score_requests(self.spec).items()
+        }
 
     @cached_property
     def resize_growth(self) -> dict[str, int]:
@@ -70,7 +79,10 @@ class PodDemand(Struct, frozen=True, eq=False, dict=True):
         requests_before = PodDemand(
             spec_before_resize(self.spec, self.status), self.status, self.rules
         ).requests
-        return {name: amount - requests_before.get(name, 0) for name, amount in self.requests.items()}
+        return {
+            resource_name: amount - requests_before.get(resource_name, 0)
+            for resource_name, amount in self.requests.items()
+        }
 
     @cached_property
     def non_zero_requests(self) -> tuple[int, int]:
@@ -87,8 +99,8 @@ class DemandCache:
     """Interned demands. The pods of a DaemonSet, for example, differ only in their node and share one."""
 
     def __init__(self, rules: ResizeRules | None) -> None:
-        self._rules = rules
-        self._by_key: dict[tuple[bytes, bytes], PodDemand] = {}
+        self._resize_rules = rules
+        self._demand_by_key: dict[tuple[bytes, bytes], PodDemand] = {}
 
     def for_pod(self, pod: AdmittedPod) -> PodDemand:
         """Return the shared `PodDemand` for a pod."""
@@ -99,7 +111,7 @@ class DemandCache:
             init_requests = [
                 (container.resources.requests, container.restart_policy) for container in spec.init_containers
             ]
-            key, status = (
+            demand_key, status = (
                 (
                     _encode(
                         (container_requests, init_requests, host_ports(spec), spec.overhead, spec.resources)
@@ -109,14 +121,16 @@ class DemandCache:
                 _NO_STATUS,
             )
         else:
-            key = (
+            demand_key = (
                 _encode((spec.containers, spec.init_containers, spec.overhead, spec.resources)),
                 resize_key(pod),
             )
-        demand = self._by_key.get(key)
+        demand = self._demand_by_key.get(demand_key)
         if demand is None:
-            status = _NO_STATUS if self._rules is None else status
-            demand = self._by_key[key] = PodDemand(spec, status, self._rules or ResizeRules())
+            status = _NO_STATUS if self._resize_rules is None else status
+            demand = self._demand_by_key[demand_key] = PodDemand(
+                spec, status, self._resize_rules or ResizeRules()
+            )
         return demand
 
 

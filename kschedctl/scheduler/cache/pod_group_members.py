@@ -32,7 +32,7 @@ def workload_gang_key(pod: PodRecord) -> GangKey | None:
 
 
 def _group_keys(pod: PodRecord) -> list[GroupKey | GangKey]:
-    return [key for key in (pod_group_key(pod), workload_gang_key(pod)) if key is not None]
+    return [group_key for group_key in (pod_group_key(pod), workload_gang_key(pod)) if group_key is not None]
 
 
 class GroupMembers:
@@ -43,8 +43,8 @@ class GroupMembers:
 
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster
-        self._members: dict[GroupKey | GangKey, list[int]] = {}
-        self._reader = PodTableCursor(cluster.pods)
+        self._pod_ids_by_group: dict[GroupKey | GangKey, list[int]] = {}
+        self._pod_cursor = PodTableCursor(cluster.pods)
         self._removed_ids: set[int] = set()
         self._loaded_pod_count = len(cluster.pods.records)
         self._added_ids: set[int] = set()
@@ -76,14 +76,14 @@ class GroupMembers:
         return [pod for pod in self._member_ids(group) if self._is_scheduled(pod)]
 
     def _member_ids(self, group: GroupKey | GangKey) -> list[int]:
-        removed, added = self._reader.read_changes()
-        for pod in removed:
-            for key in _group_keys(pod):
-                self._members[key].pop()
-        for pod in added:
-            for key in _group_keys(pod):
-                self._members.setdefault(key, []).append(pod.id)
-        return self._members.get(group, [])
+        removed_pods, added_pods = self._pod_cursor.read_changes()
+        for pod in removed_pods:
+            for group_key in _group_keys(pod):
+                self._pod_ids_by_group[group_key].pop()
+        for pod in added_pods:
+            for group_key in _group_keys(pod):
+                self._pod_ids_by_group.setdefault(group_key, []).append(pod.id)
+        return self._pod_ids_by_group.get(group, [])
 
     def _is_scheduled(self, pod_id: int) -> bool:
         if self._cluster.pods.node[pod_id] >= 0:

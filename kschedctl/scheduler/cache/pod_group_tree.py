@@ -23,10 +23,10 @@ def entity_key(group: AnyGroup) -> str:
     return f"{type(group).__name__.lower()}/{group.full_name}"
 
 
-def group_and_ancestors(cluster: ClusterState, key: GroupKey) -> list[AnyGroup]:
+def group_and_ancestors(cluster: ClusterState, group_key: GroupKey) -> list[AnyGroup]:
     """Return a group followed by its ancestors, stopping at the first one that does not exist."""
     lineage: list[AnyGroup] = []
-    namespace, name = key
+    namespace, name = group_key
     group: AnyGroup | None = cluster.objects.find(PodGroup, name, namespace)
     while group is not None and len(lineage) < MAX_DEPTH and group not in lineage:
         lineage.append(group)
@@ -35,11 +35,11 @@ def group_and_ancestors(cluster: ClusterState, key: GroupKey) -> list[AnyGroup]:
     return lineage
 
 
-def missing_ancestor(cluster: ClusterState, key: GroupKey) -> tuple[type[AnyGroup], str] | None:
+def missing_ancestor(cluster: ClusterState, group_key: GroupKey) -> tuple[type[AnyGroup], str] | None:
     """Return the kind and name of the first missing group on the path to the root, if any."""
-    lineage = group_and_ancestors(cluster, key)
+    lineage = group_and_ancestors(cluster, group_key)
     if not lineage:
-        return PodGroup, key[1]
+        return PodGroup, group_key[1]
     parent = lineage[-1].spec.parent_composite_pod_group_name
     return None if parent is None else (CompositePodGroup, parent)
 
@@ -55,17 +55,17 @@ def child_groups(cluster: ClusterState, parent: CompositePodGroup) -> Iterator[A
                 yield group
 
 
-def leaf_groups(cluster: ClusterState, group: AnyGroup, levels: int = MAX_DEPTH) -> Iterator[PodGroup]:
-    """Yield the PodGroups in the tree rooted at `group`, at most `levels` deep."""
+def leaf_groups(cluster: ClusterState, group: AnyGroup, max_levels: int = MAX_DEPTH) -> Iterator[PodGroup]:
+    """Yield the PodGroups in the tree rooted at `group`, at most `max_levels` deep."""
     if isinstance(group, PodGroup):
         yield group
-    elif levels > 1:
-        for child in child_groups(cluster, group):
-            yield from leaf_groups(cluster, child, levels - 1)
+    elif max_levels > 1:
+        for child_group in child_groups(cluster, group):
+            yield from leaf_groups(cluster, child_group, max_levels - 1)
 
 
 def effective_priority(cluster: ClusterState, pod: PodRecord) -> int:
     """Return the priority used in preemption: the root group's, or the pod's own if it has no group."""
-    key = pod_group_key(pod)
-    lineage = [] if key is None else group_and_ancestors(cluster, key)
+    group_key = pod_group_key(pod)
+    lineage = [] if group_key is None else group_and_ancestors(cluster, group_key)
     return (lineage[-1].spec.priority or 0) if lineage else pod.priority

@@ -40,15 +40,15 @@ class PodOperations:
 
         Undo removes its row, so the record is valid only inside the current fork.
         """
-        record = self.pods.add(pod)
+        pod_record = self.pods.add(pod)
         self.journal.record(self.pods.drop_last, visible_to_plugins=False)
-        return record
+        return pod_record
 
     def add_pending(self, pod: AdmittedPod) -> PodRecord:
         """Add a queued pod and record its nomination, if any."""
-        record = self.add_pod(pod)
-        self._nominate_from_status(record)
-        return record
+        pod_record = self.add_pod(pod)
+        self._nominate_from_status(pod_record)
+        return pod_record
 
     def assume(self, pod: int, row: int) -> None:
         """Append a pod to a node's pod list and clear its nomination.
@@ -57,17 +57,17 @@ class PodOperations:
         """
         assert self.pods.node[pod] < 0, "the pod is already assigned to a node"
         self.drop_nomination(pod)
-        record = self.pods.records[pod]
-        self._copy_labels(record, row)
-        self._assign(record, row)
+        pod_record = self.pods.records[pod]
+        self._copy_labels(pod_record, row)
+        self._assign_to_node(pod_record, row)
 
-    def _assign(self, record: PodRecord, row: int) -> None:
-        pod = record.id
+    def _assign_to_node(self, pod_record: PodRecord, row: int) -> None:
+        pod = pod_record.id
         ports_in_use = self._ports_in_use(pod, row)
         self.pods.node[pod] = row
         self.usage.add(pod, row)
         self.changes.append(self._pod_move(row, pod, 1))
-        self.journal.record(lambda: self._undo_assume(record, row, ports_in_use))
+        self.journal.record(lambda: self._undo_assume(pod_record, row, ports_in_use))
 
     def assume_copies(self, pods: Sequence[int], copies: Sequence[AdmittedPod]) -> None:
         """Add and assume copies of pods on the same node. Equivalent to `add_pod` and `assume` for each.
@@ -86,34 +86,42 @@ class PodOperations:
         records = self.pods.add_all(copies, classes)
         self.pods.node[first_id:] = row
         self.usage.add_copies(pods, copies_per_pod, row, first_id)
-        self.changes.extend(PodMove(row, record, 1) for record in records)
+        self.changes.extend(PodMove(row, pod_record, 1) for pod_record in records)
         self.journal.record(lambda: self._drop_copies(pods, copies_per_pod, row))
 
     def _drop_copies(self, pods: Sequence[int], copies_per_pod: int, row: int) -> None:
-        count = copies_per_pod * len(pods)
-        dropped = self.pods.records[len(self.pods) - count :]
+        copy_count = copies_per_pod * len(pods)
+        dropped_records = self.pods.records[len(self.pods) - copy_count :]
         self.usage.undo_add_copies(pods, copies_per_pod, row)
-        self.pods.node[len(self.pods) - count :] = -1
-        self.changes.extend(PodMove(row, record, -1) for record in dropped)
-        self.pods.drop_last(count)
+        self.pods.node[len(self.pods) - copy_count :] = -1
+        self.changes.extend(PodMove(row, pod_record, -1) for pod_record in dropped_records)
+        self.pods.drop_last(copy_count)
 
-    def _undo_assume(self, record: PodRecord, row: int, ports_in_use: list[bool]) -> None:
-        pod = record.id
+    def _undo_assume(self, pod_record: PodRecord, row: int, ports_in_use: list[bool]) -> None:
+        pod = pod_record.id
         self.usage.undo_add(pod, row)
         self.pods.node[pod] = -1
         self._restore_ports(pod, row, ports_in_use)
         self.changes.append(self._pod_move(row, pod, -1))
-        self.pods.replace_record(record)
+        self.pods.replace_record(pod_record)
 
     def bound_metadata(self, metadata: ObjectMeta, row: int) -> ObjectMeta:
         """Add a node's `copied_labels` to a pod's metadata, as the PodTopologyLabels admission plugin does."""
-        labels, last = self.nodes.labels(row), self._last_bound
-        if last is not None and last[0] is metadata and last[1] is labels:  # binding follows assuming
-            return last[2]
-        copied = {key: labels[key] for key in self.copied_labels if key in labels}
-        if copied.items() <= metadata.labels.items():
+        labels, last_bound = self.nodes.labels(row), self._last_bound
+        if (
+            last_bound is not None and last_bound[0] is metadata and last_bound[1] is labels
+        ):  # binding follows assuming
+            return last_bound[2]
+        copied_node_labels = {
+            label_key: labels[label_key] for label_key in self.copied_labels if label_key in labels
+        }
+        if copied_node_labels.items() <= metadata.labels.items():
             return metadata
-        self._last_bound = metadata, labels, replace(metadata, labels={**metadata.labels, **copied})
+        self._last_bound = (
+            metadata,
+            labels,
+            replace(metadata, labels={**metadata.labels, **copied_node_labels}),
+        )
         return self._last_bound[2]
 
     def _copy_labels(self, pod: PodRecord, row: int) -> None:
@@ -132,11 +140,11 @@ class PodOperations:
         self._replace_record_on_node(row, PodRecord(pod, version, self.pods.classes.classify(version)))
         self.journal.record(lambda: self._replace_record_on_node(row, old_record))
 
-    def _replace_record_on_node(self, row: int, record: PodRecord) -> None:
-        pod = record.id
+    def _replace_record_on_node(self, row: int, pod_record: PodRecord) -> None:
+        pod = pod_record.id
         self.usage.undo_add(pod, row)
         self.changes.append(self._pod_move(row, pod, -1))
-        self.pods.replace_record(record)
+        self.pods.replace_record(pod_record)
         self.usage.add(pod, row)
         self.changes.append(self._pod_move(row, pod, 1))
 
@@ -158,12 +166,12 @@ class PodOperations:
         Nominations are ignored, and removal callbacks are not called for the old record.
         """
         row = int(self.pods.node[pod])
-        record = self.pods.add(version, self.pods.records[pod])
+        pod_record = self.pods.add(version, self.pods.records[pod])
         self.journal.record(self.pods.drop_last, visible_to_plugins=False)
         if row >= 0:
             self.remove(pod, for_good=False)
-            self._assign(record, row)
-        return record
+            self._assign_to_node(pod_record, row)
+        return pod_record
 
     def remove(self, pod: int, *, for_good: bool = True) -> None:
         """Remove a pod from its node, as if it were deleted.
@@ -177,8 +185,8 @@ class PodOperations:
         self.pods.node[pod] = -1
         self.changes.append(self._pod_move(row, pod, -1))
         self.journal.record(lambda: self._undo_remove(pod, row, position, ports_in_use))
-        for listener in self._removal_listeners if for_good else ():
-            listener(self.pods.records[pod])
+        for removal_listener in self._removal_listeners if for_good else ():
+            removal_listener(self.pods.records[pod])
 
     def _undo_remove(self, pod: int, row: int, position: int, ports_in_use: list[bool]) -> None:
         self.usage.undo_remove(pod, row, position)
@@ -208,20 +216,20 @@ class PodOperations:
     def _assign_loaded_pods(self) -> None:
         """Assign pods by `spec.nodeName`, and nominate pending pods by `status.nominatedNodeName`."""
         row_of = self.nodes.row_of
-        self.pods.node[:] = [row_of.get(record.pod.node_name, -1) for record in self.pods.records]
-        for record in self.pods.records:
-            if record.pod.status.nominated_node_name:
-                self._nominate_from_status(record)
+        self.pods.node[:] = [row_of.get(pod_record.pod.node_name, -1) for pod_record in self.pods.records]
+        for pod_record in self.pods.records:
+            if pod_record.pod.status.nominated_node_name:
+                self._nominate_from_status(pod_record)
 
-    def _nominate_from_status(self, record: PodRecord) -> None:
+    def _nominate_from_status(self, pod_record: PodRecord) -> None:
         """Record a pod's `status.nominatedNodeName` if kube-scheduler would.
 
         It ignores bound pods, other schedulers' pods and, in some versions, pods with scheduling gates.
         """
-        pod = record.pod
-        gated = pod.spec.scheduling_gates and not self._gated_are_nominated
-        if pod.nominated_node_name and self.queues(record) and not gated and not pod.node_name:
-            self.nominations.add_nominated_pod(record, pod.nominated_node_name)
+        pod = pod_record.pod
+        is_gated = pod.spec.scheduling_gates and not self._gated_are_nominated
+        if pod.nominated_node_name and self.queues(pod_record) and not is_gated and not pod.node_name:
+            self.nominations.add_nominated_pod(pod_record, pod.nominated_node_name)
 
     def nominate(self, pod: int, node: str) -> None:
         """Nominate a pod to a node, replacing any earlier nomination."""

@@ -21,11 +21,11 @@ class PodsByTemplate:
         self._template_offsets: Ints = np.zeros(1, np.int64)
         self._indexed_count = self._unsorted_count = 0
         self._unsorted_pods: dict[int, set[int]] = {}
-        self._changed: list[int] = []
+        self._changed_pod_ids: list[int] = []
 
     def mark_changed(self, pod: int) -> None:
         """Record that a pod's template changed."""
-        self._changed.append(pod)
+        self._changed_pod_ids.append(pod)
 
     def truncate(self, pod_count: int) -> None:
         """Truncate the index to the first `pod_count` pods."""
@@ -42,30 +42,32 @@ class PodsByTemplate:
         if len(templates) > _FULL_SCAN_THRESHOLD:
             return np.arange(len(pod_class))
         pod_count = len(pod_class)
-        self._unsorted_count += pod_count - self._indexed_count + len(self._changed)
+        self._unsorted_count += pod_count - self._indexed_count + len(self._changed_pod_ids)
         if self._unsorted_count > _MAX_UNSORTED_PODS:
-            self._sort(template_by_class[pod_class])
-        for pod in (*self._changed, *range(self._indexed_count, pod_count)):
+            self._sort_by_template(template_by_class[pod_class])
+        for pod in (*self._changed_pod_ids, *range(self._indexed_count, pod_count)):
             if pod < pod_count:
                 self._unsorted_pods.setdefault(template_by_class.item(pod_class.item(pod)), set()).add(pod)
-        self._indexed_count, self._changed = pod_count, []
+        self._indexed_count, self._changed_pod_ids = pod_count, []
         pods: set[int] = set()
         for template_index in templates:
             if template_index < len(self._template_offsets) - 1:
-                begin, end = self._template_offsets[template_index : template_index + 2].tolist()
+                start_offset, end_offset = self._template_offsets[
+                    template_index : template_index + 2
+                ].tolist()
                 if (
-                    end - begin > _FULL_SCAN_THRESHOLD + pod_count // _FULL_SCAN_THRESHOLD
+                    end_offset - start_offset > _FULL_SCAN_THRESHOLD + pod_count // _FULL_SCAN_THRESHOLD
                 ):  # one array operation over all pods is faster
                     return np.arange(pod_count)
-                pods.update(self._sorted_pods[begin:end].tolist())
+                pods.update(self._sorted_pods[start_offset:end_offset].tolist())
             pods.update(self._unsorted_pods.get(template_index, ()))
         return np.array([pod for pod in pods if pod < pod_count], np.int64)
 
-    def _sort(self, template: Ints) -> None:
-        self._sorted_pods = np.argsort(template, kind="stable")
-        self._template_offsets = np.append(0, np.cumsum(np.bincount(template)))
-        self._indexed_count, self._changed, self._unsorted_pods, self._unsorted_count = (
-            len(template),
+    def _sort_by_template(self, template_by_pod: Ints) -> None:
+        self._sorted_pods = np.argsort(template_by_pod, kind="stable")
+        self._template_offsets = np.append(0, np.cumsum(np.bincount(template_by_pod)))
+        self._indexed_count, self._changed_pod_ids, self._unsorted_pods, self._unsorted_count = (
+            len(template_by_pod),
             [],
             {},
             0,

@@ -22,9 +22,9 @@ class PresentNodes(Struct, frozen=True, eq=False):
     has_all_rows: bool
 
     @classmethod
-    def all_rows(cls, count: int) -> PresentNodes:
+    def all_rows(cls, node_count: int) -> PresentNodes:
         """Return all of N rows; rows are in snapshot order."""
-        return cls(np.ones(count, bool), np.arange(count), has_all_rows=True)
+        return cls(np.ones(node_count, bool), np.arange(node_count), has_all_rows=True)
 
     @classmethod
     def from_mask(cls, mask: Mask, insertion_order: Ints, zones: Ints) -> PresentNodes:
@@ -50,8 +50,8 @@ def _round_robin(zones: Ints) -> Ints:
     Zones follow in order of first appearance.
     """
     _, first_in_zone, zone = np.unique(zones, return_index=True, return_inverse=True)
-    by_zone = np.argsort(zone, kind="stable")
-    starts = np.cumsum(np.bincount(zone)) - np.bincount(zone)
+    positions_by_zone = np.argsort(zone, kind="stable")
+    zone_start_offsets = np.cumsum(np.bincount(zone)) - np.bincount(zone)
     position_in_zone = np.empty(len(zones), np.int64)
-    position_in_zone[by_zone] = np.arange(len(zones)) - starts[zone[by_zone]]
+    position_in_zone[positions_by_zone] = np.arange(len(zones)) - zone_start_offsets[zone[positions_by_zone]]
     return np.lexsort((first_in_zone[zone], position_in_zone))

@@ -29,27 +29,29 @@ class ResourceIndex:
             arithmetic, which is slower.
     """
 
-    __slots__ = ("_columns", "may_saturate", "names", "saturates")
+    __slots__ = ("_column_by_resource", "may_saturate", "names", "saturates")
 
     def __init__(self, *, saturates: bool = False) -> None:
         self.saturates, self.may_saturate = saturates, False
         self.names: list[str] = list(_FIXED_COLUMNS)
-        self._columns: dict[str, int] = {name: i for i, name in enumerate(_FIXED_COLUMNS)}
+        self._column_by_resource: dict[str, int] = {
+            resource_name: i for i, resource_name in enumerate(_FIXED_COLUMNS)
+        }
 
     def __len__(self) -> int:
         return len(self.names)
 
-    def find(self, name: str) -> int | None:
+    def find(self, resource_name: str) -> int | None:
         """Return the column of a resource that some node or pod has named, else None."""
-        return self._columns.get(name)
+        return self._column_by_resource.get(resource_name)
 
-    def column(self, name: str) -> int | None:
+    def column(self, resource_name: str) -> int | None:
         """Return a resource's column, creating it if needed, or None if the scheduler ignores the resource."""
-        index = self._columns.get(name)
-        if index is None and is_scalar_resource(name):
-            index = self._columns[name] = len(self.names)
-            self.names.append(name)
-        return index
+        column_index = self._column_by_resource.get(resource_name)
+        if column_index is None and is_scalar_resource(resource_name):
+            column_index = self._column_by_resource[resource_name] = len(self.names)
+            self.names.append(resource_name)
+        return column_index
 
     def units(self, name: str, quantity: Quantity) -> int:
         """Convert a quantity to the int64 units of its column."""
@@ -65,15 +67,17 @@ class ResourceIndex:
     def vector(self, amounts: Mapping[str, int]) -> npt.NDArray[np.int64]:
         """Convert amounts by name to an int64 (len(self),) vector, dropping ignored resources."""
         column_amounts = [
-            (c, amount) for name, amount in amounts.items() if (c := self.column(name)) is not None
+            (column_index, amount)
+            for resource_name, amount in amounts.items()
+            if (column_index := self.column(resource_name)) is not None
         ]
-        row = np.zeros(len(self), np.int64)
-        for c, amount in column_amounts:
-            row[c] = self.to_stored_amount(amount)
-        return row
+        amount_vector = np.zeros(len(self), np.int64)
+        for column_index, amount in column_amounts:
+            amount_vector[column_index] = self.to_stored_amount(amount)
+        return amount_vector
 
 
 def pad_columns(table: npt.NDArray[np.int64], columns: int) -> npt.NDArray[np.int64]:
     """Return the table, int64 (rows, c), with zero columns added up to `columns`."""
-    missing = columns - table.shape[1]
-    return table if missing <= 0 else np.pad(table, ((0, 0), (0, missing)))
+    missing_columns = columns - table.shape[1]
+    return table if missing_columns <= 0 else np.pad(table, ((0, 0), (0, missing_columns)))

@@ -28,25 +28,32 @@ class StartTimes:
     """The start times of a cluster's pods, parsed lazily and once per distinct string."""
 
     def __init__(self, cluster: ClusterState) -> None:
-        self._table = cluster.pods
-        self._reader = PodTableCursor(cluster.pods)
-        self._times: npt.NDArray[np.int64] = np.zeros(0, np.int64)
+        self._pod_table = cluster.pods
+        self._pod_cursor = PodTableCursor(cluster.pods)
+        self._start_time_by_pod: npt.NDArray[np.int64] = np.zeros(0, np.int64)
         self._status_updates_seen = 0
 
     @property
     def column(self) -> npt.NDArray[np.int64]:
         """int64 (P,): start times in nanoseconds since the Unix epoch, or NO_START for a pod without one."""
-        removed, added = self._reader.read_changes()
-        if removed or added:
-            timestamps = [record.pod.status.start_time for record in added]
-            time_by_text = {text: parse_start_time(text) for text in dict.fromkeys(timestamps)}
+        removed_records, added_records = self._pod_cursor.read_changes()
+        if removed_records or added_records:
+            timestamps = [pod_record.pod.status.start_time for pod_record in added_records]
+            time_by_text = {
+                timestamp_text: parse_start_time(timestamp_text)
+                for timestamp_text in dict.fromkeys(timestamps)
+            }
             added_times = np.fromiter(map(time_by_text.__getitem__, timestamps), np.int64, len(timestamps))
-            self._times = np.append(self._times[: len(self._times) - len(removed)], added_times)
-        for pod in set(self._table.status_update_log[self._status_updates_seen :]):
-            if pod < len(self._times):  # otherwise it was removed
-                self._times[pod] = parse_start_time(self._table.records[pod].pod.status.start_time)
-        self._status_updates_seen = len(self._table.status_update_log)
-        return self._times
+            self._start_time_by_pod = np.append(
+                self._start_time_by_pod[: len(self._start_time_by_pod) - len(removed_records)], added_times
+            )
+        for pod in set(self._pod_table.status_update_log[self._status_updates_seen :]):
+            if pod < len(self._start_time_by_pod):  # otherwise it was removed
+                self._start_time_by_pod[pod] = parse_start_time(
+                    self._pod_table.records[pod].pod.status.start_time
+                )
+        self._status_updates_seen = len(self._pod_table.status_update_log)
+        return self._start_time_by_pod
 
 
 def start_times(cluster: ClusterState, pods: npt.NDArray[np.int64] | Sequence[int]) -> npt.NDArray[np.int64]:
@@ -55,19 +62,21 @@ def start_times(cluster: ClusterState, pods: npt.NDArray[np.int64] | Sequence[in
 
 
 @lru_cache(maxsize=1 << 17)
-def parse_start_time(text: str | None) -> int:
+def parse_start_time(timestamp_text: str | None) -> int:
     """Parse an RFC 3339 time to nanoseconds since 1970. Return NO_START if it is missing or invalid.
 
     Times outside the years 1678 to 2262 are clamped to the int64 range.
     """
-    match = _RFC3339.fullmatch(text or "")
-    if match is None:
+    timestamp_match = _RFC3339.fullmatch(timestamp_text or "")
+    if timestamp_match is None:
         return NO_START_TIME
-    day, clock, fraction, zone = match.groups()
+    date_text, time_of_day, second_fraction, utc_offset = timestamp_match.groups()
     try:
-        moment = datetime.fromisoformat(f"{day}T{clock}{'+00:00' if zone in 'Zz' else zone}")
+        start_datetime = datetime.fromisoformat(
+            f"{date_text}T{time_of_day}{'+00:00' if utc_offset in 'Zz' else utc_offset}"
+        )
     except ValueError:
         return NO_START_TIME
-    seconds = (moment - _EPOCH) // (moment.resolution * 1_000_000)
-    nanoseconds = seconds * 1_000_000_000 + int((fraction or "0")[:9].ljust(9, "0"))
+    seconds = (start_datetime - _EPOCH) // (start_datetime.resolution * 1_000_000)
+    nanoseconds = seconds * 1_000_000_000 + int((second_fraction or "0")[:9].ljust(9, "0"))
     return min(max(nanoseconds, INT64_MIN), NO_START_TIME - 1)

@@ -118,10 +118,10 @@ class ClusterState(PodOperations, NodeOperations):
 
         Its changes are recorded in the journal like all others.
         """
-        instance = self._extensions.get(kind)
-        if instance is None:
-            instance = self._extensions[kind] = make(self)
-        return instance  # type: ignore[return-value]
+        extension_instance = self._extensions.get(kind)
+        if extension_instance is None:
+            extension_instance = self._extensions[kind] = make(self)
+        return extension_instance  # type: ignore[return-value]
 
     def known_extension(self, kind: type[E]) -> E | None:
         """Return an extension only if it has already been created."""
@@ -133,7 +133,7 @@ class ClusterState(PodOperations, NodeOperations):
         Extensions and pod counts are rebuilt, unless `keep_derived` says that they already reflect the
         change.
         """
-        old_objects, old_extensions, listeners = self.objects, self._extensions, self._removal_listeners
+        old_objects, old_extensions, old_listeners = self.objects, self._extensions, self._removal_listeners
         old_counts = self.counts
         self.objects = objects
         if not keep_derived:
@@ -141,7 +141,11 @@ class ClusterState(PodOperations, NodeOperations):
             self.counts = PodCountCache(self)  # counts may depend on namespace labels
 
         def undo() -> None:
-            self.objects, self._extensions, self._removal_listeners = old_objects, old_extensions, listeners
+            self.objects, self._extensions, self._removal_listeners = (
+                old_objects,
+                old_extensions,
+                old_listeners,
+            )
             self.counts = old_counts
 
         self.journal.record(undo)
@@ -149,11 +153,11 @@ class ClusterState(PodOperations, NodeOperations):
     @contextmanager
     def fork(self) -> Iterator[None]:
         """Revert all changes made in the block."""
-        start = self.mark()
+        start_mark = self.mark()
         try:
             yield
         finally:
-            self.undo_to(start)
+            self.undo_to(start_mark)
 
     def mark(self) -> Mark:
         """Start a fork. Pass the result to `undo_to` to revert all later changes."""

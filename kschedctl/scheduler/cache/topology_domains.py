@@ -11,15 +11,17 @@ from kschedctl.scheduler.cache.node_labels import LabelColumn
 def domain_sums(column: LabelColumn, per_node: Ints) -> Ints:
     """Sum a per-node value, int64 (N,), over each topology domain, giving int64 (D,)."""
     rows = per_node.nonzero()[0]
-    total = np.zeros(len(column.values) + 1, np.int64)  # the last entry is for nodes without the label
-    np.add.at(total, column.codes[rows], per_node[rows])
-    return total[:-1]
+    total_by_domain = np.zeros(
+        len(column.values) + 1, np.int64
+    )  # the last entry is for nodes without the label
+    np.add.at(total_by_domain, column.codes[rows], per_node[rows])
+    return total_by_domain[:-1]
 
 
 def domain_values_by_node(column: LabelColumn, per_domain: Ints) -> Ints:
     """Return the value of each node's domain, int64 (N,), or 0 for nodes without the label."""
     if column.is_on_every_node:
         return per_domain[column.codes]
-    padded = np.zeros(len(per_domain) + 1, per_domain.dtype)
-    padded[:-1] = per_domain
-    return padded[column.codes]
+    padded_domain_values = np.zeros(len(per_domain) + 1, per_domain.dtype)
+    padded_domain_values[:-1] = per_domain
+    return padded_domain_values[column.codes]

@@ -52,9 +52,9 @@ class UsageClasses:
 
     def _restart(self) -> None:
         cluster = self._cluster
-        self._nodes, self._cursor = cluster.nodes, cluster.changes.cursor()
+        self._nodes, self._move_cursor = cluster.nodes, cluster.changes.cursor()
         self._requested_start = _ALLOCATABLE_START + self._resource_count
-        self._demands: dict[bytes, Ints] = {}
+        self._demand_vectors: dict[bytes, Ints] = {}
         self._clear_classes()
 
     def _clear_classes(self) -> None:
@@ -62,24 +62,27 @@ class UsageClasses:
         self._class_by_row = np.full(self._cluster.nodes.count, -1)
         self._last_added_by_row: dict[int, PodClass] = {}
         """For each unnumbered row whose last change was an added pod, that pod's class."""
-        self._class_by_content: dict[bytes, int] = {}
-        width = self._requested_start + self._resource_count
-        self._contents, self._example_rows = np.zeros((64, width), np.int64), np.zeros(64, np.int64)
+        self._class_by_usage: dict[bytes, int] = {}
+        vector_width = self._requested_start + self._resource_count
+        self._usage_vectors, self._example_rows = (
+            np.zeros((64, vector_width), np.int64),
+            np.zeros(64, np.int64),
+        )
 
     def _catch_up(self) -> None:
         cluster = self._cluster
-        moves = self._cursor.read_new() if self._cursor.log is cluster.changes else None
-        if moves is None or self._requested_start != _ALLOCATABLE_START + self._resource_count:
+        pod_moves = self._move_cursor.read_new() if self._move_cursor.log is cluster.changes else None
+        if pod_moves is None or self._requested_start != _ALLOCATABLE_START + self._resource_count:
             self._restart()
             return
         if self.count > self.max_classes(cluster.nodes.count):
             self._clear_classes()
-        for move in moves:
-            self._class_by_row[move.row] = -1
-            if move.sign > 0:
-                self._last_added_by_row[move.row] = move.pod.pod_class
+        for pod_move in pod_moves:
+            self._class_by_row[pod_move.row] = -1
+            if pod_move.sign > 0:
+                self._last_added_by_row[pod_move.row] = pod_move.pod.pod_class
             else:
-                self._last_added_by_row.pop(move.row, None)
+                self._last_added_by_row.pop(pod_move.row, None)
         if self._nodes is not cluster.nodes:
             self._class_by_row[cluster.nodes.rows_differing_from(self._nodes)] = -1
             self._nodes = cluster.nodes
@@ -91,54 +94,57 @@ class UsageClasses:
             nodes, usage = self._cluster.nodes, self._cluster.usage
             allocatable, requested = nodes.allocatable, usage.requested
             for position in np.flatnonzero(class_ids < 0).tolist():
-                row, content = int(rows[position]), np.empty(self._contents.shape[1], np.int64)
-                content[_ALLOWED_PODS], content[_POD_COUNT] = nodes.allowed_pods[row], usage.pod_count[row]
-                content[_NON_ZERO] = usage.non_zero[row]
-                content[_ALLOCATABLE_START : self._requested_start] = allocatable[row]
-                content[self._requested_start :] = requested[row]
-                class_ids[position] = self._class_by_row[row] = self._classify(row, content)
+                row, usage_vector = int(rows[position]), np.empty(self._usage_vectors.shape[1], np.int64)
+                usage_vector[_ALLOWED_PODS], usage_vector[_POD_COUNT] = (
+                    nodes.allowed_pods[row],
+                    usage.pod_count[row],
+                )
+                usage_vector[_NON_ZERO] = usage.non_zero[row]
+                usage_vector[_ALLOCATABLE_START : self._requested_start] = allocatable[row]
+                usage_vector[self._requested_start :] = requested[row]
+                class_ids[position] = self._class_by_row[row] = self._classify(row, usage_vector)
         return class_ids
 
     def synthetic_rows(self, first_class: int) -> SyntheticRows:
         """Return one synthetic row for each kind numbered `first_class` or higher."""
-        contents = self._contents[first_class : self.count]
+        usage_vectors = self._usage_vectors[first_class : self.count]
         return SyntheticRows(
             self._cluster,
             self._example_rows[first_class : self.count],
-            allowed_pods=contents[:, _ALLOWED_PODS],
-            allocatable=contents[:, _ALLOCATABLE_START : self._requested_start],
-            requested=contents[:, self._requested_start :],
-            non_zero=contents[:, _NON_ZERO],
-            pod_count=contents[:, _POD_COUNT],
+            allowed_pods=usage_vectors[:, _ALLOWED_PODS],
+            allocatable=usage_vectors[:, _ALLOCATABLE_START : self._requested_start],
+            requested=usage_vectors[:, self._requested_start :],
+            non_zero=usage_vectors[:, _NON_ZERO],
+            pod_count=usage_vectors[:, _POD_COUNT],
         )
 
-    def _classify(self, row: int, content: Ints) -> int:
+    def _classify(self, row: int, usage_vector: Ints) -> int:
         added_pod_class = self._last_added_by_row.pop(row, None)
-        class_id = self._class_by_content.get(content.tobytes())
+        class_id = self._class_by_usage.get(usage_vector.tobytes())
         if class_id is None:
-            class_id = self._add_class(row, content)
+            class_id = self._add_class(row, usage_vector)
             if added_pod_class is not None:
-                self._precompute_likely_classes(row, content, added_pod_class)
+                self._precompute_likely_classes(row, usage_vector, added_pod_class)
         return class_id
 
-    def _precompute_likely_classes(self, row: int, content: Ints, added_pod_class: PodClass) -> None:
+    def _precompute_likely_classes(self, row: int, usage_vector: Ints, added_pod_class: PodClass) -> None:
         """Add the kinds that would result if a recently seen pod had been placed instead of `added_pod_class`."""
-        classes, added_demand = self._cluster.pods.classes, np.zeros_like(content)
+        classes, added_demand = self._cluster.pods.classes, np.zeros_like(usage_vector)
         added_demand[_POD_COUNT], added_demand[_NON_ZERO] = 1, classes.non_zero[added_pod_class.index]
         added_demand[self._requested_start :] = classes.requests[added_pod_class.index]
-        if len(self._demands) <= _MAX_PRECOMPUTED_DEMANDS:
-            self._demands.setdefault(added_demand.tobytes(), added_demand)
-        if len(self._demands) <= _MAX_PRECOMPUTED_DEMANDS:
-            for likely_content in content - added_demand + np.array(list(self._demands.values())):
-                if likely_content.tobytes() not in self._class_by_content:
-                    self._add_class(row, likely_content)
+        if len(self._demand_vectors) <= _MAX_PRECOMPUTED_DEMANDS:
+            self._demand_vectors.setdefault(added_demand.tobytes(), added_demand)
+        if len(self._demand_vectors) <= _MAX_PRECOMPUTED_DEMANDS:
+            for likely_usage in usage_vector - added_demand + np.array(list(self._demand_vectors.values())):
+                if likely_usage.tobytes() not in self._class_by_usage:
+                    self._add_class(row, likely_usage)
 
-    def _add_class(self, row: int, content: Ints) -> int:
+    def _add_class(self, row: int, usage_vector: Ints) -> int:
         class_id = self.count
-        if class_id == len(self._contents):
-            self._contents = np.concatenate((self._contents, np.zeros_like(self._contents)))
+        if class_id == len(self._usage_vectors):
+            self._usage_vectors = np.concatenate((self._usage_vectors, np.zeros_like(self._usage_vectors)))
             self._example_rows = np.concatenate((self._example_rows, np.zeros_like(self._example_rows)))
-        self._class_by_content[content.tobytes()] = class_id
-        self._contents[class_id], self._example_rows[class_id] = content, row
+        self._class_by_usage[usage_vector.tobytes()] = class_id
+        self._usage_vectors[class_id], self._example_rows[class_id] = usage_vector, row
         self.count += 1
         return class_id

@@ -30,12 +30,12 @@ def place_pod(decision: Decision) -> Status | None:
     Returns:
         None on success. Otherwise the rejecting plugin's status, with all changes undone.
     """
-    mark = decision.cluster.mark()
+    undo_mark = decision.cluster.mark()
     rejection = (
         assume_and_reserve(decision) or run_permit_plugins(decision).status or run_pre_bind_plugins(decision)
     )
     if rejection is not None:
-        decision.cluster.undo_to(mark)
+        decision.cluster.undo_to(undo_mark)
     return rejection
 
 
@@ -57,25 +57,25 @@ PluginMethod = Callable[[PodRecord, Any, ClusterState, int], Status | None]
 
 
 def _run_plugins(
-    decision: Decision, point: ExtensionPoint, get_method: Callable[[AnyPlugin], PluginMethod]
+    decision: Decision, extension_point: ExtensionPoint, get_method: Callable[[AnyPlugin], PluginMethod]
 ) -> Status | None:
     """Run the plugins of an extension point until one rejects the pod."""
-    framework, phase = decision.framework, decision.pre_filter_phase
+    framework, pre_filter_phase = decision.framework, decision.pre_filter_phase
     assert decision.selected is not None
     assert framework is not None
-    assert phase is not None
-    for plugin in framework.plugins_at(point):
-        if plugin.name in phase.skipped:
+    assert pre_filter_phase is not None
+    for plugin in framework.plugins_at(extension_point):
+        if plugin.name in pre_filter_phase.skipped:
             continue
-        state = state_or_missing(phase, plugin.name)
-        missing_state_error = plugin.spec.filter_state_missing if state is MISSING_STATE else None
+        plugin_state = state_or_missing(pre_filter_phase, plugin.name)
+        missing_state_error = plugin.spec.filter_state_missing if plugin_state is MISSING_STATE else None
         rejection = (
-            get_method(plugin)(decision.pod, state, decision.cluster, decision.selected)
+            get_method(plugin)(decision.pod, plugin_state, decision.cluster, decision.selected)
             if missing_state_error is None
             else Status(Code.ERROR, (missing_state_error,))
         )
         if rejection is not None:
-            return _plugin_failure_status(point, plugin.name, rejection)
+            return _plugin_failure_status(extension_point, plugin.name, rejection)
     return None
 
 
@@ -109,32 +109,36 @@ def run_permit_plugins(
     decision: Decision, waiting_pods: Callable[[str], Sequence[PodRecord]] = lambda _: ()
 ) -> PermitOutcome:
     """Run Permit for a reserved pod. `waiting_pods` returns the pods that are waiting on a given plugin."""
-    framework, phase = decision.framework, decision.pre_filter_phase
+    framework, pre_filter_phase = decision.framework, decision.pre_filter_phase
     assert decision.selected is not None
     assert framework is not None
-    assert phase is not None
-    outcome = PermitOutcome()
+    assert pre_filter_phase is not None
+    permit_outcome = PermitOutcome()
     for plugin in framework.plugins_at(ExtensionPoint.PERMIT):
-        state = phase.states.get(plugin.name)
-        result = plugin.permit(
-            decision.pod, state, decision.cluster, decision.selected, waiting_pods(plugin.name)
+        plugin_state = pre_filter_phase.states.get(plugin.name)
+        permit_result = plugin.permit(
+            decision.pod, plugin_state, decision.cluster, decision.selected, waiting_pods(plugin.name)
         )
-        outcome.allowed_pods += [(plugin.name, pod) for pod in result.lets_go]
-        outcome.pods_to_activate += result.activates
-        outcome.rejected_pods += [(plugin.name, pod) for pod in result.turns_away]
-        if result.status is not None:
-            outcome.status = _plugin_failure_status(ExtensionPoint.PERMIT, plugin.name, result.status)
-            break
-        if result.wait is not None:
-            outcome.waits[plugin.name] = PermitWait(
-                min(result.wait, MAX_PERMIT_WAIT_SECONDS), result.gives_up_with, result.reason
+        permit_outcome.allowed_pods += [(plugin.name, pod) for pod in permit_result.lets_go]
+        permit_outcome.pods_to_activate += permit_result.activates
+        permit_outcome.rejected_pods += [(plugin.name, pod) for pod in permit_result.turns_away]
+        if permit_result.status is not None:
+            permit_outcome.status = _plugin_failure_status(
+                ExtensionPoint.PERMIT, plugin.name, permit_result.status
             )
-    return outcome
+            break
+        if permit_result.wait is not None:
+            permit_outcome.waits[plugin.name] = PermitWait(
+                min(permit_result.wait, MAX_PERMIT_WAIT_SECONDS),
+                permit_result.gives_up_with,
+                permit_result.reason,
+            )
+    return permit_outcome
 
 
 def unreserve_and_forget(decision: Decision) -> None:
     """Run Unreserve for a pod that waited at Permit, and remove it from its node. Later changes remain."""
-    cluster, framework, phase, pod = (
+    cluster, framework, pre_filter_phase, pod = (
         decision.cluster,
         decision.framework,
         decision.pre_filter_phase,
@@ -142,32 +146,32 @@ def unreserve_and_forget(decision: Decision) -> None:
     )
     assert decision.selected is not None
     assert framework is not None
-    assert phase is not None
+    assert pre_filter_phase is not None
     for plugin in reversed(framework.plugins_at(ExtensionPoint.RESERVE)):
-        if plugin.name not in phase.skipped:
-            plugin.unreserve(pod, phase.states.get(plugin.name), cluster, decision.selected)
+        if plugin.name not in pre_filter_phase.skipped:
+            plugin.unreserve(pod, pre_filter_phase.states.get(plugin.name), cluster, decision.selected)
     if cluster.pods.node[pod.id] >= 0:
         cluster.remove(pod.id, for_good=False)
 
 
 def reserve_on_unknown_node(decision: Decision) -> Status | None:
     """Return the status of the first Reserve plugin that fails on an unknown node from an extender, if any."""
-    framework, phase = decision.framework, decision.pre_filter_phase
+    framework, pre_filter_phase = decision.framework, decision.pre_filter_phase
     assert framework is not None
-    assert phase is not None
+    assert pre_filter_phase is not None
     for plugin in framework.plugins_at(ExtensionPoint.RESERVE):
-        if plugin.name not in phase.skipped:
-            rejection = plugin.reserve_unfiltered(decision.pod, phase.states.get(plugin.name))
+        if plugin.name not in pre_filter_phase.skipped:
+            rejection = plugin.reserve_unfiltered(decision.pod, pre_filter_phase.states.get(plugin.name))
             if rejection is not None:
                 return _plugin_failure_status(ExtensionPoint.RESERVE, plugin.name, rejection)
     return None
 
 
-def _plugin_failure_status(point: ExtensionPoint, plugin: str, status: Status) -> Status:
+def _plugin_failure_status(extension_point: ExtensionPoint, plugin: str, status: Status) -> Status:
     if status.code is not Code.ERROR:
         return Status(status.code, status.reasons, plugin)
-    name = point.plugin_type.removesuffix("Plugin")
-    return Status(Code.ERROR, (f'running {name} plugin "{plugin}": {status.message}',), plugin)
+    point_name = extension_point.plugin_type.removesuffix("Plugin")
+    return Status(Code.ERROR, (f'running {point_name} plugin "{plugin}": {status.message}',), plugin)
 
 
 def decision_after_rejection(decision: Decision, status: Status) -> Decision:
@@ -186,14 +190,14 @@ def apply_post_filter_changes(decision: Decision) -> bool:
     Returns:
         Whether anything changed, in which case kube-scheduler retries the pod.
     """
-    framework, phase = decision.framework, decision.pre_filter_phase
-    if decision.outcome is not Outcome.UNSCHEDULABLE or framework is None or phase is None:
+    framework, pre_filter_phase = decision.framework, decision.pre_filter_phase
+    if decision.outcome is not Outcome.UNSCHEDULABLE or framework is None or pre_filter_phase is None:
         return False
-    changed = [
-        plugin.carry_out(decision.pod, state_or_missing(phase, plugin.name), decision.cluster)
+    change_flags = [
+        plugin.carry_out(decision.pod, state_or_missing(pre_filter_phase, plugin.name), decision.cluster)
         for plugin in framework.plugins_at(ExtensionPoint.POST_FILTER)
     ]
-    return any(changed)
+    return any(change_flags)
 
 
 def update_nomination_after_failure(decision: Decision) -> bool:
@@ -234,7 +238,7 @@ def evict_and_retry(scheduler: Scheduler, decision: Decision, scope: Ints | None
     for victim in preemption.candidates[preemption.nominated].unique_victims:
         cluster.remove(victim)
     node = cluster.nodes.names[preemption.nominated]
-    for other in list(cluster.nominations.get(node, ())):
-        if cluster.pods.records[other].priority < decision.pod.priority:
-            cluster.drop_nomination(other)
+    for nominated_pod_id in list(cluster.nominations.get(node, ())):
+        if cluster.pods.records[nominated_pod_id].priority < decision.pod.priority:
+            cluster.drop_nomination(nominated_pod_id)
     return scheduler.decide(decision.pod, cluster, nominated=node, scope=scope)

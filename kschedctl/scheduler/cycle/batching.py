@@ -50,14 +50,14 @@ class NodeHeap:
 
     def pop(self) -> ScoredNode:
         """Remove and return the highest-scoring node."""
-        last = len(self._nodes) - 1
-        self._nodes[0], self._nodes[last] = self._nodes[last], self._nodes[0]
-        self._sift_down(0, last)
+        last_index = len(self._nodes) - 1
+        self._nodes[0], self._nodes[last_index] = self._nodes[last_index], self._nodes[0]
+        self._sift_down(0, last_index)
         return self._nodes.pop()
 
-    def _sift_down(self, index: int, count: int) -> None:
-        while (child := 2 * index + 1) < count:
-            if child + 1 < count and self._nodes[child + 1][0] > self._nodes[child][0]:
+    def _sift_down(self, index: int, heap_size: int) -> None:
+        while (child := 2 * index + 1) < heap_size:
+            if child + 1 < heap_size and self._nodes[child + 1][0] > self._nodes[child][0]:
                 child += 1
             if self._nodes[child][0] <= self._nodes[index][0]:
                 return
@@ -109,7 +109,7 @@ class OpportunisticBatch(Struct):
     facts: VersionBehavior
     enabled: bool
     hinted_pod_count: int = 0
-    _profiles: dict[str, _ProfileBatchState] = field(default_factory=dict)
+    _state_by_profile: dict[str, _ProfileBatchState] = field(default_factory=dict)
     _last_unsignable_plugin: dict[str, AnyPlugin] = field(default_factory=dict)
     """Per profile, the last plugin that could not sign a pod. It is tried first, as it usually fails again."""
     _signing_plugins: dict[str, tuple[AnyPlugin, ...]] = field(default_factory=dict)
@@ -118,69 +118,78 @@ class OpportunisticBatch(Struct):
         """Encode the pod fields that affect scheduling, or return None if the pod cannot be batched."""
         if not self.enabled:
             return None
-        name = framework.profile.scheduler_name
-        last_unsignable = self._last_unsignable_plugin.get(name)
+        scheduler_name = framework.profile.scheduler_name
+        last_unsignable = self._last_unsignable_plugin.get(scheduler_name)
         if last_unsignable is not None and last_unsignable.signature(pod, cluster) is None:
             return None
-        parts: dict[str, object] = {"scheduler": name}
+        signature_parts: dict[str, object] = {"scheduler": scheduler_name}
         for plugin in self._get_signing_plugins(framework):
-            fragments = plugin.signature(pod, cluster)
-            if fragments is None:
-                self._last_unsignable_plugin[name] = plugin
+            signature_fragments = plugin.signature(pod, cluster)
+            if signature_fragments is None:
+                self._last_unsignable_plugin[scheduler_name] = plugin
                 return None
-            parts |= fragments
-        return msgspec.json.encode(parts, order="deterministic")
+            signature_parts |= signature_fragments
+        return msgspec.json.encode(signature_parts, order="deterministic")
 
     def _get_signing_plugins(self, framework: Framework) -> tuple[AnyPlugin, ...]:
         """Return the plugins that contribute to the signature."""
-        name = framework.profile.scheduler_name
-        if name not in self._signing_plugins:
+        scheduler_name = framework.profile.scheduler_name
+        if scheduler_name not in self._signing_plugins:
             plugins = dict.fromkeys(
                 plugin for point in _SIGNATURE_POINTS for plugin in framework.plugins_at(point)
             )
-            self._signing_plugins[name] = tuple(plugins)
-        return self._signing_plugins[name]
+            self._signing_plugins[scheduler_name] = tuple(plugins)
+        return self._signing_plugins[scheduler_name]
 
     def get_node_hint(
         self, framework: Framework, pod: PodRecord, cluster: ClusterState, signature: bytes | None, cycle: int
     ) -> str:
         """Return the node to try first, or an empty string. `cycle` counts cycles across all profiles."""
-        state = self._profiles.get(framework.profile.scheduler_name)
-        if state is None or state.batch is None or not len(state.batch.heap) or cycle != state.last_cycle + 1:
+        batch_state = self._state_by_profile.get(framework.profile.scheduler_name)
+        if (
+            batch_state is None
+            or batch_state.batch is None
+            or not len(batch_state.batch.heap)
+            or cycle != batch_state.last_cycle + 1
+        ):
             return ""
         if pod.pod.nominated_node_name and not self.facts.nominated_pods_take_hints:
             return ""
-        if signature is None or signature != state.batch.signature:
+        if signature is None or signature != batch_state.batch.signature:
             return ""
-        last_row = cluster.row_of(state.last_chosen_node)
+        last_row = cluster.row_of(batch_state.last_chosen_node)
         if last_row is None:
             return ""
-        phase = framework.run_pre_filter_plugins(pod, cluster)
-        if phase.status is not None:
+        pre_filter_phase = framework.run_pre_filter_plugins(pod, cluster)
+        if pre_filter_phase.status is not None:
             return ""
-        code = framework.run_filter_plugins(pod, phase, Rows(cluster, np.array([last_row]))).codes[0]
-        if code == Code.ERROR:
+        filter_code = framework.run_filter_plugins(
+            pod, pre_filter_phase, Rows(cluster, np.array([last_row]))
+        ).codes[0]
+        if filter_code == Code.ERROR:
             return ""
-        if code == Code.SUCCESS and not (
+        if filter_code == Code.SUCCESS and not (
             self.facts.batches_score_the_last_node_again
-            and _rescore_last_node(framework, pod, cluster, state)
+            and _rescore_last_node(framework, pod, cluster, batch_state)
         ):
             return ""
-        return state.batch.names[state.batch.heap.pop()[1]]
+        return batch_state.batch.names[batch_state.batch.heap.pop()[1]]
 
     def store_schedule_results(
-        self, decision: Decision, signature: bytes | None, hint: str, cycle: int
+        self, decision: Decision, signature: bytes | None, node_hint: str, cycle: int
     ) -> None:
-        """Store a successful cycle's result for the next cycle. `hint` is the hint that it was given, if any."""
+        """Store a successful cycle's result for the next cycle. `node_hint` is the hint that it was given, if any."""
         if not self.enabled or decision.outcome is not Outcome.SCHEDULED or decision.framework is None:
             return
         chosen_node = decision.selected_node or ""
-        state = self._profiles.setdefault(decision.framework.profile.scheduler_name, _ProfileBatchState())
-        state.last_cycle, state.last_chosen_node = cycle, chosen_node
-        if hint and hint == chosen_node:
+        batch_state = self._state_by_profile.setdefault(
+            decision.framework.profile.scheduler_name, _ProfileBatchState()
+        )
+        batch_state.last_cycle, batch_state.last_chosen_node = cycle, chosen_node
+        if node_hint and node_hint == chosen_node:
             self.hinted_pod_count += 1
         else:
-            state.batch = None if signature is None else _batch_of_remaining_nodes(decision, signature)
+            batch_state.batch = None if signature is None else _batch_of_remaining_nodes(decision, signature)
 
 
 def _batch_of_remaining_nodes(decision: Decision, signature: bytes) -> _Batch | None:
@@ -188,30 +197,38 @@ def _batch_of_remaining_nodes(decision: Decision, signature: bytes) -> _Batch | 
     scores = decision.scores
     if scores is None or len(scores.feasible) < 2:
         return None
-    names = [decision.cluster.nodes.names[row] for row in scores.feasible.tolist()]
-    heap = NodeHeap(zip(scores.totals.tolist(), range(len(names)), strict=True))
+    node_names = [decision.cluster.nodes.names[row] for row in scores.feasible.tolist()]
+    heap = NodeHeap(zip(scores.totals.tolist(), range(len(node_names)), strict=True))
     heap.pop()
-    return _Batch(signature, heap, names, {column.plugin: column.raw for column in scores.columns})
+    return _Batch(
+        signature,
+        heap,
+        node_names,
+        {score_column.plugin: score_column.raw for score_column in scores.columns},
+    )
 
 
 def _rescore_last_node(
-    framework: Framework, pod: PodRecord, cluster: ClusterState, state: _ProfileBatchState
+    framework: Framework, pod: PodRecord, cluster: ClusterState, batch_state: _ProfileBatchState
 ) -> bool:
     """Rescore the last selected node and merge it with the other nodes' old scores. Return False on failure."""
-    batch = state.batch
+    batch = batch_state.batch
     assert batch is not None
     heap_indexes = [index for _, index in batch.heap.nodes]
-    names = [batch.names[index] for index in heap_indexes] + [state.last_chosen_node]
-    row_list = [cluster.row_of(name) for name in names]
+    node_names = [batch.names[index] for index in heap_indexes] + [batch_state.last_chosen_node]
+    row_list = [cluster.row_of(node_name) for node_name in node_names]
     if None in row_list:
         return False
     rows = np.array(row_list, np.int64)
     old_scores: Mapping[str, Ints] = {
-        plugin: values[heap_indexes] for plugin, values in batch.raw_scores.items()
+        plugin: raw_plugin_scores[heap_indexes] for plugin, raw_plugin_scores in batch.raw_scores.items()
     }
     scores = run_score_plugins(framework, pod, cluster, rows, cached_scores=old_scores)
     if scores.error is not None:
         return False
-    batch.names, batch.raw_scores = names, {column.plugin: column.raw for column in scores.columns}
-    batch.heap = NodeHeap(zip(scores.totals.tolist(), range(len(names)), strict=True))
+    batch.names, batch.raw_scores = (
+        node_names,
+        {score_column.plugin: score_column.raw for score_column in scores.columns},
+    )
+    batch.heap = NodeHeap(zip(scores.totals.tolist(), range(len(node_names)), strict=True))
     return True

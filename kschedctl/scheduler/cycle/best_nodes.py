@@ -30,32 +30,32 @@ class BestNodes:
     """The feasible nodes with the highest total score.
 
     Args:
-        feasible: int64 (F,), F > 0, the feasible rows in search order.
+        feasible_rows: int64 (F,), F > 0, the feasible rows in search order.
         row_results: The part of the score that changes as pods are placed.
         static_scores: int64 (N,), the constant part of the score.
     """
 
-    def __init__(self, feasible: Ints, row_results: RowResults, static_scores: Ints) -> None:
-        self.feasible = feasible
+    def __init__(self, feasible_rows: Ints, row_results: RowResults, static_scores: Ints) -> None:
+        self.feasible = feasible_rows
         self._row_results = row_results
-        feasible_scores = static_scores[feasible]
+        feasible_scores = static_scores[feasible_rows]
         self._static_scores = (
             None if int(feasible_scores.min()) == int(feasible_scores.max()) else static_scores
         )
         """The constant part of the score, or None if it is equal on all feasible nodes."""
-        self._rank = np.full(len(static_scores), -1, np.int64)
-        ranks = preorder_rank(len(feasible).bit_length())
-        self._rank[feasible] = ranks[: len(feasible)]
-        by_rank = np.zeros(len(ranks), np.int64)
-        by_rank[self._rank[feasible]] = feasible
-        self._row_by_rank = array("q", by_rank.tobytes())
+        self._tie_break_ranks = np.full(len(static_scores), -1, np.int64)
+        tie_break_ranks = preorder_rank(len(feasible_rows).bit_length())
+        self._tie_break_ranks[feasible_rows] = tie_break_ranks[: len(feasible_rows)]
+        rows_by_rank = np.zeros(len(tie_break_ranks), np.int64)
+        rows_by_rank[self._tie_break_ranks[feasible_rows]] = feasible_rows
+        self._row_by_rank = array("q", rows_by_rank.tobytes())
         """The row for each rank in use."""
-        self._rank_by_row = array("q", self._rank.tobytes())
+        self._rank_by_row = array("q", self._tie_break_ranks.tobytes())
         self._static_score_by_row = (
             None if self._static_scores is None else array("q", static_scores.tobytes())
         )
         """A copy of `_static_scores` for fast access to single rows."""
-        self._cursor = row_results.changed_rows.cursor()
+        self._changed_rows_cursor = row_results.changed_rows.cursor()
         self._top_score = 0
         self._last_queued_rank = _NO_RANK
         """The highest rank that the queue covers."""
@@ -68,15 +68,15 @@ class BestNodes:
     @property
     def nbytes(self) -> int:
         """An upper bound on the size of its arrays."""
-        return 4 * self._rank.nbytes + 3 * self.feasible.nbytes
+        return 4 * self._tie_break_ranks.nbytes + 3 * self.feasible.nbytes
 
     def best_row(self) -> int:
         """Return the top-scoring row that kube-scheduler would select."""
-        changed = self._cursor.read_new()
-        if changed is None or len(changed) > MAX_CHANGED_ROWS:
+        changed_rows = self._changed_rows_cursor.read_new()
+        if changed_rows is None or len(changed_rows) > MAX_CHANGED_ROWS:
             self._rescan()
         else:
-            self._apply_changed_rows(changed)
+            self._apply_changed_rows(changed_rows)
         queue, queued_rows, row_by_rank = self._queue, self._queued_rows, self._row_by_rank
         while (row := row_by_rank[-queue[-1]]) not in queued_rows:
             queue.pop()
@@ -85,48 +85,56 @@ class BestNodes:
     @property
     def tied(self) -> Ints:
         """int64 (T,), T > 0: the rows currently tied for the highest total score."""
-        totals = self._totals()
-        tied: Ints = self.feasible[totals == totals.max()]
-        return tied
+        total_scores = self._total_scores()
+        tied_rows: Ints = self.feasible[total_scores == total_scores.max()]
+        return tied_rows
 
-    def _totals(self) -> Ints:
-        totals: Ints = self._row_results.total[self.feasible]
-        return totals if self._static_scores is None else totals + self._static_scores[self.feasible]
+    def _total_scores(self) -> Ints:
+        total_scores: Ints = self._row_results.total[self.feasible]
+        return (
+            total_scores if self._static_scores is None else total_scores + self._static_scores[self.feasible]
+        )
 
     def _rescan(self) -> None:
-        totals = self._totals()
-        self._top_score = int(totals.max())
-        tied = self.feasible[totals == self._top_score]
-        ranks = self._rank[tied]
+        total_scores = self._total_scores()
+        self._top_score = int(total_scores.max())
+        tied_rows = self.feasible[total_scores == self._top_score]
+        tie_break_ranks = self._tie_break_ranks[tied_rows]
         self._last_queued_rank = _NO_RANK
-        if len(tied) > _MAX_QUEUE_LENGTH:
-            first = np.argpartition(ranks, _MAX_QUEUE_LENGTH)[:_MAX_QUEUE_LENGTH]
-            tied, ranks = tied[first], ranks[first]
-            self._last_queued_rank = int(ranks.max())
-        self._queue = np.sort(-ranks).tolist()
-        self._queued_rows = set(tied.tolist())
+        if len(tied_rows) > _MAX_QUEUE_LENGTH:
+            lowest_rank_indexes = np.argpartition(tie_break_ranks, _MAX_QUEUE_LENGTH)[:_MAX_QUEUE_LENGTH]
+            tied_rows, tie_break_ranks = tied_rows[lowest_rank_indexes], tie_break_ranks[lowest_rank_indexes]
+            self._last_queued_rank = int(tie_break_ranks.max())
+        self._queue = np.sort(-tie_break_ranks).tolist()
+        self._queued_rows = set(tied_rows.tolist())
 
-    def _apply_changed_rows(self, changed: Sequence[int]) -> None:
+    def _apply_changed_rows(self, changed_rows: Sequence[int]) -> None:
         """Update the queue after some rows' totals changed."""
-        totals, static_scores, ranks = (
+        total_scores, static_scores, tie_break_ranks = (
             self._row_results.total_by_row,
             self._static_score_by_row,
             self._rank_by_row,
         )
         top_score, queued_rows = self._top_score, self._queued_rows
-        for row in changed:
-            total = totals[row] if static_scores is None else totals[row] + static_scores[row]
-            if total < top_score:
+        for row in changed_rows:
+            total_score = (
+                total_scores[row] if static_scores is None else total_scores[row] + static_scores[row]
+            )
+            if total_score < top_score:
                 queued_rows.discard(row)
-            elif (rank := ranks[row]) < 0:
+            elif (tie_break_rank := tie_break_ranks[row]) < 0:
                 continue
-            elif total > top_score:
-                self._top_score, self._last_queued_rank, self._queue = total, _NO_RANK, [-rank]
-                top_score = total
+            elif total_score > top_score:
+                self._top_score, self._last_queued_rank, self._queue = (
+                    total_score,
+                    _NO_RANK,
+                    [-tie_break_rank],
+                )
+                top_score = total_score
                 queued_rows.clear()
                 queued_rows.add(row)
-            elif rank <= self._last_queued_rank and row not in queued_rows:
-                insort(self._queue, -rank)
+            elif tie_break_rank <= self._last_queued_rank and row not in queued_rows:
+                insort(self._queue, -tie_break_rank)
                 queued_rows.add(row)
         if not self._queued_rows:
             self._rescan()
@@ -153,8 +161,8 @@ class BestNodesCache:
             static_scores,
             tuple(normalizing_plugins),
         )
-        self._order: Ints | None = None
-        self._start = 0
+        self._search_order: Ints | None = None
+        self._search_start = 0
         self._by_feasible_set: BoundedCache[bytes, BestNodes | None] = BoundedCache(_MAX_CACHE_BYTES)
 
     @property
@@ -162,28 +170,32 @@ class BestNodesCache:
         """An upper bound on the size of its arrays."""
         return self._static_scores.nbytes * (1 + len(self._normalizing_plugins)) + _MAX_CACHE_BYTES
 
-    def for_feasible_set(self, feasible_mask: Mask, order: Ints, start: int, key: bytes) -> BestNodes | None:
+    def for_feasible_set(
+        self, feasible_mask: Mask, order: Ints, start: int, feasible_set_key: bytes
+    ) -> BestNodes | None:
         """Return the leaders for a feasible set, or None the first time that the set occurs.
 
         Args:
             feasible_mask: bool (N,), the feasible nodes. At least one must be set.
             order: int64 (n,), rows in snapshot order.
             start: The index in `order` at which the search starts.
-            key: `feasible_mask` as bytes.
+            feasible_set_key: `feasible_mask` as bytes.
         """
-        if self._order is not order or self._start != start:
-            self._order, self._start = order, start
+        if self._search_order is not order or self._search_start != start:
+            self._search_order, self._search_start = order, start
             self._by_feasible_set.clear()
-        best_nodes = self._by_feasible_set.get(key)
-        if best_nodes is None and key not in self._by_feasible_set:
-            self._by_feasible_set.put(key, None, len(key))
+        best_nodes = self._by_feasible_set.get(feasible_set_key)
+        if best_nodes is None and feasible_set_key not in self._by_feasible_set:
+            self._by_feasible_set.put(feasible_set_key, None, len(feasible_set_key))
         elif best_nodes is None:
             best_nodes = self._build(np.roll(order, -start), feasible_mask)
-            self._by_feasible_set.put(key, best_nodes, len(key) + best_nodes.nbytes)
+            self._by_feasible_set.put(feasible_set_key, best_nodes, len(feasible_set_key) + best_nodes.nbytes)
         return best_nodes
 
     def _build(self, search_order: Ints, feasible_mask: Mask) -> BestNodes:
-        feasible, static_scores = search_order[feasible_mask[search_order]], self._static_scores.copy()
-        for plugin, weight, raw in self._normalizing_plugins:
-            static_scores[feasible] += weight * plugin.normalize(None, raw[feasible], feasible)
-        return BestNodes(feasible, self._row_results, static_scores)
+        feasible_rows, static_scores = search_order[feasible_mask[search_order]], self._static_scores.copy()
+        for plugin, weight, raw_scores in self._normalizing_plugins:
+            static_scores[feasible_rows] += weight * plugin.normalize(
+                None, raw_scores[feasible_rows], feasible_rows
+            )
+        return BestNodes(feasible_rows, self._row_results, static_scores)

@@ -146,11 +146,11 @@ class Decision(Struct, frozen=True):
     @property
     def ties(self) -> tuple[int, ...]:
         """The rows tied for the highest total score, sorted by node name."""
-        names, tied = self.node_names, self.tied
-        if tied is None and self.selected is not None and self.evaluation and self.evaluation.best_nodes:
+        names, tied_rows = self.node_names, self.tied
+        if tied_rows is None and self.selected is not None and self.evaluation and self.evaluation.best_nodes:
             self.raise_if_stale()
-            tied = self.evaluation.best_nodes.tied
-        return () if tied is None else tuple(sorted(set(tied.tolist()), key=lambda row: names[row]))
+            tied_rows = self.evaluation.best_nodes.tied
+        return () if tied_rows is None else tuple(sorted(set(tied_rows.tolist()), key=lambda row: names[row]))
 
     @property
     def node_names(self) -> list[str]:
@@ -214,12 +214,14 @@ class Decision(Struct, frozen=True):
         """Return why an extender rejected a node, with its URL as the plugin name, or None if none did."""
         if self.extender_result is None:
             return None
-        name = self.cluster.nodes.names[row]
-        url = self.extender_result.silently_dropped.get(name)
+        node_name = self.cluster.nodes.names[row]
+        extender_url = self.extender_result.silently_dropped.get(node_name)
         dropped_status = (
-            None if url is None else Status(Code.UNRESOLVABLE, (REASON_DROPPED_BY_EXTENDER,), url)
+            None
+            if extender_url is None
+            else Status(Code.UNRESOLVABLE, (REASON_DROPPED_BY_EXTENDER,), extender_url)
         )
-        return self.extender_result.statuses.get(name, dropped_status)
+        return self.extender_result.statuses.get(node_name, dropped_status)
 
     def row_failures(self, row: int) -> tuple[Status, ...]:
         """Return every plugin that rejects a node, in profile order."""
@@ -249,9 +251,9 @@ class Decision(Struct, frozen=True):
         if self.pre_filter is None or self.framework is None:
             return None
         rejecting_plugins = (
-            p
-            for p in self.framework.plugins_at(ExtensionPoint.PRE_FILTER)
-            if p.name == self.pre_filter.plugin
+            pre_filter_plugin
+            for pre_filter_plugin in self.framework.plugins_at(ExtensionPoint.PRE_FILTER)
+            if pre_filter_plugin.name == self.pre_filter.plugin
         )
         return next((plugin.advice(self.pod, self.cluster) for plugin in rejecting_plugins), None)
 
@@ -260,17 +262,21 @@ class Decision(Struct, frozen=True):
         self.raise_if_stale()
         if self.filters is None or self.framework is None or self.pre_filter_phase is None:
             return ()
-        scored = None if self.scores is None else self.scores.feasible
-        if scored is not None:
-            scored = scored[scored < self.cluster.nodes.count]
-        points = (ExtensionPoint.FILTER, ExtensionPoint.SCORE)
-        plugins = dict.fromkeys(plugin for point in points for plugin in self.framework.plugins_at(point))
-        tables: list[Background] = []
+        scored_rows = None if self.scores is None else self.scores.feasible
+        if scored_rows is not None:
+            scored_rows = scored_rows[scored_rows < self.cluster.nodes.count]
+        extension_points = (ExtensionPoint.FILTER, ExtensionPoint.SCORE)
+        plugins = dict.fromkeys(
+            plugin
+            for extension_point in extension_points
+            for plugin in self.framework.plugins_at(extension_point)
+        )
+        background_tables: list[Background] = []
         for plugin in plugins:
-            state = (
+            plugin_state = (
                 None
                 if plugin.name in self.pre_filter_phase.skipped
                 else self.pre_filter_phase.states.get(plugin.name)
             )
-            tables += plugin.background(self.pod, self.cluster, state, scored)
-        return tuple(tables)
+            background_tables += plugin.background(self.pod, self.cluster, plugin_state, scored_rows)
+        return tuple(background_tables)

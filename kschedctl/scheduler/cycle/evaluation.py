@@ -59,11 +59,11 @@ def evaluate_filters(
     framework: Framework,
     pod: PodRecord,
     cluster: ClusterState,
-    nominated: int | None,
+    nominated_row: int | None,
     *,
     run_all: bool = False,
     scope: Ints | None = None,
-    phase: PreFilterPhase | None = None,
+    pre_filter_phase: PreFilterPhase | None = None,
 ) -> Evaluation:
     """Run PreFilter and Filter.
 
@@ -71,42 +71,55 @@ def evaluate_filters(
         framework: The pod's profile.
         pod: The pod to schedule.
         cluster: A cluster with at least one node.
-        nominated: The row of the pod's nominated node, if any.
+        nominated_row: The row of the pod's nominated node, if any.
         run_all: Run every filter on every node, for reports, instead of stopping at a node's first failure.
         scope: int64 (n,), the only rows to consider, in snapshot order, or None for all. Plugins still build
             their states from the whole cluster.
-        phase: The PreFilter result, if it has already run.
+        pre_filter_phase: The PreFilter result, if it has already run.
     """
-    phase = phase or framework.run_pre_filter_plugins(pod, cluster)
-    score, count = partial(run_score_plugins, framework), cluster.nodes.count
-    if scope is not None and nominated not in scope:
-        nominated = None
-    if phase.status is not None:
+    pre_filter_phase = pre_filter_phase or framework.run_pre_filter_plugins(pod, cluster)
+    score_nodes, node_count = partial(run_score_plugins, framework), cluster.nodes.count
+    if scope is not None and nominated_row not in scope:
+        nominated_row = None
+    if pre_filter_phase.status is not None:
         no_rows = np.zeros(0, np.int64)
-        return Evaluation(phase, no_rows, np.zeros(count, bool), score, nominated, scope=scope)
-    order = rows_allowed_by_pre_filter(phase, cluster)
+        return Evaluation(
+            pre_filter_phase, no_rows, np.zeros(node_count, bool), score_nodes, nominated_row, scope=scope
+        )
+    search_order = rows_allowed_by_pre_filter(pre_filter_phase, cluster)
     if scope is not None:
-        order = order[np.isin(order, scope)]
-    considered = np.zeros(count, bool)
-    considered[order] = True
-    if nominated is not None:
-        considered[nominated] = True
-    filters = framework.run_filter_plugins_with_nominated_pods(
-        pod, phase, Rows(cluster), row_mask=considered, run_all=run_all
+        search_order = search_order[np.isin(search_order, scope)]
+    considered_mask = np.zeros(node_count, bool)
+    considered_mask[search_order] = True
+    if nominated_row is not None:
+        considered_mask[nominated_row] = True
+    filter_phase = framework.run_filter_plugins_with_nominated_pods(
+        pod, pre_filter_phase, Rows(cluster), row_mask=considered_mask, run_all=run_all
     )
-    absent_status = _absent_nodes_status(phase, filters, nominated)
-    return Evaluation(phase, order, filters.feasible, score, nominated, absent_status, filters, scope)
+    absent_status = _absent_nodes_status(pre_filter_phase, filter_phase, nominated_row)
+    return Evaluation(
+        pre_filter_phase,
+        search_order,
+        filter_phase.feasible,
+        score_nodes,
+        nominated_row,
+        absent_status,
+        filter_phase,
+        scope,
+    )
 
 
-def _absent_nodes_status(phase: PreFilterPhase, filters: FilterPhase, nominated: int | None) -> Status | None:
+def _absent_nodes_status(
+    pre_filter_phase: PreFilterPhase, filter_phase: FilterPhase, nominated_row: int | None
+) -> Status | None:
     """Return the status of nodes excluded by PreFilter. It also names the nominated node's rejector."""
-    if phase.nodes is None:
+    if pre_filter_phase.nodes is None:
         return None
-    if nominated is not None:
-        nominated_status = filters.row_status(nominated)
+    if nominated_row is not None:
+        nominated_status = filter_phase.row_status(nominated_row)
         if (
             nominated_status is not None and nominated_status.code is not Code.ERROR
         ):  # upstream only logs an error here
-            phase.narrowed_by.add(nominated_status.plugin)
-    text = f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(phase.narrowed_by))}]"
-    return Status(Code.UNRESOLVABLE, (text,))
+            pre_filter_phase.narrowed_by.add(nominated_status.plugin)
+    status_text = f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(pre_filter_phase.narrowed_by))}]"
+    return Status(Code.UNRESOLVABLE, (status_text,))

@@ -64,10 +64,10 @@ class _ActivePodPlugins(Struct):
     ) -> Iterator[tuple[AnyPlugin, int, PreScoreResult[Any]]]:
         """Yield each plugin with its weight and PreScore result, and drop plugins that skip permanently."""
         for plugin, weight in tuple(self.scores):
-            result = plugin.pre_score(pod, cluster, feasible)
-            if result.for_good:
+            plugin_result = plugin.pre_score(pod, cluster, feasible)
+            if plugin_result.for_good:
                 self.scores.remove((plugin, weight))
-            yield plugin, weight, result
+            yield plugin, weight, plugin_result
 
 
 class _FeasibleNodes(Struct, frozen=True):
@@ -79,8 +79,8 @@ class _FeasibleNodes(Struct, frozen=True):
 
     @classmethod
     def from_mask(cls, mask: Mask, order: Ints) -> _FeasibleNodes:
-        searched = mask if len(order) == len(mask) else mask[order]
-        return cls(mask, mask.tobytes(), bool(np.count_nonzero(searched)))
+        searched_mask = mask if len(order) == len(mask) else mask[order]
+        return cls(mask, mask.tobytes(), bool(np.count_nonzero(searched_mask)))
 
 
 class TemplateEvaluation(Struct):
@@ -118,9 +118,9 @@ class TemplateEvaluation(Struct):
     """Whether a `Reads.PODS` plugin scored the previous pod."""
     _active_plugins_by_class: dict[int, _ActivePodPlugins] = field(default_factory=dict)
     """Keyed by pod class index."""
-    _feasible: _FeasibleNodes | None = None
+    _feasible_nodes: _FeasibleNodes | None = None
     _feasible_valid_for: tuple[int, PresentNodes] | None = None
-    """The state that `_feasible` is valid for."""
+    """The state that `_feasible_nodes` is valid for."""
 
     @property
     def nbytes(self) -> int:
@@ -136,8 +136,14 @@ class TemplateEvaluation(Struct):
     @property
     def static_filter_mask(self) -> Mask | bool:
         """Bool (N,) or True for all: the nodes that pass the node-only filters."""
-        by_node, by_taints = self.scores.static.passes, self.taint_results.passes
-        return by_taints if by_node is True else by_node if by_taints is True else by_node & by_taints
+        node_filter_mask, taint_filter_mask = self.scores.static.passes, self.taint_results.passes
+        return (
+            taint_filter_mask
+            if node_filter_mask is True
+            else node_filter_mask
+            if taint_filter_mask is True
+            else node_filter_mask & taint_filter_mask
+        )
 
     @property
     def pod_scores(self) -> list[tuple[AnyPlugin, int]]:
@@ -184,7 +190,7 @@ class TemplateEvaluation(Struct):
                 self.shared_results.taint_results(framework, scores.pod, cluster),
             )
             self.phase = replace(self.phase, states=self.phase.states | self.taint_results.states)
-            self._feasible = self._best_nodes_cache = None
+            self._feasible_nodes = self._best_nodes_cache = None
         if self.present is not cluster.present:
             if self.depends_on_node_count and not framework.has_only_in_tree_plugins:
                 return False
@@ -199,15 +205,15 @@ class TemplateEvaluation(Struct):
 
     def evaluate(self, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
         """Evaluate a pod from the cache. Return None if no node fits, since reasons need a full evaluation."""
-        return result if isinstance(result := self.lookup(pod, cluster), Evaluation) else None
+        return lookup_result if isinstance(lookup_result := self.lookup(pod, cluster), Evaluation) else None
 
     def lookup(self, pod: PodRecord, cluster: ClusterState) -> Evaluation | PreFilterPhase | None:
         """Like `evaluate`, but if no node fits, return the PreFilter result for the full evaluation to use."""
-        active = self._active_plugins(pod, cluster)
-        if not active.filters and not cluster.nominations:
+        active_plugins = self._active_plugins(pod, cluster)
+        if not active_plugins.filters and not cluster.nominations:
             phase, feasible = self.phase, self._cached_feasible_nodes(cluster)
         else:
-            filter_result = self._run_pod_filters(active, pod, cluster)
+            filter_result = self._run_pod_filters(active_plugins, pod, cluster)
             if filter_result is None:
                 return None
             phase, feasible = filter_result
@@ -215,21 +221,21 @@ class TemplateEvaluation(Struct):
             return None
         if not feasible.has_reachable_node:
             return phase if self.framework.has_only_in_tree_plugins else None
-        best_nodes = self._cached_best_nodes(active, pod, cluster, feasible)
+        best_nodes = self._cached_best_nodes(active_plugins, pod, cluster, feasible)
         return Evaluation(phase, self.search_order, feasible.mask, self.score, best_nodes=best_nodes)
 
     def _active_plugins(self, pod: PodRecord, cluster: ClusterState) -> _ActivePodPlugins:
-        index, template_count = pod.pod_class.index, cluster.pods.classes.templates_with_affinity
-        active = self._active_plugins_by_class.get(index)
-        if active is None or active.affinity_template_count != template_count:
-            active = self._active_plugins_by_class[index] = _ActivePodPlugins(
+        class_index, template_count = pod.pod_class.index, cluster.pods.classes.templates_with_affinity
+        active_plugins = self._active_plugins_by_class.get(class_index)
+        if active_plugins is None or active_plugins.affinity_template_count != template_count:
+            active_plugins = self._active_plugins_by_class[class_index] = _ActivePodPlugins(
                 self.pod_filters, self.pod_scores, template_count
             )
-        return active
+        return active_plugins
 
     def _cached_feasible_nodes(self, cluster: ClusterState) -> _FeasibleNodes:
         """Return the nodes that pass the cached filters, as the same object until they change."""
-        if self._feasible is None or self._feasible_valid_for != (
+        if self._feasible_nodes is None or self._feasible_valid_for != (
             self.row_results.passes_version,
             cluster.present,
         ):
@@ -240,97 +246,119 @@ class TemplateEvaluation(Struct):
             )
             if not cluster.present.has_all_rows:
                 mask &= cluster.present.mask
-            self._feasible, self._feasible_valid_for = (
+            self._feasible_nodes, self._feasible_valid_for = (
                 _FeasibleNodes.from_mask(mask, self.search_order),
                 (self.row_results.passes_version, cluster.present),
             )
-        return self._feasible
+        return self._feasible_nodes
 
     def _run_pod_filters(
-        self, active: _ActivePodPlugins, pod: PodRecord, cluster: ClusterState
+        self, active_plugins: _ActivePodPlugins, pod: PodRecord, cluster: ClusterState
     ) -> tuple[PreFilterPhase, _FeasibleNodes] | None:
         """Run the `Reads.PODS` filters. Return None if one of them ends the cycle."""
-        results = [(plugin, plugin.pre_filter(pod, cluster)) for plugin in active.filters]
-        skipped = self.phase.skipped
-        if any(result.for_good for _, result in results):
-            active.filters = [p for p, result in results if not (result.for_good and p.name in skipped)]
-        if not cluster.nominations and all(result.skip and p.name in skipped for p, result in results):
+        pre_filter_results = [(plugin, plugin.pre_filter(pod, cluster)) for plugin in active_plugins.filters]
+        skipped_plugins = self.phase.skipped
+        if any(plugin_result.for_good for _, plugin_result in pre_filter_results):
+            active_plugins.filters = [
+                filter_plugin
+                for filter_plugin, plugin_result in pre_filter_results
+                if not (plugin_result.for_good and filter_plugin.name in skipped_plugins)
+            ]
+        if not cluster.nominations and all(
+            plugin_result.skip and filter_plugin.name in skipped_plugins
+            for filter_plugin, plugin_result in pre_filter_results
+        ):
             return self.phase, self._cached_feasible_nodes(cluster)
-        phase = replace(self.phase, states=dict(self.phase.states), skipped=set(skipped))
-        passes = self._cached_feasible_nodes(cluster).mask.copy()
-        for plugin, result in results:
-            if result.status is not None:
+        phase = replace(self.phase, states=dict(self.phase.states), skipped=set(skipped_plugins))
+        passing_mask = self._cached_feasible_nodes(cluster).mask.copy()
+        for plugin, plugin_result in pre_filter_results:
+            if plugin_result.status is not None:
                 return None
-            if result.skip:
+            if plugin_result.skip:
                 phase.skipped.add(plugin.name)
                 continue
             phase.skipped.discard(plugin.name)
-            phase.states[plugin.name] = result.state
-            verdicts = plugin.filter(result.state, Rows(cluster))
+            phase.states[plugin.name] = plugin_result.state
+            verdicts = plugin.filter(plugin_result.state, Rows(cluster))
             if verdicts.codes is not None:
-                passes &= passing_rows(verdicts)
+                passing_mask &= passing_rows(verdicts)
                 self.needs_full_evaluation = self.needs_full_evaluation or has_error(verdicts)
         if cluster.nominations:
-            rejections = self.framework.nominated_pod_rejections(pod, phase, Rows(cluster), row_mask=passes)
+            rejections = self.framework.nominated_pod_rejections(
+                pod, phase, Rows(cluster), row_mask=passing_mask
+            )
             if rejections is not None:
-                passes[rejections.rows] = False
+                passing_mask[rejections.rows] = False
                 self.needs_full_evaluation = self.needs_full_evaluation or rejections.filters.has_errors
-        return phase, _FeasibleNodes.from_mask(passes, self.search_order)
+        return phase, _FeasibleNodes.from_mask(passing_mask, self.search_order)
 
     def _cached_best_nodes(
-        self, active: _ActivePodPlugins, pod: PodRecord, cluster: ClusterState, feasible: _FeasibleNodes
+        self,
+        active_plugins: _ActivePodPlugins,
+        pod: PodRecord,
+        cluster: ClusterState,
+        feasible: _FeasibleNodes,
     ) -> BestNodes | None:
         """Return the highest-scoring nodes if the totals are cached and the search covers all nodes."""
-        count = cluster.present.count
-        if self._scored_by_pods or len(self.search_order) < count or cluster.next_start >= count:
+        node_count = cluster.present.count
+        if self._scored_by_pods or len(self.search_order) < node_count or cluster.next_start >= node_count:
             return None
         best_nodes = self.best_nodes_cache.for_feasible_set(
             feasible.mask, self.search_order, cluster.next_start, feasible.key
         )
-        if best_nodes is None or not active.scores:
+        if best_nodes is None or not active_plugins.scores:
             return best_nodes
-        scored = any(
-            not result.skip for _, _, result in active.run_pre_scores(pod, cluster, best_nodes.feasible)
+        is_scored_by_pods = any(
+            not plugin_result.skip
+            for _, _, plugin_result in active_plugins.run_pre_scores(pod, cluster, best_nodes.feasible)
         )
-        return None if scored else best_nodes
+        return None if is_scored_by_pods else best_nodes
 
     def score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> ScorePhase:
         """Return total scores for the feasible nodes, int64 (F,), without the per-plugin breakdown."""
-        total = (self.row_results.total + self.static_scores)[feasible]
-        for plugin, weight, raw in self.node_scores:
-            total += weight * plugin.normalize(None, raw[feasible], feasible)
+        total_scores = (self.row_results.total + self.static_scores)[feasible]
+        for plugin, weight, raw_scores in self.node_scores:
+            total_scores += weight * plugin.normalize(None, raw_scores[feasible], feasible)
         self._scored_by_pods = False
-        for plugin, weight, result in self._active_plugins(pod, cluster).run_pre_scores(
+        for plugin, weight, plugin_result in self._active_plugins(pod, cluster).run_pre_scores(
             pod, cluster, feasible
         ):
-            if result.status is not None:
+            if plugin_result.status is not None:
                 return run_score_plugins(self.framework, pod, cluster, feasible)
-            if not result.skip:
+            if not plugin_result.skip:
                 self._scored_by_pods = True
-                raw = score_without_error(plugin, result.state, Rows(cluster, feasible))
-                total += weight * plugin.normalize(result.state, raw, feasible)
-        return ScorePhase(feasible, (), total)
+                raw_scores = score_without_error(plugin, plugin_result.state, Rows(cluster, feasible))
+                total_scores += weight * plugin.normalize(plugin_result.state, raw_scores, feasible)
+        return ScorePhase(feasible, (), total_scores)
 
 
 class EvaluationCache:
     """One cluster's cached evaluations, keyed by profile and pod template."""
 
     def __init__(self) -> None:
-        self._entries: BoundedCache[tuple[str, int], TemplateEvaluation | None] = BoundedCache(
+        self._evaluation_by_template: BoundedCache[tuple[str, int], TemplateEvaluation | None] = BoundedCache(
             _MAX_CACHE_BYTES
         )
-        self._shared = SharedResults()
+        self._shared_results = SharedResults()
 
     def evaluate(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
         """Evaluate a schedulable pod from the cache, or return None if it needs a full evaluation."""
-        return result if isinstance(result := self.lookup(framework, pod, cluster), Evaluation) else None
+        return (
+            lookup_result
+            if isinstance(lookup_result := self.lookup(framework, pod, cluster), Evaluation)
+            else None
+        )
 
     def lookup(
         self, framework: Framework, pod: PodRecord, cluster: ClusterState
     ) -> Evaluation | PreFilterPhase | None:
         """Like `evaluate`, but return the PreFilter result of an unschedulable pod if it is cached."""
-        entry = self._get_entry(framework, pod, cluster)
-        return None if entry is None or entry.needs_full_evaluation else entry.lookup(pod, cluster)
+        template_evaluation = self._get_entry(framework, pod, cluster)
+        return (
+            None
+            if template_evaluation is None or template_evaluation.needs_full_evaluation
+            else template_evaluation.lookup(pod, cluster)
+        )
 
     def _get_entry(
         self, framework: Framework, pod: PodRecord, cluster: ClusterState
@@ -338,13 +366,19 @@ class EvaluationCache:
         """Return the up-to-date entry for the pod's template, or None if it cannot be cached."""
         if pod.pod.node_name:
             return None
-        key = (framework.profile.scheduler_name, pod.pod_class.template)
-        entry = self._entries.get(key)
-        is_current = key in self._entries if entry is None else entry.catch_up(cluster)
+        template_key = (framework.profile.scheduler_name, pod.pod_class.template)
+        template_evaluation = self._evaluation_by_template.get(template_key)
+        is_current = (
+            template_key in self._evaluation_by_template
+            if template_evaluation is None
+            else template_evaluation.catch_up(cluster)
+        )
         if is_current:
-            return entry
+            return template_evaluation
         new_entry = self._build_entry(framework, pod, cluster)
-        self._entries.put(key, new_entry, 0 if new_entry is None else new_entry.nbytes)
+        self._evaluation_by_template.put(
+            template_key, new_entry, 0 if new_entry is None else new_entry.nbytes
+        )
         return new_entry
 
     def _build_entry(
@@ -355,11 +389,14 @@ class EvaluationCache:
         if phase.status is not None:
             return None
         filters = [
-            p
-            for p in framework.plugins_at(ExtensionPoint.FILTER)
-            if p.name not in phase.skipped or p.spec.reads is Reads.PODS
+            filter_plugin
+            for filter_plugin in framework.plugins_at(ExtensionPoint.FILTER)
+            if filter_plugin.name not in phase.skipped or filter_plugin.spec.reads is Reads.PODS
         ]
-        if any(p.spec.reads is Reads.ANYTHING or not framework.can_run_filter(p) for p in filters):
+        if any(
+            filter_plugin.spec.reads is Reads.ANYTHING or not framework.can_run_filter(filter_plugin)
+            for filter_plugin in filters
+        ):
             return None
         scores = group_score_plugins(framework, phase, pod, cluster)
         if scores is None:
@@ -369,26 +406,30 @@ class EvaluationCache:
                 scores.static.add_filter(
                     plugin, framework.filter_state(plugin, pod, phase, cluster), Rows(cluster)
                 )
-        taint_results = self._shared.taint_results(framework, pod, cluster)
+        taint_results = self._shared_results.taint_results(framework, pod, cluster)
         row_filters = [
-            (p, framework.filter_state(p, pod, phase, cluster))
-            for p in filters
-            if p.spec.reads in (Reads.USAGE, Reads.ROW)
+            (filter_plugin, framework.filter_state(filter_plugin, pod, phase, cluster))
+            for filter_plugin in filters
+            if filter_plugin.spec.reads in (Reads.USAGE, Reads.ROW)
         ]
-        pod_filters = [p for p in filters if p.spec.reads is Reads.PODS]
-        states = phase.states | taint_results.states | dict.fromkeys(p.name for p in pod_filters)
+        pod_filters = [filter_plugin for filter_plugin in filters if filter_plugin.spec.reads is Reads.PODS]
+        plugin_states = (
+            phase.states
+            | taint_results.states
+            | dict.fromkeys(filter_plugin.name for filter_plugin in pod_filters)
+        )
         return TemplateEvaluation(
             framework=framework,
-            phase=replace(phase, states=states),
+            phase=replace(phase, states=plugin_states),
             nodes=cluster.nodes,
             present=cluster.present,
             objects=cluster.objects,
             search_order=rows_allowed_by_pre_filter(phase, cluster),
-            row_results=self._shared.row_results(cluster, row_filters, scores.by_row),
+            row_results=self._shared_results.row_results(cluster, row_filters, scores.by_row),
             taint_results=taint_results,
             scores=scores,
             pod_filters=pod_filters,
-            shared_results=self._shared,
+            shared_results=self._shared_results,
             needs_full_evaluation=scores.static.needs_full_evaluation
             or scores.by_node_count.needs_full_evaluation
             or taint_results.needs_full_evaluation,

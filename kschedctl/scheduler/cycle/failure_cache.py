@@ -29,48 +29,52 @@ class FailureCache:
     """
 
     def __init__(self) -> None:
-        self._revision = -1
-        self._decisions: BoundedCache[Hashable, Decision] = BoundedCache(_MAX_CACHE_BYTES)
+        self._cluster_revision = -1
+        self._failed_decisions: BoundedCache[Hashable, Decision] = BoundedCache(_MAX_CACHE_BYTES)
 
     def find_by_class(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Decision | None:
         """Return the failed decision of a pod in the same class, if it is still valid."""
-        if self._revision != cluster.journal.revision or not self._decisions:
+        if self._cluster_revision != cluster.journal.revision or not self._failed_decisions:
             return None
-        return self._decisions.get(_class_key(framework, pod)) if _is_interchangeable(pod, cluster) else None
+        return (
+            self._failed_decisions.get(_class_key(framework, pod))
+            if _is_interchangeable(pod, cluster)
+            else None
+        )
 
     def find_by_filter_state(
-        self, framework: Framework, pod: PodRecord, phase: PreFilterPhase, cluster: ClusterState
+        self, framework: Framework, pod: PodRecord, pre_filter_phase: PreFilterPhase, cluster: ClusterState
     ) -> Decision | None:
         """Return the failed decision of a pod with the same PreFilter states, if it is still valid."""
         if (
-            self._revision != cluster.journal.revision
-            or not self._decisions
+            self._cluster_revision != cluster.journal.revision
+            or not self._failed_decisions
             or not _is_interchangeable(pod, cluster)
         ):
             return None
-        key = _filter_state_key(framework, pod, phase, cluster)
-        return None if key is None else self._decisions.get(key)
+        filter_state_key = _filter_state_key(framework, pod, pre_filter_phase, cluster)
+        return None if filter_state_key is None else self._failed_decisions.get(filter_state_key)
 
     def store(self, framework: Framework, decision: Decision) -> None:
         """Cache a failed decision, unless it preempts pods or cannot be shared."""
-        preempts = decision.preemption is not None and decision.preemption.nominated is not None
+        has_nominated_node = decision.preemption is not None and decision.preemption.nominated is not None
         pod, cluster = decision.pod, decision.cluster
         if (
             decision.outcome is Outcome.SCHEDULED
-            or preempts
+            or has_nominated_node
             or not framework.can_reuse_failures
             or not _is_interchangeable(pod, cluster)
         ):
             return
-        if self._revision != cluster.journal.revision:
-            self._revision = cluster.journal.revision
-            self._decisions.clear()
-        size = 0 if decision.evaluation is None else _BYTES_PER_NODE * cluster.nodes.count
-        self._decisions.put(_class_key(framework, pod), decision, size)
+        if self._cluster_revision != cluster.journal.revision:
+            self._cluster_revision = cluster.journal.revision
+            self._failed_decisions.clear()
+        size_bytes = 0 if decision.evaluation is None else _BYTES_PER_NODE * cluster.nodes.count
+        self._failed_decisions.put(_class_key(framework, pod), decision, size_bytes)
         if decision.pre_filter_phase is not None:
             filter_key = _filter_state_key(framework, pod, decision.pre_filter_phase, cluster)
             if filter_key is not None:
-                self._decisions.put(filter_key, decision, 0)
+                self._failed_decisions.put(filter_key, decision, 0)
 
 
 def _class_key(framework: Framework, pod: PodRecord) -> Hashable:
@@ -78,14 +82,14 @@ def _class_key(framework: Framework, pod: PodRecord) -> Hashable:
 
 
 def _filter_state_key(
-    framework: Framework, pod: PodRecord, phase: PreFilterPhase, cluster: ClusterState
+    framework: Framework, pod: PodRecord, pre_filter_phase: PreFilterPhase, cluster: ClusterState
 ) -> Hashable | None:
     """Return a key for all that filters and preemption read from the pod, or None if no key captures it."""
-    if phase.status is not None or phase.nodes is not None:
+    if pre_filter_phase.status is not None or pre_filter_phase.nodes is not None:
         return None
     if framework.post_filter_reads_more_fields or pod_group_key(pod) is not None:
         return None
-    filter_key = framework.filter_cache_key(pod, phase, cluster, _CACHEABLE_READS)
+    filter_key = framework.filter_cache_key(pod, pre_filter_phase, cluster, _CACHEABLE_READS)
     return None if filter_key is None else (filter_key, pod.pod.preemption_policy)
 
 

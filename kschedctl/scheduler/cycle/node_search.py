@@ -52,42 +52,46 @@ def rows_allowed_by_pre_filter(phase: PreFilterPhase, cluster: ClusterState) -> 
     """Return the rows that PreFilter allows, in snapshot order, int64 (n,)."""
     if phase.nodes is None:
         return cluster.present.order
-    rows = [row for name in phase.nodes if (row := cluster.row_of(name)) is not None]
-    order = cluster.present.order
-    return order[np.isin(order, rows)]
+    rows = [row for node_name in phase.nodes if (row := cluster.row_of(node_name)) is not None]
+    search_order = cluster.present.order
+    return search_order[np.isin(search_order, rows)]
 
 
 def find_nodes_that_pass_filters(
-    order: Ints,
+    search_order: Ints,
     feasible_mask: Mask,
-    start: int,
-    target: int | None,
+    start_index: int,
+    target_count: int | None,
     *,
     stops_at_target: bool = False,
-    ranks: Ints | None = None,
+    node_ranks: Ints | None = None,
 ) -> NodeSearch:
-    """Visit nodes in order from `start`, wrapping around at the end.
+    """Visit nodes in order from `start_index`, wrapping around at the end.
 
     Args:
-        order: int64 (n,), the rows to search, in snapshot order.
+        search_order: int64 (n,), the rows to search, in snapshot order.
         feasible_mask: bool (N,), the rows that pass all filters.
-        start: The index in `order` at which to start.
-        target: Stop on finding one more feasible node than this. None visits all nodes.
-        stops_at_target: Stop on finding exactly `target` feasible nodes instead.
-        ranks: int64 (N,). If given, visit lower ranks first, and stop after the first rank with a feasible node.
+        start_index: The index in `search_order` at which to start.
+        target_count: Stop on finding one more feasible node than this. None visits all nodes.
+        stops_at_target: Stop on finding exactly `target_count` feasible nodes instead.
+        node_ranks: int64 (N,). If given, visit lower ranks first, and stop after the first rank with a feasible node.
     """
-    offset = start % len(order) if len(order) else 0
-    visited = np.roll(order, -offset) if offset else order
-    if ranks is not None and feasible_mask[visited].any():
-        visited = visited[ranks[visited] <= ranks[visited[feasible_mask[visited]]].min()]
-        visited = visited[np.argsort(ranks[visited], kind="stable")]
-    is_feasible = feasible_mask[visited]
-    if target is not None:
-        counts = np.cumsum(is_feasible)
+    start_offset = start_index % len(search_order) if len(search_order) else 0
+    visited_rows = np.roll(search_order, -start_offset) if start_offset else search_order
+    if node_ranks is not None and feasible_mask[visited_rows].any():
+        visited_rows = visited_rows[
+            node_ranks[visited_rows] <= node_ranks[visited_rows[feasible_mask[visited_rows]]].min()
+        ]
+        visited_rows = visited_rows[np.argsort(node_ranks[visited_rows], kind="stable")]
+    is_feasible = feasible_mask[visited_rows]
+    if target_count is not None:
+        feasible_counts = np.cumsum(is_feasible)
         stop_positions = (
-            np.flatnonzero(counts >= target) + 1 if stops_at_target else np.flatnonzero(counts > target)
+            np.flatnonzero(feasible_counts >= target_count) + 1
+            if stops_at_target
+            else np.flatnonzero(feasible_counts > target_count)
         )
         if len(stop_positions):
             # Upstream drops a surplus node without a status and does not count it as examined.
-            visited, is_feasible = visited[: stop_positions[0]], is_feasible[: stop_positions[0]]
-    return NodeSearch(visited, visited[is_feasible])
+            visited_rows, is_feasible = visited_rows[: stop_positions[0]], is_feasible[: stop_positions[0]]
+    return NodeSearch(visited_rows, visited_rows[is_feasible])

@@ -43,7 +43,7 @@ def score_extender_nodes(
     framework: Framework,
     pod: PodRecord,
     cluster: ClusterState,
-    feasible: npt.NDArray[np.int64],
+    feasible_rows: npt.NDArray[np.int64],
     nodes: Sequence[Node],
 ) -> ScorePhase:
     """Score the Node objects from an extender's response. kube-scheduler treats them as having no pods.
@@ -52,33 +52,39 @@ def score_extender_nodes(
         framework: The pod's profile.
         pod: The pod to schedule.
         cluster: The cluster, which is left unchanged.
-        feasible: int64 (F,), the rows. Unknown nodes have rows beyond the end of the node table.
+        feasible_rows: int64 (F,), the rows. Unknown nodes have rows beyond the end of the node table.
         nodes: The returned objects, which may differ from those in the cluster.
     """
-    table = cluster.nodes
-    by_row = dict(sorted(zip(feasible.tolist(), nodes, strict=True)))
-    changed = {
+    node_table = cluster.nodes
+    node_by_row = dict(sorted(zip(feasible_rows.tolist(), nodes, strict=True)))
+    changed_nodes = {
         row: node
-        for row, node in by_row.items()
-        if row >= table.count or not _is_same_node(node, table.objects[row])
+        for row, node in node_by_row.items()
+        if row >= node_table.count or not _is_same_node(node, node_table.objects[row])
     }
-    mark = cluster.mark()
-    if changed:
+    undo_mark = cluster.mark()
+    if changed_nodes:
         removed_rows = np.flatnonzero(~cluster.present.mask).tolist()
-        unknown_nodes = [node for row, node in changed.items() if row >= table.count]
-        cluster_nodes = [changed.get(row, table.objects[row]) for row in table.insertion_order]
+        unknown_nodes = [node for row, node in changed_nodes.items() if row >= node_table.count]
+        cluster_nodes = [
+            changed_nodes.get(row, node_table.objects[row]) for row in node_table.insertion_order
+        ]
         cluster.set_nodes(
-            cluster_nodes + unknown_nodes, [*table.names, *(node.name for node in unknown_nodes)]
+            cluster_nodes + unknown_nodes, [*node_table.names, *(node.name for node in unknown_nodes)]
         )
-        cluster.lose_nodes([*removed_rows, *range(table.count, table.count + len(unknown_nodes))])
+        cluster.lose_nodes([*removed_rows, *range(node_table.count, node_table.count + len(unknown_nodes))])
     try:
-        return run_score_plugins(framework, pod, cluster, feasible, make_rows=EmptiedRows)
+        return run_score_plugins(framework, pod, cluster, feasible_rows, make_rows=EmptiedRows)
     finally:
-        cluster.undo_to(mark)
+        cluster.undo_to(undo_mark)
 
 
-def _is_same_node(node: Node, other: Node) -> bool:
-    return (node.metadata, node.spec, node.status) == (other.metadata, other.spec, other.status)
+def _is_same_node(node: Node, other_node: Node) -> bool:
+    return (node.metadata, node.spec, node.status) == (
+        other_node.metadata,
+        other_node.spec,
+        other_node.status,
+    )
 
 
 def finish_cycle(
@@ -163,8 +169,8 @@ class _Cycle(Struct, frozen=True):
     def _error_decision(self, message: str) -> Decision:
         return Decision(self.pod, self.cluster, Outcome.ERROR, message, self.framework, self.evaluation)
 
-    def _find_nodes_that_pass_extenders(self, feasible: Ints) -> ExtenderFilterResult:
-        return self.policy.extenders.filter(self.pod, self.cluster, feasible)
+    def _find_nodes_that_pass_extenders(self, feasible_rows: Ints) -> ExtenderFilterResult:
+        return self.policy.extenders.filter(self.pod, self.cluster, feasible_rows)
 
     def _find_nodes_that_fit_pod(self) -> tuple[NodeSearch, ExtenderFilterResult]:
         """Search for feasible nodes and filter them through the extenders.
@@ -172,48 +178,48 @@ class _Cycle(Struct, frozen=True):
         `ExtenderFilterResult` carries any error.
         """
         evaluation = self.evaluation
-        nominated, filters = evaluation.nominated, evaluation.filters
-        nominated_fits = nominated is not None and bool(evaluation.feasible_mask[nominated])
+        nominated_row, filter_phase = evaluation.nominated, evaluation.filters
+        nominated_fits = nominated_row is not None and bool(evaluation.feasible_mask[nominated_row])
         nominated_statuses: Mapping[str, Status] = {}
         if nominated_fits and self.policy.stops_at_nominated_node:
-            nominated_only = np.array([nominated])
-            filtered = self._find_nodes_that_pass_extenders(nominated_only)
-            if filtered.error is None and len(filtered.feasible):
-                return NodeSearch(nominated_only, nominated_only), filtered
-            nominated_statuses = filtered.statuses  # upstream only logs an error here
-        target = self.policy.target(self.framework, len(evaluation.search_order))
+            nominated_only = np.array([nominated_row])
+            extender_filter_result = self._find_nodes_that_pass_extenders(nominated_only)
+            if extender_filter_result.error is None and len(extender_filter_result.feasible):
+                return NodeSearch(nominated_only, nominated_only), extender_filter_result
+            nominated_statuses = extender_filter_result.statuses  # upstream only logs an error here
+        target_count = self.policy.target(self.framework, len(evaluation.search_order))
         node_search = find_nodes_that_pass_filters(
             evaluation.search_order,
             evaluation.feasible_mask,
             self.cluster.next_start,
-            target,
+            target_count,
             stops_at_target=self.framework.version.facts.search_stops_at_target,
-            ranks=self.ranks,
+            node_ranks=self.ranks,
         )
-        if nominated is not None and nominated_fits and not self.policy.stops_at_nominated_node:
-            node_search = node_search.including(nominated)
+        if nominated_row is not None and nominated_fits and not self.policy.stops_at_nominated_node:
+            node_search = node_search.including(nominated_row)
             return node_search, self._find_nodes_that_pass_extenders(node_search.feasible)
         error = None
-        if filters is not None:
-            node_search, error = _truncate_at_error(node_search, filters)
+        if filter_phase is not None:
+            node_search, error = _truncate_at_error(node_search, filter_phase)
             if (
-                nominated is not None
-                and filters.codes[nominated] > Code.ERROR
-                and nominated not in node_search.examined
+                nominated_row is not None
+                and filter_phase.codes[nominated_row] > Code.ERROR
+                and nominated_row not in node_search.examined
             ):
-                node_search = NodeSearch(np.append(node_search.examined, nominated), node_search.feasible)
-        reexamined = [
-            r
-            for r in map(self.cluster.row_of, nominated_statuses)
-            if r is None or evaluation.feasible_mask[r]
+                node_search = NodeSearch(np.append(node_search.examined, nominated_row), node_search.feasible)
+        reexamined_rows = [
+            status_row
+            for status_row in map(self.cluster.row_of, nominated_statuses)
+            if status_row is None or evaluation.feasible_mask[status_row]
         ]
-        self.cluster.advance_start(len(node_search.examined) + len(reexamined), self._node_count)
+        self.cluster.advance_start(len(node_search.examined) + len(reexamined_rows), self._node_count)
         if error is not None:
             return node_search, ExtenderFilterResult(node_search.feasible, error=error)
-        filtered = self._find_nodes_that_pass_extenders(node_search.feasible)
+        extender_filter_result = self._find_nodes_that_pass_extenders(node_search.feasible)
         return node_search, structs.replace(
-            filtered, statuses={**nominated_statuses, **filtered.statuses}
-        ) if nominated_statuses else filtered
+            extender_filter_result, statuses={**nominated_statuses, **extender_filter_result.statuses}
+        ) if nominated_statuses else extender_filter_result
 
     def _prioritize_nodes(self, extender_result: ExtenderFilterResult) -> ScorePhase:
         if extender_result.returned_nodes is None:
@@ -234,29 +240,29 @@ class _Cycle(Struct, frozen=True):
         ]
         return scores.with_columns(extenders.prioritize(self.pod, nodes))
 
-    def _select_host(self, node_search: NodeSearch, filtered: ExtenderFilterResult) -> Decision:
-        evaluation, feasible = self.evaluation, filtered.feasible
+    def _select_host(self, node_search: NodeSearch, extender_filter_result: ExtenderFilterResult) -> Decision:
+        evaluation, feasible_rows = self.evaluation, extender_filter_result.feasible
         scores: ScorePhase | None = None
         # Upstream skips scoring if only one node is feasible.
-        if len(feasible) > 1 or self.policy.options.score_single:
-            scores = self._prioritize_nodes(filtered)
+        if len(feasible_rows) > 1 or self.policy.options.score_single:
+            scores = self._prioritize_nodes(extender_filter_result)
         error = None if scores is None else scores.error
-        uses_nominated = evaluation.nominated is not None and evaluation.nominated in feasible
+        uses_nominated = evaluation.nominated is not None and evaluation.nominated in feasible_rows
         if error is not None and (not uses_nominated or self.policy.options.score_single):
             # kube-scheduler selects a nominated node without scoring it.
             return self._error_decision(error).updated(fault=scores.fault if scores else None)
         if uses_nominated:
-            selected, scores = evaluation.nominated, scores if error is None else None
+            selected_row, scores = evaluation.nominated, scores if error is None else None
         elif scores is None:
-            selected = int(feasible[0])
+            selected_row = int(feasible_rows[0])
         else:
-            names = (
-                [*self.cluster.nodes.names, *filtered.unknown_nodes]
-                if filtered.unknown_nodes
+            node_names = (
+                [*self.cluster.nodes.names, *extender_filter_result.unknown_nodes]
+                if extender_filter_result.unknown_nodes
                 else self.cluster.nodes.names
             )
-            selected = self.policy.choose(self.pod, scores.best_positions, feasible, names)
-        tied = np.array([selected]) if scores is None else feasible[scores.best_positions]
+            selected_row = self.policy.choose(self.pod, scores.best_positions, feasible_rows, node_names)
+        tied_rows = np.array([selected_row]) if scores is None else feasible_rows[scores.best_positions]
         return Decision(
             self.pod,
             self.cluster,
@@ -264,108 +270,131 @@ class _Cycle(Struct, frozen=True):
             framework=self.framework,
             evaluation=evaluation,
             examined=self._examined_mask(node_search.examined),
-            feasible=feasible,
+            feasible=feasible_rows,
             scores=None if evaluation.filters is None else scores,
-            tied=tied,
-            selected=selected,
+            tied=tied_rows,
+            selected=selected_row,
             evaluated=len(node_search.examined),
-            extender_result=filtered if self.policy.extenders.is_enabled else None,
+            extender_result=extender_filter_result if self.policy.extenders.is_enabled else None,
         )
 
-    def _examined_mask(self, examined: Ints) -> Mask | None:
+    def _examined_mask(self, examined_rows: Ints) -> Mask | None:
         """Return the examined nodes as a bool (N,) mask, or None if per-node verdicts were not kept."""
         if self.evaluation.filters is None:
             return None
         mask = np.zeros(self.cluster.nodes.count, bool)
-        mask[examined] = True
+        mask[examined_rows] = True
         return mask
 
-    def _unschedulable_decision(self, node_search: NodeSearch, filtered: ExtenderFilterResult) -> Decision:
-        phase, filters, count = self.evaluation.phase, self.evaluation.filters, self._node_count
+    def _unschedulable_decision(
+        self, node_search: NodeSearch, extender_filter_result: ExtenderFilterResult
+    ) -> Decision:
+        pre_filter_phase, filter_phase, total_node_count = (
+            self.evaluation.phase,
+            self.evaluation.filters,
+            self._node_count,
+        )
         if self.framework.is_resize(self.pod):
-            count = 1
-        examined = self._examined_mask(node_search.examined)
-        default_status = phase.status or self.evaluation.absent_nodes_status
-        codes = np.full(
+            total_node_count = 1
+        examined_mask = self._examined_mask(node_search.examined)
+        default_status = pre_filter_phase.status or self.evaluation.absent_nodes_status
+        status_codes = np.full(
             self.cluster.nodes.count,
             Code.UNRESOLVABLE if default_status is None else default_status.code,
             np.uint8,
         )
-        reasons: dict[str, int] = {}
+        reason_counts: dict[str, int] = {}
         reported_count = len(node_search.examined)
-        if filters is not None and examined is not None:
-            has_plugin_status = examined.copy()
-            for node, status in filtered.statuses.items():
+        if filter_phase is not None and examined_mask is not None:
+            has_plugin_status = examined_mask.copy()
+            for node, status in extender_filter_result.statuses.items():
                 row = self.cluster.row_of(node)
-                reported_count += row is None or not examined[row]
-                for text in status.reasons:
-                    reasons[text] = reasons.get(text, 0) + 1
+                reported_count += row is None or not examined_mask[row]
+                for reason_text in status.reasons:
+                    reason_counts[reason_text] = reason_counts.get(reason_text, 0) + 1
                 if row is not None:
-                    has_plugin_status[row], codes[row] = False, status.code
-            codes[has_plugin_status] = filters.codes[has_plugin_status]
-            for text, node_count in filters.reason_counts(has_plugin_status).items():
-                reasons[text] = reasons.get(text, 0) + node_count
-        unreported_count = count - reported_count
+                    has_plugin_status[row], status_codes[row] = False, status.code
+            status_codes[has_plugin_status] = filter_phase.codes[has_plugin_status]
+            for reason_text, node_count in filter_phase.reason_counts(has_plugin_status).items():
+                reason_counts[reason_text] = reason_counts.get(reason_text, 0) + node_count
+        unreported_count = total_node_count - reported_count
         if self.evaluation.absent_nodes_status is not None and unreported_count:
-            text = self.evaluation.absent_nodes_status.message
-            reasons[text] = reasons.get(text, 0) + unreported_count
-        result = self._run_post_filter(codes)
-        pre_filter_message = "" if phase.status is None else phase.status.message
+            reason_text = self.evaluation.absent_nodes_status.message
+            reason_counts[reason_text] = reason_counts.get(reason_text, 0) + unreported_count
+        post_filter_result = self._run_post_filter(status_codes)
+        pre_filter_message = "" if pre_filter_phase.status is None else pre_filter_phase.status.message
         return Decision(
             self.pod,
             self.cluster,
             Outcome.UNSCHEDULABLE,
-            result.message,
+            post_filter_result.message,
             framework=self.framework,
             evaluation=self.evaluation,
-            examined=examined,
-            feasible=filtered.feasible,
+            examined=examined_mask,
+            feasible=extender_filter_result.feasible,
             evaluated=len(node_search.examined),
             event=fit_error_message(
-                count, reasons, pre_filter=pre_filter_message, post_filter=result.message
+                total_node_count,
+                reason_counts,
+                pre_filter=pre_filter_message,
+                post_filter=post_filter_result.message,
             ),
-            preemption=result.preemption,
-            keeps_nomination=result.keeps_nomination,
-            extender_result=filtered if self.policy.extenders.is_enabled else None,
+            preemption=post_filter_result.preemption,
+            keeps_nomination=post_filter_result.keeps_nomination,
+            extender_result=extender_filter_result if self.policy.extenders.is_enabled else None,
         )
 
-    def _run_post_filter(self, codes: npt.NDArray[np.uint8]) -> PostFilterResult:
+    def _run_post_filter(self, status_codes: npt.NDArray[np.uint8]) -> PostFilterResult:
         """Run PostFilter, given each node's status code, uint8 (N,)."""
         if not self.policy.options.preemption or not self.post_filter.enabled:
             return PostFilterResult(keeps_nomination=not self.post_filter.enabled)
-        pod, cluster, framework, phase = self.pod, self.cluster, self.framework, self.evaluation.phase
-        nominated = None if self.evaluation.is_batch_hint else self.evaluation.nominated
-        nominated_node = "" if nominated is None else cluster.nodes.names[nominated]
+        pod, cluster, framework, pre_filter_phase = (
+            self.pod,
+            self.cluster,
+            self.framework,
+            self.evaluation.phase,
+        )
+        nominated_row = None if self.evaluation.is_batch_hint else self.evaluation.nominated
+        nominated_node = "" if nominated_row is None else cluster.nodes.names[nominated_row]
 
         def try_preemption() -> PreemptionResult:
             if skip_message := self.post_filter.skip_preemption_message:
                 return PreemptionResult(eligible=False, message=skip_message)
-            limits = self.policy.candidate_limits(framework, pod)
+            candidate_limits = self.policy.candidate_limits(framework, pod)
             extenders = self.policy.extenders
             return self.policy.preempt(
-                framework, phase, pod, cluster, codes, nominated_node, limits=limits, extenders=extenders
+                framework,
+                pre_filter_phase,
+                pod,
+                cluster,
+                status_codes,
+                nominated_node,
+                limits=candidate_limits,
+                extenders=extenders,
             )
 
-        return run_post_filter_plugins(framework, phase, pod, cluster, try_preemption)
+        return run_post_filter_plugins(framework, pre_filter_phase, pod, cluster, try_preemption)
 
 
 def _silently_dropped_rows(
     node_search: NodeSearch, extender_result: ExtenderFilterResult, cluster: ClusterState
 ) -> Ints:
     """Return the rows that an extender dropped without giving a reason, int64 (k,)."""
-    dropped = node_search.feasible[~np.isin(node_search.feasible, extender_result.feasible)]
-    names = cluster.nodes.names
-    return np.array([row for row in dropped.tolist() if names[row] not in extender_result.statuses], np.int64)
+    dropped_rows = node_search.feasible[~np.isin(node_search.feasible, extender_result.feasible)]
+    node_names = cluster.nodes.names
+    return np.array(
+        [row for row in dropped_rows.tolist() if node_names[row] not in extender_result.statuses], np.int64
+    )
 
 
-def _truncate_at_error(node_search: NodeSearch, filters: FilterPhase) -> tuple[NodeSearch, str | None]:
+def _truncate_at_error(node_search: NodeSearch, filter_phase: FilterPhase) -> tuple[NodeSearch, str | None]:
     """Truncate the search at the first node with a filter error, and also return that error."""
-    if not filters.has_errors:
+    if not filter_phase.has_errors:
         return node_search, None
-    errors = np.flatnonzero(filters.codes[node_search.examined] == Code.ERROR)
-    if not len(errors):
+    error_positions = np.flatnonzero(filter_phase.codes[node_search.examined] == Code.ERROR)
+    if not len(error_positions):
         return node_search, None
-    first_error = int(errors[0])
-    return NodeSearch(node_search.examined[:first_error], node_search.feasible), filters.row_error(
+    first_error = int(error_positions[0])
+    return NodeSearch(node_search.examined[:first_error], node_search.feasible), filter_phase.row_error(
         int(node_search.examined[first_error])
     ) or ""

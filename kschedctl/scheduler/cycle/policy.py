@@ -83,16 +83,16 @@ class SchedulingPolicy(Struct, frozen=True):
             and not self.extenders.is_enabled
         )
 
-    def choose(self, pod: PodRecord, tied: Ints, feasible: Ints, names: list[str]) -> int:
+    def choose(self, pod: PodRecord, tied_positions: Ints, feasible_rows: Ints, node_names: list[str]) -> int:
         """Return the selected row among those with the highest total score.
 
         Args:
             pod: The candidate.
-            tied: int64 (T,), their positions among the feasible ones.
-            feasible: int64 (F,), rows in the order of the search.
-            names: Node names by row.
+            tied_positions: int64 (T,), their positions among the feasible ones.
+            feasible_rows: int64 (F,), rows in the order of the search.
+            node_names: Node names by row.
         """
-        rule = self.options.tie_break
+        tie_break_rule = self.options.tie_break
         ties_are_random = (
             self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(pod.pod)
         )
@@ -100,15 +100,21 @@ class SchedulingPolicy(Struct, frozen=True):
         def make_rng() -> random.Random:
             return seeded_rng(self.options.seed, RandomPurpose.NODE, pod)
 
-        return int(feasible[break_tie(tied, feasible, names, rule, bool(ties_are_random), make_rng)])
+        return int(
+            feasible_rows[
+                break_tie(
+                    tied_positions, feasible_rows, node_names, tie_break_rule, bool(ties_are_random), make_rng
+                )
+            ]
+        )
 
     def candidate_limits(self, framework: Framework, pod: PodRecord) -> CandidateLimits | None:
         """Return kube-scheduler's limits on preemption candidates, or None to try every node."""
         if self.options.sampling is Sampling.OFF:
             return None
-        args = framework.profile.args_by_type(DefaultPreemptionArgs)
+        preemption_args = framework.profile.args_by_type(DefaultPreemptionArgs)
         return CandidateLimits(
-            args.min_candidate_nodes_percentage,
-            args.min_candidate_nodes_absolute,
+            preemption_args.min_candidate_nodes_percentage,
+            preemption_args.min_candidate_nodes_absolute,
             seeded_rng(self.options.seed, RandomPurpose.OFFSET, pod),
         )

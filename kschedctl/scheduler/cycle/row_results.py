@@ -82,24 +82,24 @@ class RowResults(Struct, eq=False):
         scorers: Sequence[tuple[AnyPlugin, int, Any]],
     ) -> RowResults:
         """Evaluate every row."""
-        count = cluster.nodes.count
-        totals = array("q", bytes(8 * count))
+        node_count = cluster.nodes.count
+        total_scores = array("q", bytes(8 * node_count))
         plugins = (*(plugin for plugin, _ in filters), *(plugin for plugin, _, _ in scorers))
-        results = cls(
+        row_results = cls(
             tuple(filters),
             tuple(scorers),
             cluster.nodes,
             cluster.objects,
             cluster.changes.cursor(),
             ChangeLog(MAX_CHANGED_ROWS),
-            passes=np.zeros(count, bool),
-            total=np.frombuffer(totals, np.int64),
-            total_by_row=totals,
+            passes=np.zeros(node_count, bool),
+            total=np.frombuffer(total_scores, np.int64),
+            total_by_row=total_scores,
             _reads_only_usage=all(plugin.spec.reads is Reads.USAGE for plugin in plugins),
             _formula=ResourceFormula.for_plugins(filters, scorers),
         )
-        results._evaluate_all(cluster)
-        return results
+        row_results._evaluate_all(cluster)
+        return row_results
 
     @property
     def nbytes(self) -> int:
@@ -121,11 +121,11 @@ class RowResults(Struct, eq=False):
             cursor.log.end - cursor.position
             > _MAX_SCALAR_UPDATES + len(self.passes) // _NODES_PER_MOVE_FOR_FULL_SCAN
         )
-        moves = None if is_stale else cursor.read_new()
-        if moves is None:
+        pod_moves = None if is_stale else cursor.read_new()
+        if pod_moves is None:
             self._evaluate_all(cluster)
             return
-        rows = list({move.row: None for move in moves})
+        rows = list({move.row: None for move in pod_moves})
         if old_nodes is not self.nodes:
             rows = list(dict.fromkeys([*rows, *self.nodes.rows_differing_from(old_nodes).tolist()]))
         if rows:
@@ -133,55 +133,61 @@ class RowResults(Struct, eq=False):
             self.changed_rows.extend(rows)
 
     def _evaluate_all(self, cluster: ClusterState) -> None:
-        if self._formula is not None and (table := ResourceTable.for_cluster(cluster)) is not None:
-            self.passes[:], self.total[:] = self._formula.evaluate(table.columns, ARRAY_OPS)
+        if self._formula is not None and (resource_table := ResourceTable.for_cluster(cluster)) is not None:
+            self.passes[:], self.total[:] = self._formula.evaluate(resource_table.columns, ARRAY_OPS)
         else:
             self.passes[:], self.total[:] = self._run_plugins(Rows(cluster))
         self.cursor.position = self.cursor.log.end
         self.passes_version += 1
         self.changed_rows.invalidate()
 
-    def _reevaluate_rows(self, cluster: ClusterState, changed: list[int]) -> None:
+    def _reevaluate_rows(self, cluster: ClusterState, changed_rows: list[int]) -> None:
         """Reevaluate one or more rows."""
         formula = self._formula
-        table = None if formula is None else ResourceTable.for_cluster(cluster)
-        if formula is not None and table is not None and len(changed) <= _MAX_SCALAR_UPDATES:
-            for row in changed:
-                fits, self.total_by_row[row] = formula.evaluate(table.terms[:, row].tolist(), SCALAR_OPS)
-                if fits != self.passes.item(row):
-                    self.passes[row] = fits
+        resource_table = None if formula is None else ResourceTable.for_cluster(cluster)
+        if formula is not None and resource_table is not None and len(changed_rows) <= _MAX_SCALAR_UPDATES:
+            for row in changed_rows:
+                row_passes, self.total_by_row[row] = formula.evaluate(
+                    resource_table.terms[:, row].tolist(), SCALAR_OPS
+                )
+                if row_passes != self.passes.item(row):
+                    self.passes[row] = row_passes
                     self.passes_version += 1
             return
-        rows, by_usage = (
-            np.array(changed, np.int64),
+        rows, usage_class_results = (
+            np.array(changed_rows, np.int64),
             cluster.extension(_ResultsByUsageClass, _ResultsByUsageClass),
         )
-        if formula is not None and table is not None:
-            passes, totals = formula.evaluate(table.terms.take(rows, axis=1), ARRAY_OPS)
-        elif self.needs_full_evaluation or not self._reads_only_usage or not by_usage.is_worth_trying():
-            passes, totals = self._run_plugins(Rows(cluster, rows))
+        if formula is not None and resource_table is not None:
+            passing_mask, total_scores = formula.evaluate(resource_table.terms.take(rows, axis=1), ARRAY_OPS)
+        elif (
+            self.needs_full_evaluation
+            or not self._reads_only_usage
+            or not usage_class_results.is_worth_trying()
+        ):
+            passing_mask, total_scores = self._run_plugins(Rows(cluster, rows))
         else:
-            passes, totals = by_usage.lookup(self._run_plugins, cluster, rows)
-        self.total[rows] = totals
-        if self.passes[rows].tobytes() != passes.tobytes():
-            self.passes[rows] = passes
+            passing_mask, total_scores = usage_class_results.lookup(self._run_plugins, cluster, rows)
+        self.total[rows] = total_scores
+        if self.passes[rows].tobytes() != passing_mask.tobytes():
+            self.passes[rows] = passing_mask
             self.passes_version += 1
 
     def _run_plugins(self, rows: Rows) -> tuple[Mask, Ints]:
         """Return whether rows pass, bool (R,), and their totals, int64 (R,)."""
-        passes = np.ones(len(rows), bool)
-        for plugin, state in self.filters:
-            verdicts = plugin.filter(state, rows)
+        passing_mask = np.ones(len(rows), bool)
+        for plugin, plugin_state in self.filters:
+            verdicts = plugin.filter(plugin_state, rows)
             if verdicts.codes is not None:
-                passes &= passing_rows(verdicts)
+                passing_mask &= passing_rows(verdicts)
                 self.needs_full_evaluation |= has_error(verdicts)
-        total = np.zeros(len(rows), np.int64)
-        for plugin, weight, state in self.scorers:
-            raw = score_without_error(plugin, state, rows)
-            lowest, highest = min_and_max(raw) if len(raw) else (0, 0)
-            self.needs_full_evaluation |= lowest < 0 or highest > MAX_NODE_SCORE
-            total += raw if weight == 1 else weight * raw
-        return passes, total
+        total_scores = np.zeros(len(rows), np.int64)
+        for plugin, weight, plugin_state in self.scorers:
+            raw_scores = score_without_error(plugin, plugin_state, rows)
+            min_score, max_score = min_and_max(raw_scores) if len(raw_scores) else (0, 0)
+            self.needs_full_evaluation |= min_score < 0 or max_score > MAX_NODE_SCORE
+            total_scores += raw_scores if weight == 1 else weight * raw_scores
+        return passing_mask, total_scores
 
 
 class _ResultsByUsageClass:
@@ -194,34 +200,42 @@ class _ResultsByUsageClass:
     def __init__(self, cluster: ClusterState) -> None:
         self._results: BoundedCache[object, tuple[Mask, Ints]] = BoundedCache(64 * MIB)
         self._generation: object = None
-        self._misses = self._paused_lookups = 0
+        self._miss_count = self._paused_lookups = 0
 
     def is_worth_trying(self) -> bool:
-        if self._misses > self._MAX_MISSES:
-            self._misses, self._paused_lookups = 0, self._PAUSE_LOOKUPS
+        if self._miss_count > self._MAX_MISSES:
+            self._miss_count, self._paused_lookups = 0, self._PAUSE_LOOKUPS
         self._paused_lookups -= 1
         return self._paused_lookups < 0
 
     def lookup(
-        self, evaluate: Callable[[Rows], tuple[Mask, Ints]], cluster: ClusterState, rows: Ints
+        self, evaluate_rows: Callable[[Rows], tuple[Mask, Ints]], cluster: ClusterState, rows: Ints
     ) -> tuple[Mask, Ints]:
-        """Return the results of `evaluate` for `rows`, int64 (R,), calling it only for new kinds."""
+        """Return the results of `evaluate_rows` for `rows`, int64 (R,), calling it only for new kinds."""
         usage_classes = UsageClasses.for_cluster(cluster)
         class_ids = usage_classes.class_ids(rows)
         if self._generation is not usage_classes.generation:
             self._generation = usage_classes.generation
             self._results.clear()
-        passes, totals = self._results.get(evaluate) or (np.zeros(0, bool), np.zeros(0, np.int64))
-        if class_ids[class_ids.argmax()] >= len(passes):
-            new_results = evaluate(usage_classes.synthetic_rows(len(passes)))
-            passes, totals = np.append(passes, new_results[0]), np.append(totals, new_results[1])
-            self._results.put(
-                evaluate, (passes, totals), passes.nbytes + totals.nbytes + cluster.nodes.rows.nbytes
+        passing_mask, total_scores = self._results.get(evaluate_rows) or (
+            np.zeros(0, bool),
+            np.zeros(0, np.int64),
+        )
+        if class_ids[class_ids.argmax()] >= len(passing_mask):
+            new_results = evaluate_rows(usage_classes.synthetic_rows(len(passing_mask)))
+            passing_mask, total_scores = (
+                np.append(passing_mask, new_results[0]),
+                np.append(total_scores, new_results[1]),
             )
-            self._misses += 1
+            self._results.put(
+                evaluate_rows,
+                (passing_mask, total_scores),
+                passing_mask.nbytes + total_scores.nbytes + cluster.nodes.rows.nbytes,
+            )
+            self._miss_count += 1
         else:
-            self._misses = max(self._misses - self._MISSES_PER_HIT, -self._PAUSE_LOOKUPS)
-        return passes[class_ids], totals[class_ids]
+            self._miss_count = max(self._miss_count - self._MISSES_PER_HIT, -self._PAUSE_LOOKUPS)
+        return passing_mask[class_ids], total_scores[class_ids]
 
 
 def passing_rows(verdicts: Verdicts) -> Mask | bool:

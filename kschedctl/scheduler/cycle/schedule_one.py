@@ -103,13 +103,13 @@ class Scheduler:
         """
         framework = self._frameworks.get(pod.pod.spec.scheduler_name)
         if framework is None:
-            text = f"no profile handles schedulerName {pod.pod.spec.scheduler_name}"
-            return Decision(pod, cluster, Outcome.NO_PROFILE, text)
+            outcome_message = f"no profile handles schedulerName {pod.pod.spec.scheduler_name}"
+            return Decision(pod, cluster, Outcome.NO_PROFILE, outcome_message)
         if not queued and (gate_message := framework.pre_enqueue(pod, cluster)) is not None:
             return Decision(pod, cluster, Outcome.GATED, gate_message, framework)
         if pod.pod.is_terminating:
-            text = f"skip schedule deleting pod: {pod.full_name}"
-            return Decision(pod, cluster, Outcome.TERMINATING, text, framework)
+            outcome_message = f"skip schedule deleting pod: {pod.full_name}"
+            return Decision(pod, cluster, Outcome.TERMINATING, outcome_message, framework)
         if not (cluster.present.count if scope is None else len(scope)):
             return Decision(
                 pod, cluster, Outcome.UNSCHEDULABLE, framework=framework, event=ERR_NO_NODES_AVAILABLE
@@ -145,22 +145,29 @@ class Scheduler:
             return finish_cycle(
                 self._policy, framework, pod, cluster, same_class_failure.evaluation, same_class_failure
             )
-        equivalent: Decision | None = None
+        equivalent_failure: Decision | None = None
         needs_all_results = self._runs_all_filters or self.options.score_single
         evaluation = None if needs_all_results else self._evaluations.lookup(framework, pod, cluster)
         if not isinstance(evaluation, Evaluation):
-            phase = evaluation or framework.run_pre_filter_plugins(pod, cluster)
-            equivalent = (
-                self._failure_cache.find_by_filter_state(framework, pod, phase, cluster)
+            pre_filter_phase = evaluation or framework.run_pre_filter_plugins(pod, cluster)
+            equivalent_failure = (
+                self._failure_cache.find_by_filter_state(framework, pod, pre_filter_phase, cluster)
                 if is_cacheable
                 else None
             )
-            evaluation = None if equivalent is None else equivalent.evaluation
+            evaluation = None if equivalent_failure is None else equivalent_failure.evaluation
             if evaluation is None:
                 evaluation = evaluate_filters(
-                    framework, pod, cluster, None, run_all=self._runs_all_filters, phase=phase
+                    framework,
+                    pod,
+                    cluster,
+                    None,
+                    run_all=self._runs_all_filters,
+                    pre_filter_phase=pre_filter_phase,
                 )
-        decision = finish_cycle(self._policy, framework, pod, cluster, evaluation, equivalent, post_filter)
+        decision = finish_cycle(
+            self._policy, framework, pod, cluster, evaluation, equivalent_failure, post_filter
+        )
         if is_cacheable:
             self._failure_cache.store(framework, decision)
         return decision

@@ -40,33 +40,39 @@ def group_score_plugins(
     framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState
 ) -> ScoreGroups | None:
     """Group the Score plugins by how they are cached. Return None if one cannot be cached."""
-    scores, rows = ScoreGroups(pod), Rows(cluster)
+    score_groups, rows = ScoreGroups(pod), Rows(cluster)
     pre_scorers, scorers = (
         framework.plugins_at(ExtensionPoint.PRE_SCORE),
         framework.plugins_at(ExtensionPoint.SCORE),
     )
-    if any(p.pre_score(pod, cluster, rows.index).status is not None for p in pre_scorers if p not in scorers):
+    if any(
+        pre_score_plugin.pre_score(pod, cluster, rows.index).status is not None
+        for pre_score_plugin in pre_scorers
+        if pre_score_plugin not in scorers
+    ):
         return None
     for plugin in scorers:
-        weight, reads = framework.profile.weight(plugin.name), plugin.spec.reads
-        if plugin not in pre_scorers and (reads is Reads.PODS or plugin.score_state_missing is not None):
+        weight, plugin_reads = framework.profile.weight(plugin.name), plugin.spec.reads
+        if plugin not in pre_scorers and (
+            plugin_reads is Reads.PODS or plugin.score_state_missing is not None
+        ):
             return None
-        if reads is Reads.PODS:
-            scores.by_pods.append((plugin, weight))
-        if reads is Reads.PODS or plugin.spec.reads_only_taints:
+        if plugin_reads is Reads.PODS:
+            score_groups.by_pods.append((plugin, weight))
+        if plugin_reads is Reads.PODS or plugin.spec.reads_only_taints:
             continue
-        result = plugin.pre_score(pod, cluster, rows.index)
-        if plugin in pre_scorers and result.skip and result.status is None:
+        pre_score_result = plugin.pre_score(pod, cluster, rows.index)
+        if plugin in pre_scorers and pre_score_result.skip and pre_score_result.status is None:
             continue
-        if result.status is not None or result.reads_devices:
+        if pre_score_result.status is not None or pre_score_result.reads_devices:
             return None
-        scores.node_count_plugins += [plugin] * result.counts_nodes
-        if reads in (Reads.USAGE, Reads.ROW):
-            scores.by_row.append((plugin, weight, result.state))
-        elif reads is Reads.NODES or plugin.name in phase.skipped:
-            (scores.by_node_count if result.counts_nodes else scores.static).add_score(
-                plugin, weight, result.state, rows
+        score_groups.node_count_plugins += [plugin] * pre_score_result.counts_nodes
+        if plugin_reads in (Reads.USAGE, Reads.ROW):
+            score_groups.by_row.append((plugin, weight, pre_score_result.state))
+        elif plugin_reads is Reads.NODES or plugin.name in phase.skipped:
+            (score_groups.by_node_count if pre_score_result.counts_nodes else score_groups.static).add_score(
+                plugin, weight, pre_score_result.state, rows
             )
         else:
             return None
-    return scores
+    return score_groups

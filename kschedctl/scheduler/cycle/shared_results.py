@@ -36,11 +36,14 @@ class SharedResults:
 
     def taint_results(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> StaticNodeResults:
         """Return the results of the taint plugins for a pod's tolerations."""
-        cached = self._taint_results.get(key := (framework, pod.pod.spec.tolerations))
-        if cached is None or cached[0] is not cluster.nodes:
-            cached = cluster.nodes, StaticNodeResults.from_taint_plugins(framework, pod, cluster)
-            self._taint_results.put(key, cached, cached[1].nbytes)
-        return cached[1]
+        cached_taint_results = self._taint_results.get(cache_key := (framework, pod.pod.spec.tolerations))
+        if cached_taint_results is None or cached_taint_results[0] is not cluster.nodes:
+            cached_taint_results = (
+                cluster.nodes,
+                StaticNodeResults.from_taint_plugins(framework, pod, cluster),
+            )
+            self._taint_results.put(cache_key, cached_taint_results, cached_taint_results[1].nbytes)
+        return cached_taint_results[1]
 
     def row_results(
         self,
@@ -49,30 +52,38 @@ class SharedResults:
         scorers: Sequence[tuple[AnyPlugin, int, Any]],
     ) -> RowResults:
         """Return the row results for these plugin states, shared between classes if the states are hashable."""
-        key = (tuple(filters), tuple(scorers))
+        cache_key = (tuple(filters), tuple(scorers))
         try:
-            cached = self._row_results.get(key)
+            cached_row_results = self._row_results.get(cache_key)
         except TypeError:  # unhashable state
             return RowResults.build(cluster, filters, scorers)
-        if cached is not None and cached.is_reusable_for(cluster):
-            cached.catch_up(cluster)
-            return cached
-        results = RowResults.build(cluster, filters, scorers)
-        self._row_results.put(key, results, results.nbytes)
-        return results
+        if cached_row_results is not None and cached_row_results.is_reusable_for(cluster):
+            cached_row_results.catch_up(cluster)
+            return cached_row_results
+        new_row_results = RowResults.build(cluster, filters, scorers)
+        self._row_results.put(cache_key, new_row_results, new_row_results.nbytes)
+        return new_row_results
 
     def best_nodes_cache(
-        self, row_results: RowResults, total: Ints | int, raw_scores: Sequence[tuple[AnyPlugin, int, Ints]]
+        self,
+        row_results: RowResults,
+        static_total: Ints | int,
+        raw_scores: Sequence[tuple[AnyPlugin, int, Ints]],
     ) -> BestNodesCache:
         """Return the leaders for these scores."""
-        static_scores = np.zeros_like(row_results.total) + total
-        key = (
+        static_scores = np.zeros_like(row_results.total) + static_total
+        cache_key = (
             row_results,
             static_scores.tobytes(),
-            *((plugin, weight, raw.tobytes()) for plugin, weight, raw in raw_scores),
+            *(
+                (plugin, weight, plugin_raw_scores.tobytes())
+                for plugin, weight, plugin_raw_scores in raw_scores
+            ),
         )
-        cached = self._best_nodes.get(key) or self._live_best_nodes.get(key)
-        if cached is None:
-            cached = self._live_best_nodes[key] = BestNodesCache(row_results, static_scores, raw_scores)
-            self._best_nodes.put(key, cached, cached.nbytes)
-        return cached
+        cached_best_nodes = self._best_nodes.get(cache_key) or self._live_best_nodes.get(cache_key)
+        if cached_best_nodes is None:
+            cached_best_nodes = self._live_best_nodes[cache_key] = BestNodesCache(
+                row_results, static_scores, raw_scores
+            )
+            self._best_nodes.put(cache_key, cached_best_nodes, cached_best_nodes.nbytes)
+        return cached_best_nodes

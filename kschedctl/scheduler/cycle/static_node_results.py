@@ -41,45 +41,53 @@ class StaticNodeResults(Struct):
         cls, framework: Framework, pod: PodRecord, cluster: ClusterState
     ) -> StaticNodeResults:
         """Run the plugins that compare tolerations with taints."""
-        scorers = (p for p in framework.plugins_at(ExtensionPoint.SCORE) if p.spec.reads_only_taints)
-        results = cls.from_score_plugins(scorers, framework, pod, cluster)
+        scorers = (
+            score_plugin
+            for score_plugin in framework.plugins_at(ExtensionPoint.SCORE)
+            if score_plugin.spec.reads_only_taints
+        )
+        static_results = cls.from_score_plugins(scorers, framework, pod, cluster)
         for plugin in framework.plugins_at(ExtensionPoint.FILTER):
             if plugin.spec.reads_only_taints:
-                results.add_filter(plugin, plugin.pre_filter(pod, cluster).state, Rows(cluster))
-        return results
+                static_results.add_filter(plugin, plugin.pre_filter(pod, cluster).state, Rows(cluster))
+        return static_results
 
     @classmethod
     def from_score_plugins(
         cls, plugins: Iterable[AnyPlugin], framework: Framework, pod: PodRecord, cluster: ClusterState
     ) -> StaticNodeResults:
         """Run Score plugins whose PreScore never skips or fails."""
-        results, rows = cls(), Rows(cluster)
+        static_results, rows = cls(), Rows(cluster)
         for plugin in plugins:
-            state = plugin.pre_score(pod, cluster, rows.index).state
-            results.add_score(plugin, framework.profile.weight(plugin.name), state, rows)
-        return results
+            plugin_state = plugin.pre_score(pod, cluster, rows.index).state
+            static_results.add_score(plugin, framework.profile.weight(plugin.name), plugin_state, rows)
+        return static_results
 
     @property
     def nbytes(self) -> int:
         """The size of its arrays."""
-        arrays = (self.passes, self.total, *(raw for _, _, raw in self.raw_scores))
+        arrays = (
+            self.passes,
+            self.total,
+            *(plugin_raw_scores for _, _, plugin_raw_scores in self.raw_scores),
+        )
         return sum(getattr(array, "nbytes", 0) for array in arrays)
 
-    def add_filter(self, plugin: AnyPlugin, state: Any, rows: Rows) -> None:
+    def add_filter(self, plugin: AnyPlugin, plugin_state: Any, rows: Rows) -> None:
         """Run a Filter plugin on all rows."""
-        self.states[plugin.name] = state
-        verdicts = plugin.filter(state, rows)
+        self.states[plugin.name] = plugin_state
+        verdicts = plugin.filter(plugin_state, rows)
         if verdicts.codes is not None:
             self.passes = self.passes & passing_rows(verdicts)
             self.needs_full_evaluation |= has_error(verdicts)
 
-    def add_score(self, plugin: AnyPlugin, weight: int, state: Any, rows: Rows) -> None:
+    def add_score(self, plugin: AnyPlugin, weight: int, plugin_state: Any, rows: Rows) -> None:
         """Run a Score plugin on all rows."""
-        raw = score_without_error(plugin, state, rows)
-        if not np.count_nonzero(raw):  # uniform scores stay uniform when they are normalized
-            self.total = self.total + weight * int(plugin.normalize(None, raw, rows.index)[0])
+        plugin_raw_scores = score_without_error(plugin, plugin_state, rows)
+        if not np.count_nonzero(plugin_raw_scores):  # uniform scores stay uniform when they are normalized
+            self.total = self.total + weight * int(plugin.normalize(None, plugin_raw_scores, rows.index)[0])
         elif plugin.spec.keeps_scores:
-            self.total = self.total + weight * plugin.normalize(None, raw, rows.index)
+            self.total = self.total + weight * plugin.normalize(None, plugin_raw_scores, rows.index)
         else:
-            self.needs_full_evaluation |= int(raw.min()) < 0
-            self.raw_scores.append((plugin, weight, raw))
+            self.needs_full_evaluation |= int(plugin_raw_scores.min()) < 0
+            self.raw_scores.append((plugin, weight, plugin_raw_scores))

@@ -45,29 +45,29 @@ class TimedScheduler(Scheduler):
 
     def decide(self, pod: PodRecord, cluster: ClusterState, **kwargs: Any) -> Decision:
         """Decide for a pod and record the duration."""
-        start = self._timings.now()
+        start_time = self._timings.now()
         decision = super().decide(pod, cluster, **kwargs)
-        return self._record_attempt(decision, start)
+        return self._record_attempt(decision, start_time)
 
     def schedule_group_member(self, pod: PodRecord, cluster: ClusterState, **kwargs: Any) -> Decision:
         """Decide for a group member and record the duration."""
-        start = self._timings.now()
+        start_time = self._timings.now()
         decision = super().schedule_group_member(pod, cluster, **kwargs)
-        return self._record_attempt(decision, start)
+        return self._record_attempt(decision, start_time)
 
-    def _record_attempt(self, decision: Decision, start: float) -> Decision:
-        result = _RESULT_LABELS.get(decision.outcome)
-        if result is not None and decision.framework is not None:
+    def _record_attempt(self, decision: Decision, start_time: float) -> Decision:
+        result_label = _RESULT_LABELS.get(decision.outcome)
+        if result_label is not None and decision.framework is not None:
             profile = decision.framework.profile.scheduler_name
-            self._timings.record_attempt(profile, result, self._timings.now() - start)
+            self._timings.record_attempt(profile, result_label, self._timings.now() - start_time)
         return decision
 
 
 class TimedTransport:
     """A transport wrapper that times each extender by URL."""
 
-    def __init__(self, inner: Transport, timings: Timings) -> None:
-        self._inner, self._timings = inner, timings
+    def __init__(self, wrapped_transport: Transport, timings: Timings) -> None:
+        self._wrapped_transport, self._timings = wrapped_transport, timings
 
     def send(self, call: ExtenderCall) -> HttpReply:
         """Send a request and record its duration.
@@ -75,5 +75,7 @@ class TimedTransport:
         Raises:
             CallError: The call failed.
         """
-        point = f"Extender{str(call.verb).capitalize()}"
-        return self._timings.wrap(point, call.extender.url_prefix, self._inner.send)(call)
+        extension_point = f"Extender{str(call.verb).capitalize()}"
+        return self._timings.wrap(extension_point, call.extender.url_prefix, self._wrapped_transport.send)(
+            call
+        )

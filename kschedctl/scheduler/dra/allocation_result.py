@@ -35,16 +35,16 @@ def build_allocation_result(
     """
     slice_devices = [
         pools[pool_index].devices[device_index]
-        for pool_index, device_index in (p.location for p in placements)
+        for pool_index, device_index in (placement.location for placement in placements)
     ]
     selector = create_node_selector(claim, slice_devices, node, rules)
-    results = tuple(
+    device_results = tuple(
         _device_result(claim, placement, result_index, slice_entry, device, rules)
         for result_index, (placement, (slice_entry, device)) in enumerate(
             zip(placements, slice_devices, strict=True)
         )
     )
-    return AllocationResult(devices=DeviceAllocation(results=results), node_selector=selector)
+    return AllocationResult(devices=DeviceAllocation(results=device_results), node_selector=selector)
 
 
 def create_node_selector(
@@ -58,8 +58,8 @@ def create_node_selector(
     Raises:
         AllocationError: A slice has a node selector with several terms.
     """
-    expressions: dict[object, NodeSelectorRequirement] = {}
-    fields: dict[object, NodeSelectorRequirement] = {}
+    match_expressions: dict[object, NodeSelectorRequirement] = {}
+    match_fields: dict[object, NodeSelectorRequirement] = {}
     for slice_entry, device in devices:
         node_selection = device.spec if slice_entry.per_device_node_selection else slice_entry.spec.spec
         if node_selection.node_name or (device.spec.binds_to_node and rules.devices_bind_to_nodes):
@@ -68,23 +68,26 @@ def create_node_selector(
             continue
         terms = node_selection.node_selector.node_selector_terms
         if len(terms) != 1:
-            text = f"unsupported ResourceSlice.NodeSelector with {len(terms)} terms"
-            raise AllocationError(f"create NodeSelector for claim {claim.name}: {text}")
-        _merge_requirements(expressions, terms[0].match_expressions)
-        _merge_requirements(fields, terms[0].match_fields)
-    if not expressions and not fields:
+            error_text = f"unsupported ResourceSlice.NodeSelector with {len(terms)} terms"
+            raise AllocationError(f"create NodeSelector for claim {claim.name}: {error_text}")
+        _merge_requirements(match_expressions, terms[0].match_expressions)
+        _merge_requirements(match_fields, terms[0].match_fields)
+    if not match_expressions and not match_fields:
         return None
     term = NodeSelectorTerm(
-        match_expressions=tuple(expressions.values()), match_fields=tuple(fields.values())
+        match_expressions=tuple(match_expressions.values()), match_fields=tuple(match_fields.values())
     )
     return NodeSelector(node_selector_terms=(term,))
 
 
 def _merge_requirements(
-    into: dict[object, NodeSelectorRequirement], requirements: Sequence[NodeSelectorRequirement]
+    merged_requirements: dict[object, NodeSelectorRequirement],
+    requirements: Sequence[NodeSelectorRequirement],
 ) -> None:
     for requirement in requirements:
-        into.setdefault((requirement.key, requirement.operator, frozenset(requirement.values)), requirement)
+        merged_requirements.setdefault(
+            (requirement.key, requirement.operator, frozenset(requirement.values)), requirement
+        )
 
 
 def _device_result(
@@ -96,7 +99,7 @@ def _device_result(
     rules: AllocatorRules,
 ) -> DeviceAllocationResult:
     is_shared = placement.consumed_capacity is not None
-    consumed: dict[str, RawQuantity] = {
+    consumed_quantities: dict[str, RawQuantity] = {
         name: format_nano(amount) for name, amount in (placement.consumed_capacity or {}).items()
     }
     return DeviceAllocationResult(
@@ -109,7 +112,7 @@ def _device_result(
         binding_conditions=device.spec.binding_conditions,
         binding_failure_conditions=device.spec.binding_failure_conditions,
         share_id=f"{claim.metadata.uid or claim.full_name}/{result_index}" if is_shared else None,
-        consumed_capacity=consumed if is_shared and consumed else None,
+        consumed_capacity=consumed_quantities if is_shared and consumed_quantities else None,
         skip_node_operations=slice_entry.spec.spec.skip_node_operations
         if rules.looks_at_node_operations
         else (),

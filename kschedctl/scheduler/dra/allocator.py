@@ -79,12 +79,12 @@ class Allocator:
     def start_cycle(self, claims: Sequence[ResourceClaim]) -> AllocationCycle:
         """Start allocating one pod's claims against the current device usage."""
         parsed_claims = compile_claims(claims, self._find_class, self.features)
-        key = tuple(msgspec.json.encode(claim.spec) for claim in claims)
-        spec_cache = self._spec_caches.get(key)
+        claim_specs_key = tuple(msgspec.json.encode(claim.spec) for claim in claims)
+        spec_cache = self._spec_caches.get(claim_specs_key)
         if spec_cache is None:
-            selection = SelectorCache(parsed_claims, self._selectors)
-            spec_cache = self._spec_caches[key] = _ClaimSpecCache(
-                selection, NodeKeys(self.slices, self.usage, selection)
+            selector_cache = SelectorCache(parsed_claims, self._selectors)
+            spec_cache = self._spec_caches[claim_specs_key] = _ClaimSpecCache(
+                selector_cache, NodeKeys(self.slices, self.usage, selector_cache)
             )
         return AllocationCycle(
             self, CycleContext(self.features, parsed_claims, spec_cache.selection), spec_cache
@@ -96,11 +96,13 @@ class Allocator:
         Raises:
             UnsupportedError: A selector uses an unsupported CEL feature.
         """
-        counts = self._class_counts.get(device_class.name)
-        if counts is None or not (counts.nodes is nodes or counts.update_nodes(nodes)):
-            counts = ClassCounts(device_class, nodes, self.slices.usable_slices, self.usage, self._selectors)
-            self._class_counts[device_class.name] = counts
-        return counts
+        device_counts = self._class_counts.get(device_class.name)
+        if device_counts is None or not (device_counts.nodes is nodes or device_counts.update_nodes(nodes)):
+            device_counts = ClassCounts(
+                device_class, nodes, self.slices.usable_slices, self.usage, self._selectors
+            )
+            self._class_counts[device_class.name] = device_counts
+        return device_counts
 
 
 class AllocationCycle:
@@ -110,7 +112,7 @@ class AllocationCycle:
         self._allocator = allocator
         self._cycle = cycle
         self._spec_cache = spec_cache
-        self._traces: dict[int, SearchTrace] = {}
+        self._traces_by_node_key: dict[int, SearchTrace] = {}
 
     @property
     def claims(self) -> tuple[ResourceClaim, ...]:
@@ -124,15 +126,15 @@ class AllocationCycle:
             UnsupportedError: A selector is unsupported, or the search is too large.
         """
         try:
-            key = self._spec_cache.node_keys.key(node)
-            outcome = self._spec_cache.outcomes.get(key) if key is not None else None
-            if outcome is None:
-                outcome = self._search(node)
-                if key is not None:
-                    self._spec_cache.outcomes[key] = outcome
+            node_key = self._spec_cache.node_keys.key(node)
+            allocation_outcome = self._spec_cache.outcomes.get(node_key) if node_key is not None else None
+            if allocation_outcome is None:
+                allocation_outcome = self._search(node)
+                if node_key is not None:
+                    self._spec_cache.outcomes[node_key] = allocation_outcome
         except AllocationError as error:
             return AllocatorFailure(error.text, isinstance(error, NodeAllocationError))
-        return outcome
+        return allocation_outcome
 
     def row_keys(self, nodes: Sequence[Node]) -> npt.NDArray[np.int64]:
         """Return keys that are equal for equivalent nodes, int64 (N,). See `RowKeys`.
@@ -140,12 +142,14 @@ class AllocationCycle:
         Raises:
             UnsupportedError: A selector uses an unsupported CEL feature.
         """
-        rows = self._spec_cache.row_keys
-        if rows is None or not (rows.nodes is nodes or rows.update_nodes(nodes)):
-            rows = self._spec_cache.row_keys = RowKeys(
+        cached_row_keys = self._spec_cache.row_keys
+        if cached_row_keys is None or not (
+            cached_row_keys.nodes is nodes or cached_row_keys.update_nodes(nodes)
+        ):
+            cached_row_keys = self._spec_cache.row_keys = RowKeys(
                 nodes, self._spec_cache.node_keys, self._allocator.usage
             )
-        return rows.current_keys()
+        return cached_row_keys.current_keys()
 
     def allocation_results(self, solution: DeviceSolution, node: Node) -> tuple[AllocationResult, ...]:
         """Convert a solution from an equivalent node into one allocation per claim on this node.
@@ -170,29 +174,29 @@ class AllocationCycle:
     def explain(self, node: Node) -> Iterator[RequestTrace]:
         """Yield each request's candidate devices and why they were rejected. Equivalent nodes share a trace."""
         try:
-            key = self._spec_cache.node_keys.key(node)
+            node_key = self._spec_cache.node_keys.key(node)
             pools = self._allocator.slices.pools_for_node(node)
         except AllocationError:  # the search never started
             return
-        trace = self._traces.get(key) if key is not None else None
-        if trace is None:
-            trace = self._trace_search(node)
-            if key is not None:
-                self._traces[key] = trace
-        yield from trace.resolve(pools)
+        search_trace = self._traces_by_node_key.get(node_key) if node_key is not None else None
+        if search_trace is None:
+            search_trace = self._trace_search(node)
+            if node_key is not None:
+                self._traces_by_node_key[node_key] = search_trace
+        yield from search_trace.resolve(pools)
 
     def _trace_search(self, node: Node) -> SearchTrace:
-        trace = SearchTrace()
+        search_trace = SearchTrace()
         try:
-            self._search(node, trace)
+            self._search(node, search_trace)
         except AllocationError:
-            return trace
-        return trace
+            return search_trace
+        return search_trace
 
-    def _search(self, node: Node, trace: SearchTrace | None = None) -> AllocationOutcome:
+    def _search(self, node: Node, search_trace: SearchTrace | None = None) -> AllocationOutcome:
         pools = self._allocator.slices.pools_for_node(node)
-        usages = [self._allocator.usage.pool_usage(pool.id) for pool in pools]
-        placements = DeviceSearch(self._cycle, node, pools, usages, trace).run()
+        pool_usages = [self._allocator.usage.pool_usage(pool.id) for pool in pools]
+        placements = DeviceSearch(self._cycle, node, pools, pool_usages, search_trace).run()
         if placements is None:
             reports_invalid_pools = not self._allocator.features.allocator_rules.invalid_pools_are_fatal
             return NoSolution(reports_invalid_pools and any(pool.invalid_reason for pool in pools))

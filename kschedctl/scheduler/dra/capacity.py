@@ -29,59 +29,71 @@ def consumed_capacity(
 
 
 def shortage_reason(
-    device: ParsedDevice, requested: Mapping[str, int], *used: Mapping[str, int], fractional: bool = False
+    device: ParsedDevice,
+    requested: Mapping[str, int],
+    *existing_usages: Mapping[str, int],
+    fractional: bool = False,
 ) -> str:
     """Return why a device cannot satisfy a capacity request, or an empty string if it can.
 
     Args:
         device: The device.
         requested: Nano units by capacity name.
-        used: Existing consumption by capacity name. All mappings are added up.
+        existing_usages: Existing consumption by capacity name. All mappings are added up.
         fractional: Allow steps smaller than 1.
     """
-    unknown = next((name for name in requested if not _has_capacity(device, name)), None)
-    if unknown is not None:
-        return f"no capacity {unknown}"
-    consumed = consumed_capacity(device, requested, fractional=fractional)
+    unknown_capacity = next((name for name in requested if not _has_capacity(device, name)), None)
+    if unknown_capacity is not None:
+        return f"no capacity {unknown_capacity}"
+    consumed_amounts = consumed_capacity(device, requested, fractional=fractional)
     for capacity in device.capacity:
-        if _violates_policy(capacity.policy, consumed[capacity.name], fractional=fractional):
-            return f"capacity {capacity.name}: {format_nano(consumed[capacity.name])} is not a valid amount"
+        if _violates_policy(capacity.policy, consumed_amounts[capacity.name], fractional=fractional):
+            return f"capacity {capacity.name}: {format_nano(consumed_amounts[capacity.name])} is not a valid amount"
     for capacity in device.capacity:
-        total = sum(usage.get(capacity.name, 0) for usage in used) + consumed[capacity.name]
-        if total > capacity.value.nano:
-            free = format_nano(max(0, capacity.value.nano - total + consumed[capacity.name]))
-            already_used = total - consumed[capacity.name]
-            state = (
+        total_consumed = (
+            sum(usage.get(capacity.name, 0) for usage in existing_usages) + consumed_amounts[capacity.name]
+        )
+        if total_consumed > capacity.value.nano:
+            free_quantity = format_nano(
+                max(0, capacity.value.nano - total_consumed + consumed_amounts[capacity.name])
+            )
+            already_used = total_consumed - consumed_amounts[capacity.name]
+            allocation_note = (
                 f" ({'partly' if already_used < capacity.value.nano else 'fully'} allocated)"
                 if already_used
                 else ""
             )
-            request = f"{format_nano(consumed[capacity.name])} device {capacity.name}"
-            return f"requests {request}, {free} of {capacity.value} free{state}"
+            request = f"{format_nano(consumed_amounts[capacity.name])} device {capacity.name}"
+            return f"requests {request}, {free_quantity} of {capacity.value} free{allocation_note}"
     return ""
 
 
 def exceeds_total_reason(device: ParsedDevice, requested: Mapping[str, int]) -> str:
     """Return why a request exceeds a device's total capacity, ignoring its use and request policies, or ""."""
-    totals = {capacity.name: capacity.value for capacity in device.capacity}
+    capacity_totals = {capacity.name: capacity.value for capacity in device.capacity}
     for name, amount in requested.items():
-        if name not in totals:
+        if name not in capacity_totals:
             return f"no capacity {name}"
-        if amount > totals[name].nano:
-            return f"requests {format_nano(amount)} {name}, only {totals[name]} in total"
+        if amount > capacity_totals[name].nano:
+            return f"requests {format_nano(amount)} {name}, only {capacity_totals[name]} in total"
     return ""
 
 
 def request_problem(device: ParsedDevice, requested: Mapping[str, int]) -> str:
     """Return why a request for a device's capacities is ambiguous or negative, or ""."""
-    prefix = f"{device.selector_input.driver}/"
+    driver_prefix = f"{device.selector_input.driver}/"
     for name in requested:
-        if prefix + name in requested and _has_capacity(device, name):
-            return f'capacity "{name}" requested both as "{name}" and as "{prefix}{name}"'
-    if not all(_has_capacity(device, name.removeprefix(prefix)) for name in requested):
+        if driver_prefix + name in requested and _has_capacity(device, name):
+            return f'capacity "{name}" requested both as "{name}" and as "{driver_prefix}{name}"'
+    if not all(_has_capacity(device, name.removeprefix(driver_prefix)) for name in requested):
         return ""
     return next(
-        (f'capacity "{n}": capacity value is negative' for n, amount in requested.items() if amount < 0), ""
+        (
+            f'capacity "{capacity_name}": capacity value is negative'
+            for capacity_name, amount in requested.items()
+            if amount < 0
+        ),
+        "",
     )
 
 
@@ -93,13 +105,13 @@ def arithmetic_problem(
         return ""
     for capacity in device.capacity:
         amount = requested.get(capacity.name)
-        problem = (
+        capacity_problem = (
             "" if amount is None else _overflow_error(capacity.policy.range, amount, fractional=fractional)
         )
-        if not problem and _rounded_request(capacity, amount, fractional=fractional) < 0:
-            problem = "capacity value is negative"
-        if problem:
-            return f'capacity "{capacity.name}": {problem}'
+        if not capacity_problem and _rounded_request(capacity, amount, fractional=fractional) < 0:
+            capacity_problem = "capacity value is negative"
+        if capacity_problem:
+            return f'capacity "{capacity.name}": {capacity_problem}'
     return ""
 
 
@@ -111,27 +123,30 @@ def _overflow_error(valid_range: CapacityRange | None, requested: int, *, fracti
     """Return an error if rounding a request up to a step overflows int64."""
     if valid_range is None or valid_range.min is None or not valid_range.step or requested < valid_range.min:
         return ""
-    unit, text = _step_unit(valid_range, fractional=fractional), format_nano(requested)
-    detail = ""
-    if unit == _NANOS_PER_MILLI and requested % _NANOS_PER_MILLI:
-        detail = f"request {text} is not a representable milli value"
-    elif unit == _NANOS_PER_UNIT and requested > _MAX_INT64 * _NANOS_PER_UNIT:
-        detail = f"request {text} exceeds MaxInt64"
-    elif _round_up_range(valid_range, requested, unit) > _MAX_INT64 * unit:
-        limit = "MaxInt64" if unit == _NANOS_PER_UNIT else "the milli-value range"
-        detail = f"rounding request {text} up to the next step passes {limit}"
-    return detail and f"capacity request cannot be represented in the device's range arithmetic: {detail}"
+    nanos_per_unit, requested_text = _step_unit(valid_range, fractional=fractional), format_nano(requested)
+    overflow_detail = ""
+    if nanos_per_unit == _NANOS_PER_MILLI and requested % _NANOS_PER_MILLI:
+        overflow_detail = f"request {requested_text} is not a representable milli value"
+    elif nanos_per_unit == _NANOS_PER_UNIT and requested > _MAX_INT64 * _NANOS_PER_UNIT:
+        overflow_detail = f"request {requested_text} exceeds MaxInt64"
+    elif _round_up_range(valid_range, requested, nanos_per_unit) > _MAX_INT64 * nanos_per_unit:
+        limit_name = "MaxInt64" if nanos_per_unit == _NANOS_PER_UNIT else "the milli-value range"
+        overflow_detail = f"rounding request {requested_text} up to the next step passes {limit_name}"
+    return (
+        overflow_detail
+        and f"capacity request cannot be represented in the device's range arithmetic: {overflow_detail}"
+    )
 
 
-def format_nano(nano: int) -> str:
+def format_nano(nano_amount: int) -> str:
     """Format nano units as a quantity."""
-    whole, rest = divmod(nano, _NANOS_PER_UNIT)
-    if rest:
-        return f"{nano}n"
+    whole_units, nano_remainder = divmod(nano_amount, _NANOS_PER_UNIT)
+    if nano_remainder:
+        return f"{nano_amount}n"
     for suffix, power in (("Gi", 30), ("Mi", 20), ("Ki", 10)):
-        if whole and whole % (1 << power) == 0:
-            return f"{whole >> power}{suffix}"
-    return str(whole)
+        if whole_units and whole_units % (1 << power) == 0:
+            return f"{whole_units >> power}{suffix}"
+    return str(whole_units)
 
 
 def _rounded_request(capacity: ParsedCapacity, requested: int | None, *, fractional: bool) -> int:
@@ -140,22 +155,24 @@ def _rounded_request(capacity: ParsedCapacity, requested: int | None, *, fractio
         return capacity.value.nano if policy.default is None else policy.default
     valid_range = policy.range
     if valid_range is not None and valid_range.min is not None:
-        unit = _step_unit(valid_range, fractional=fractional)
-        rounded = _round_up_range(valid_range, requested, unit)
+        nanos_per_unit = _step_unit(valid_range, fractional=fractional)
+        rounded_amount = _round_up_range(valid_range, requested, nanos_per_unit)
         # In versions that do not check first, the last step can overflow int64 and become negative.
         return (
-            wrap_int64(rounded // unit) * unit
+            wrap_int64(rounded_amount // nanos_per_unit) * nanos_per_unit
             if valid_range.step and requested >= valid_range.min
-            else rounded
+            else rounded_amount
         )
     return next((value for value in policy.values if value >= requested), requested)
 
 
 def _step_unit(valid_range: CapacityRange, *, fractional: bool) -> int:
     """Return the granularity of a range's steps in nano units: either 1 or 1m."""
-    bounds = [amount for amount in (valid_range.min, valid_range.max, valid_range.step) if amount is not None]
+    range_bounds = [
+        amount for amount in (valid_range.min, valid_range.max, valid_range.step) if amount is not None
+    ]
     if not fractional or any(
-        amount % _NANOS_PER_MILLI or amount > _MAX_INT64 * _NANOS_PER_MILLI for amount in bounds
+        amount % _NANOS_PER_MILLI or amount > _MAX_INT64 * _NANOS_PER_MILLI for amount in range_bounds
     ):
         return _NANOS_PER_UNIT
     return (
@@ -165,17 +182,20 @@ def _step_unit(valid_range: CapacityRange, *, fractional: bool) -> int:
     )
 
 
-def _round_up_range(valid_range: CapacityRange, requested: int, unit: int) -> int:
+def _round_up_range(valid_range: CapacityRange, requested: int, nanos_per_unit: int) -> int:
     """Round a request up to the minimum plus a whole number of steps. Fractions are rounded up first."""
     minimum = valid_range.min or 0
     if requested < minimum:
         return minimum
     if not valid_range.step:
         return requested
-    min_units, step_units = _ceil_units(minimum, unit), _ceil_units(valid_range.step, unit)
-    units_above_min = _ceil_units(requested, unit) - min_units
-    steps = truncating_div(units_above_min, step_units) + (1 if units_above_min % step_units else 0)
-    return (min_units + step_units * steps) * unit
+    min_units, step_units = (
+        _ceil_units(minimum, nanos_per_unit),
+        _ceil_units(valid_range.step, nanos_per_unit),
+    )
+    units_above_min = _ceil_units(requested, nanos_per_unit) - min_units
+    step_count = truncating_div(units_above_min, step_units) + (1 if units_above_min % step_units else 0)
+    return (min_units + step_units * step_count) * nanos_per_unit
 
 
 def _violates_policy(policy: CapacityPolicy, amount: int, *, fractional: bool) -> bool:
@@ -186,18 +206,18 @@ def _violates_policy(policy: CapacityPolicy, amount: int, *, fractional: bool) -
     return bool(policy.values) and amount not in policy.values
 
 
-def _violates_valid_range(valid_range: CapacityRange, amount: int, unit: int) -> bool:
+def _violates_valid_range(valid_range: CapacityRange, amount: int, nanos_per_unit: int) -> bool:
     if valid_range.max is not None and amount > valid_range.max:
         return True
     if not valid_range.step or valid_range.min is None:
         return False
     return (
-        wrap_int64(_ceil_units(amount, unit) - _ceil_units(valid_range.min, unit))
-        % _ceil_units(valid_range.step, unit)
+        wrap_int64(_ceil_units(amount, nanos_per_unit) - _ceil_units(valid_range.min, nanos_per_unit))
+        % _ceil_units(valid_range.step, nanos_per_unit)
         != 0
     )
 
 
-def _ceil_units(nano: int, unit: int) -> int:
+def _ceil_units(nano_amount: int, nanos_per_unit: int) -> int:
     """Convert nano units to whole units, rounding up."""
-    return -(-nano // unit)
+    return -(-nano_amount // nanos_per_unit)

@@ -36,9 +36,9 @@ class _Program:
     Compilation failures raise UnsupportedError.
     """
 
-    def __init__(self, environment: Any, rewritten: RewrittenExpression) -> None:
+    def __init__(self, environment: Any, rewritten_expression: RewrittenExpression) -> None:
         self._environment = environment
-        self.rewritten = rewritten
+        self.rewritten = rewritten_expression
 
     @cached_property
     def _plain_program(self) -> Any:
@@ -49,17 +49,21 @@ class _Program:
         """The form whose operators reject invalid uses of semantic versions."""
         return self._compile(with_checked_operators(self.rewritten.text))
 
-    def _compile(self, text: str) -> Any:
+    def _compile(self, expression_text: str) -> Any:
         try:
-            return self._environment.compile(with_counted_loops(text))
+            return self._environment.compile(with_counted_loops(expression_text))
         except RuntimeError as error:
-            raise UnsupportedError(f"cannot evaluate device selector {text}") from error
+            raise UnsupportedError(f"cannot evaluate device selector {expression_text}") from error
 
     def for_device(self, device: DeviceSelectorInput) -> Any:
         """Return the form to use for a device. The slower checked form is used only if versions are involved."""
-        reads = self.rewritten.references
-        values = device.attributes.values() if reads is None else _referenced_values(device, reads)
-        with_versions = "semver" in self.rewritten.text or any(map(_has_version, values))
+        attribute_references = self.rewritten.references
+        attribute_values = (
+            device.attributes.values()
+            if attribute_references is None
+            else _referenced_values(device, attribute_references)
+        )
+        with_versions = "semver" in self.rewritten.text or any(map(_has_version, attribute_values))
         return self._checked_program if with_versions else self._plain_program
 
 
@@ -88,11 +92,11 @@ class DeviceSelectors:
         Raises:
             UnsupportedError: The selector uses an unsupported CEL feature.
         """
-        key = (expression, device)
-        result = self._results_by_device.get(key)
-        if result is None:
-            result = self._results_by_device[key] = self._evaluate(expression, device)
-        return result
+        cache_key = (expression, device)
+        eval_result = self._results_by_device.get(cache_key)
+        if eval_result is None:
+            eval_result = self._results_by_device[cache_key] = self._evaluate(expression, device)
+        return eval_result
 
     def derived_attribute(self, expression: str, device: DeviceSelectorInput) -> DeviceAttribute | CelProblem:
         """Compute a derived attribute for a device.
@@ -100,17 +104,17 @@ class DeviceSelectors:
         Raises:
             UnsupportedError: The expression uses an unsupported CEL feature.
         """
-        key = (expression, device)
-        attribute = self._derived_attributes.get(key)
+        cache_key = (expression, device)
+        attribute = self._derived_attributes.get(cache_key)
         if attribute is None:
-            attribute = self._derived_attributes[key] = self._derive(expression, device)
+            attribute = self._derived_attributes[cache_key] = self._derive(expression, device)
         return attribute
 
     def _derive(self, expression: str, device: DeviceSelectorInput) -> DeviceAttribute | CelProblem:
-        key = f"derived {expression}"
-        program = self._programs.get(key)
+        cache_key = f"derived {expression}"
+        program = self._programs.get(cache_key)
         if program is None:
-            program = self._programs[key] = self._compile(expression, derived_type_problem)
+            program = self._programs[cache_key] = self._compile(expression, derived_type_problem)
         if isinstance(program, CelProblem):
             return program
         problem = _conversion_problem(device, lists=self._list_attributes)
@@ -129,10 +133,10 @@ class DeviceSelectors:
             return problem
         if program.rewritten.references is None:
             return _evaluate_program(program, device, _as_bool)
-        key = (expression, *_referenced_values(device, program.rewritten.references))
-        if key not in self._results_by_values:
-            self._results_by_values[key] = _evaluate_program(program, device, _as_bool)
-        return self._results_by_values[key]
+        cache_key = (expression, *_referenced_values(device, program.rewritten.references))
+        if cache_key not in self._results_by_values:
+            self._results_by_values[cache_key] = _evaluate_program(program, device, _as_bool)
+        return self._results_by_values[cache_key]
 
     def _compile(self, expression: str, type_problem: Callable[[str], str]) -> _Program | CelProblem:
         """Check the original expression first, so that error positions match it, and then rewrite it."""
@@ -142,7 +146,7 @@ class DeviceSelectors:
         if may_grow_beyond_memory(expression):
             raise too_costly_error(expression)
         try:
-            checked = self._environment.compile(expression)
+            checked_expression = self._environment.compile(expression)
         except RuntimeError as error:
             if "recursion" in str(error):  # the library's depth limit is 32, kube-scheduler's is 250
                 raise UnsupportedError(
@@ -150,7 +154,7 @@ class DeviceSelectors:
                     hint="reduce the nesting, or combine conditions with && and ||",
                 ) from error
             return CelProblem("compile", compile_problem(str(error)))
-        problem = type_problem(checked.return_type().name().lower())
+        problem = type_problem(checked_expression.return_type().name().lower())
         if problem:
             return CelProblem("compile", problem)
         return _Program(self._environment, rewrite(expression))
@@ -163,39 +167,41 @@ def _selector_type_problem(type_name: str) -> str:
 
 
 def _evaluate_program(
-    program: _Program, device: DeviceSelectorInput, convert: Callable[[Any], _Result | CelProblem]
+    program: _Program, device: DeviceSelectorInput, convert_result: Callable[[Any], _Result | CelProblem]
 ) -> _Result | CelProblem:
-    """Evaluate an expression for a device and convert the result with `convert`."""
+    """Evaluate an expression for a device and convert the result with `convert_result`."""
     variables, expression = _device_variables(device), program.for_device(device)
     domains = [*program.rewritten.candidate_domains, device.driver]
     while True:
-        result = _run_with_budget(
+        eval_result = _run_with_budget(
             program, expression, variables | _domain_lookup_variables(variables, domains)
         )
-        converted = result if isinstance(result, CelProblem) else convert(result)
-        absent_key = missing_key(converted.message) if isinstance(converted, CelProblem) else None
+        converted_result = eval_result if isinstance(eval_result, CelProblem) else convert_result(eval_result)
+        absent_key = (
+            missing_key(converted_result.message) if isinstance(converted_result, CelProblem) else None
+        )
         if absent_key is None:
-            return converted
+            return converted_result
         if program.rewritten.aliases_domain_map:
             raise UnsupportedError(
                 f"cannot determine which domains a device selector looks up: {program.rewritten.text}",
                 hint="index device.attributes or device.capacity directly, not through a variable",
             )
         if absent_key in domains:
-            return converted
+            return converted_result
         domains.append(absent_key)  # may be a computed domain; adding any other key is harmless
 
 
 def _referenced_values(
-    device: DeviceSelectorInput, reads: Iterable[AttributeReference]
+    device: DeviceSelectorInput, attribute_references: Iterable[AttributeReference]
 ) -> Iterator[Hashable]:
-    """Yield every device value that an expression with these `reads` can see."""
+    """Yield every device value that an expression with these `attribute_references` can see."""
     yield device.driver
     yield device.allow_multiple_allocations
-    for kind, domain, name in reads:
-        values: Mapping[str, Any] = device.attributes if kind == "attributes" else device.capacity
-        yield values.get(f"{domain}/{name}")
-        yield values.get(name) if domain == device.driver else None
+    for kind, domain, name in attribute_references:
+        attribute_values: Mapping[str, Any] = device.attributes if kind == "attributes" else device.capacity
+        yield attribute_values.get(f"{domain}/{name}")
+        yield attribute_values.get(name) if domain == device.driver else None
 
 
 def _has_version(value: Hashable) -> bool:
@@ -204,23 +210,23 @@ def _has_version(value: Hashable) -> bool:
     return value.version_value is not None or value.version_values is not None
 
 
-def _run_with_budget(program: _Program, expression: Any, data: dict[str, Any]) -> Any:
+def _run_with_budget(program: _Program, expression: Any, cel_variables: dict[str, Any]) -> Any:
     BUDGET.reset()
-    failure: Exception | None = None
-    result: Any = None
+    eval_error: Exception | None = None
+    eval_result: Any = None
     try:
-        result = expression.eval(data=data)
+        eval_result = expression.eval(data=cel_variables)
     except RuntimeError as error:  # more than 10,000 iterations
-        failure = error
+        eval_error = error
     try:
         BUDGET.raise_if_interrupted()
     except MemoryError as error:  # values too large, or too much work
-        failure = error
+        eval_error = error
     if BUDGET.is_exceeded:  # cel-go cancels the evaluation, so `|| true` cannot absorb this error
         return CelProblem("runtime", COST_LIMIT_EXCEEDED)
-    if failure is not None:
-        raise too_costly_error(program.rewritten.text) from failure
-    return result
+    if eval_error is not None:
+        raise too_costly_error(program.rewritten.text) from eval_error
+    return eval_result
 
 
 def too_costly_error(expression: str) -> UnsupportedError:
@@ -237,12 +243,16 @@ def _truncated(expression: str) -> str:
 
 def format_referenced_attributes(device: DeviceSelectorInput, expression: str) -> str:
     """Format the device's values for the attributes and capacities that an expression mentions."""
-    values: dict[str, object] = {name: _scalar_value(value) for name, value in device.attributes.items()}
-    values |= {name: str(quantity) for name, quantity in device.capacity.items()}
-    referenced = {name: value for name, value in values.items() if name.rpartition("/")[2] in expression}
-    if "device.driver" in expression or not referenced:
-        referenced["driver"] = device.driver
-    return ", ".join(f"{name}={value}" for name, value in referenced.items())
+    attribute_values: dict[str, object] = {
+        name: _scalar_value(value) for name, value in device.attributes.items()
+    }
+    attribute_values |= {name: str(quantity) for name, quantity in device.capacity.items()}
+    referenced_values = {
+        name: value for name, value in attribute_values.items() if name.rpartition("/")[2] in expression
+    }
+    if "device.driver" in expression or not referenced_values:
+        referenced_values["driver"] = device.driver
+    return ", ".join(f"{name}={value}" for name, value in referenced_values.items())
 
 
 def _new_environment() -> Any:
@@ -256,13 +266,15 @@ def _new_environment() -> Any:
         ) from error
     from kschedctl.scheduler.dra.cel_library import declarations
 
-    types = cel.Type
-    attributes = types.Map(types.STRING, types.Map(types.STRING, types.DYN))
-    capacity = types.Map(types.STRING, types.Map(types.STRING, types.Map(types.INT, types.STRING)))
+    cel_types = cel.Type
+    attributes = cel_types.Map(cel_types.STRING, cel_types.Map(cel_types.STRING, cel_types.DYN))
+    capacity = cel_types.Map(
+        cel_types.STRING, cel_types.Map(cel_types.STRING, cel_types.Map(cel_types.INT, cel_types.STRING))
+    )
     return cel.NewEnv(
         variables={
-            "device.driver": types.STRING,
-            "device.allowMultipleAllocations": types.BOOL,
+            "device.driver": cel_types.STRING,
+            "device.allowMultipleAllocations": cel_types.BOOL,
             "device.attributes": attributes,
             "device.capacity": capacity,
             DOMAIN_LOOKUP_VARIABLES["attributes"]: attributes,
@@ -303,9 +315,10 @@ def _device_variables(device: DeviceSelectorInput) -> dict[str, Any]:
 
 
 def _domain_lookup_variables(variables: dict[str, Any], domains: Sequence[str]) -> dict[str, Any]:
-    empty: dict[str, dict[str, Any]] = {domain: {} for domain in domains}
+    empty_domains: dict[str, dict[str, Any]] = {domain: {} for domain in domains}
     return {
-        variable: empty | variables[f"device.{name}"] for name, variable in DOMAIN_LOOKUP_VARIABLES.items()
+        variable: empty_domains | variables[f"device.{name}"]
+        for name, variable in DOMAIN_LOOKUP_VARIABLES.items()
     }
 
 
@@ -316,44 +329,53 @@ def _split_qualified_name(name: str, driver: str) -> tuple[str, str]:
 
 def _attribute_value(attribute: DeviceAttribute, *, lists: bool) -> Any:
     if lists:
-        values = (attribute.int_values, attribute.bool_values, attribute.string_values)
-        items = next((list(value) for value in values if value is not None), None)
-        if items is not None:
-            return items
+        attribute_values = (attribute.int_values, attribute.bool_values, attribute.string_values)
+        list_values = next((list(value) for value in attribute_values if value is not None), None)
+        if list_values is not None:
+            return list_values
         if attribute.version_values is not None:
-            return [_encode_version(text) for text in attribute.version_values]
+            return [_encode_version(version_text) for version_text in attribute.version_values]
     if attribute.version_value is not None:
         return _encode_version(attribute.version_value)
     return next(
-        (v for v in (attribute.int_value, attribute.bool_value, attribute.string_value) if v is not None),
+        (
+            scalar_value
+            for scalar_value in (attribute.int_value, attribute.bool_value, attribute.string_value)
+            if scalar_value is not None
+        ),
         None,
     )
 
 
-def _encode_version(text: str) -> bytes:
-    return str(semver.parse(text)).encode()
+def _encode_version(version_text: str) -> bytes:
+    return str(semver.parse(version_text)).encode()
 
 
 def _scalar_value(attribute: DeviceAttribute) -> object:
-    values = (attribute.int_value, attribute.bool_value, attribute.string_value, attribute.version_value)
-    return next((v for v in values if v is not None), None)
+    attribute_values = (
+        attribute.int_value,
+        attribute.bool_value,
+        attribute.string_value,
+        attribute.version_value,
+    )
+    return next((scalar_value for scalar_value in attribute_values if scalar_value is not None), None)
 
 
-def _as_bool(result: Any) -> bool | CelProblem:
-    value = result.value()
-    if isinstance(value, bool):
-        return value
-    type_name = result.type().name().lower()
+def _as_bool(eval_result: Any) -> bool | CelProblem:
+    native_value = eval_result.value()
+    if isinstance(native_value, bool):
+        return native_value
+    type_name = eval_result.type().name().lower()
     if type_name == "error":
-        return CelProblem("runtime", runtime_problem(str(value)))
-    conversion = f"unsupported type conversion from '{type_name}' to bool"
-    if encoded_type := _encoded_type_name(value):
-        type_name, conversion = (
+        return CelProblem("runtime", runtime_problem(str(native_value)))
+    conversion_error = f"unsupported type conversion from '{type_name}' to bool"
+    if encoded_type := _encoded_type_name(native_value):
+        type_name, conversion_error = (
             f"kubernetes.{encoded_type}",
             f"type conversion error from '{encoded_type}' to 'bool'",
         )
-    text = f"CEL result of type {type_name} could not be converted to bool: {conversion}"
-    return CelProblem("runtime", text)
+    error_text = f"CEL result of type {type_name} could not be converted to bool: {conversion_error}"
+    return CelProblem("runtime", error_text)
 
 
 def _encoded_type_name(value: Any) -> str | None:

@@ -89,18 +89,18 @@ class CostBudget:
         if self.interruption is not None:
             raise self.interruption
 
-    def with_cost_tracking(self, name: str, call: Callable[..., Any]) -> Callable[..., Any]:
+    def with_cost_tracking(self, name: str, cel_function: Callable[..., Any]) -> Callable[..., Any]:
         """Wrap a CEL function so that each call is charged."""
 
-        @wraps(call)
-        def paid(*arguments: Any) -> Any:
+        @wraps(cel_function)
+        def call_with_cost(*arguments: Any) -> Any:
             if self.is_exceeded or self.interruption is not None:
                 raise ValueError(COST_LIMIT_EXCEEDED)
             try:
                 self.charge(call_cost(name, arguments))
                 # The library converts every element of a list argument, however cheap the function is.
                 self.count_steps(sum(len(argument) for argument in arguments if isinstance(argument, list)))
-                return call(*arguments)
+                return cel_function(*arguments)
             except MemoryError as error:
                 self.interruption = error
                 raise ValueError(COST_LIMIT_EXCEEDED) from None
@@ -110,7 +110,7 @@ class CostBudget:
                 self.interruption = error
                 raise ValueError(COST_LIMIT_EXCEEDED) from None
 
-        return paid
+        return call_with_cost
 
 
 BUDGET: Final = CostBudget()
@@ -125,20 +125,22 @@ def may_grow_beyond_memory(expression: str) -> bool:
         _BIND_PATTERN.search(expression) is not None,
     )
     size_bits = math.log2(len(expression) + 1)
-    for i, (kind, text) in enumerate(code_tokens):
-        if kind == "name" and text == "replace":
+    for i, (token_kind, token_text) in enumerate(code_tokens):
+        if token_kind == "name" and token_text == "replace":
             size_bits += _replace_growth_bits(code_tokens[i + 1 : i + 5])
-        elif kind == "name" and text in ("join", "format") and (has_loops or has_binds):
+        elif token_kind == "name" and token_text in ("join", "format") and (has_loops or has_binds):
             size_bits += _DEFAULT_GROWTH_BITS
-        elif text == "+" and has_binds:
+        elif token_text == "+" and has_binds:
             size_bits += 1
     return size_bits > _MAX_SIZE_BITS
 
 
 def _replace_growth_bits(next_tokens: list[Token]) -> float:
     """Return the most that `replace("old", "new")` can grow a string, as a power of two."""
-    kinds = [kind for kind, _ in next_tokens]
-    if kinds != ["other", "string", "other", "string"]:
+    token_kinds = [token_kind for token_kind, _ in next_tokens]
+    if token_kinds != ["other", "string", "other", "string"]:
         return _DEFAULT_GROWTH_BITS
-    old_length, new_length = (len(text) for kind, text in next_tokens if kind == "string")
+    old_length, new_length = (
+        len(token_text) for token_kind, token_text in next_tokens if token_kind == "string"
+    )
     return math.log2(max(new_length / max(old_length - 2, 1), 1))

@@ -25,17 +25,17 @@ _LIST_CREATION_COST: Final = 11
 
 def call_cost(function: str, arguments: tuple[Any, ...]) -> float:
     """Return the cost of a call."""
-    cost = _COST_BY_FUNCTION.get(function)
-    return 1 if cost is None else cost(*arguments)
+    cost_function = _COST_BY_FUNCTION.get(function)
+    return 1 if cost_function is None else cost_function(*arguments)
 
 
-def _size(value: Any) -> int:
+def _size(operand: Any) -> int:
     """Return the length of a string or list. Quantities and versions, encoded as maps and bytes, count as 1."""
-    return len(value) if isinstance(value, str | list) else 1
+    return len(operand) if isinstance(operand, str | list) else 1
 
 
-def _string_traversal_cost(value: Any, *_: Any) -> int:
-    return math.ceil(_size(value) * _STRING_TRAVERSAL_FACTOR)
+def _string_traversal_cost(operand: Any, *_: Any) -> int:
+    return math.ceil(_size(operand) * _STRING_TRAVERSAL_FACTOR)
 
 
 def _list_traversal_cost(values: Any, *_: Any) -> float:
@@ -51,26 +51,26 @@ def _regex_cost(text: str, pattern: str, *_: Any) -> float:
     )
 
 
-def _comparison_cost(pair: list[Any]) -> float:
-    return math.ceil(min(map(_size, pair)) * _STRING_TRAVERSAL_FACTOR)
+def _comparison_cost(operands: list[Any]) -> float:
+    return math.ceil(min(map(_size, operands)) * _STRING_TRAVERSAL_FACTOR)
 
 
-def _set_operation_cost(factor: int) -> CostFunction:
-    return lambda left, right: 1 + factor * len(left) * len(right)
+def _set_operation_cost(cost_factor: int) -> CostFunction:
+    return lambda left, right: 1 + cost_factor * len(left) * len(right)
 
 
 def _self_compare_cost(values: list[Any], *_: Any) -> float:
     """Return the cost of comparing every pair of list elements."""
-    factor = 2 + _STRING_TRAVERSAL_FACTOR if values and isinstance(values[0], str) else 2
-    return _LIST_CREATION_COST + int(factor * len(values) ** 2)
+    cost_factor = 2 + _STRING_TRAVERSAL_FACTOR if values and isinstance(values[0], str) else 2
+    return _LIST_CREATION_COST + int(cost_factor * len(values) ** 2)
 
 
-def _slice_cost(items: list[Any], start: int, end: int) -> float:
-    return _LIST_CREATION_COST + max(min(end, len(items)) - start, 0)
+def _slice_cost(list_items: list[Any], start: int, end: int) -> float:
+    return _LIST_CREATION_COST + max(min(end, len(list_items)) - start, 0)
 
 
-def _copy_cost(items: list[Any], depth: int = 1) -> float:
-    return _LIST_CREATION_COST + abs(depth) * len(items)
+def _copy_cost(list_items: list[Any], depth: int = 1) -> float:
+    return _LIST_CREATION_COST + abs(depth) * len(list_items)
 
 
 def _range_cost(length: int) -> float:

@@ -26,47 +26,55 @@ def derived_type_problem(type_name: str) -> str:
     )
     if type_name in _SCALAR_TYPES or element_type in _SCALAR_TYPES:
         return ""
-    allowed = "a primitive scalar (string, integer, boolean, semver) or a list of these scalars"
-    return f"must evaluate to {allowed}, not {type_name.replace('<', '(').replace('>', ')')}"
+    allowed_types_text = "a primitive scalar (string, integer, boolean, semver) or a list of these scalars"
+    return f"must evaluate to {allowed_types_text}, not {type_name.replace('<', '(').replace('>', ')')}"
 
 
-def as_attribute(result: Any) -> DeviceAttribute | CelProblem:
+def as_attribute(cel_result: Any) -> DeviceAttribute | CelProblem:
     """Convert a CEL result to an attribute."""
-    type_name = _type_name(result)
+    type_name = _type_name(cel_result)
     if type_name == "error":
-        return CelProblem("runtime", runtime_problem(str(result.value())))
+        return CelProblem("runtime", runtime_problem(str(cel_result.value())))
     if type_name in _ATTRIBUTE_FIELDS:
-        return DeviceAttribute(**{_ATTRIBUTE_FIELDS[type_name][0]: _native_value(result, type_name)})
+        return DeviceAttribute(**{_ATTRIBUTE_FIELDS[type_name][0]: _native_value(cel_result, type_name)})
     if type_name != "list":
         return CelProblem(
             "runtime", f"unsupported CEL return type: {_GO_TYPE_NAMES.get(type_name, type_name)}"
         )
-    items = list(result.value())
-    if not items:
+    list_elements = list(cel_result.value())
+    if not list_elements:
         return DeviceAttribute(string_values=())
-    element_type = _type_name(items[0])
+    element_type = _type_name(list_elements[0])
     if element_type not in _ATTRIBUTE_FIELDS:
         return CelProblem(
             "runtime", f"unsupported list element type: {_GO_TYPE_NAMES.get(element_type, element_type)}"
         )
-    mismatch = next(
-        ((i, _type_name(item)) for i, item in enumerate(items) if _type_name(item) != element_type), None
+    first_type_mismatch = next(
+        (
+            (i, _type_name(list_element))
+            for i, list_element in enumerate(list_elements)
+            if _type_name(list_element) != element_type
+        ),
+        None,
     )
-    if mismatch is not None:
+    if first_type_mismatch is not None:
         expectation = (
-            f"expected list element at index {mismatch[0]} to be "
+            f"expected list element at index {first_type_mismatch[0]} to be "
             f"{'int64' if element_type == 'int' else element_type}"
         )
-        return CelProblem("runtime", f"{expectation}, got {_GO_TYPE_NAMES.get(mismatch[1], mismatch[1])}")
-    values: Any = tuple(_native_value(item, element_type) for item in items)
-    return DeviceAttribute(**{_ATTRIBUTE_FIELDS[element_type][1]: values})
+        return CelProblem(
+            "runtime",
+            f"{expectation}, got {_GO_TYPE_NAMES.get(first_type_mismatch[1], first_type_mismatch[1])}",
+        )
+    native_values: Any = tuple(_native_value(list_element, element_type) for list_element in list_elements)
+    return DeviceAttribute(**{_ATTRIBUTE_FIELDS[element_type][1]: native_values})
 
 
-def _type_name(value: Any) -> str:
+def _type_name(cel_value: Any) -> str:
     """Return a value's type name: `bool`, `int`, `string`, `semver`, `list`, or another CEL type name."""
-    type_name = str(value.type().name().lower().partition("<")[0])
+    type_name = str(cel_value.type().name().lower().partition("<")[0])
     return "semver" if type_name == _SEMVER_TYPE else type_name
 
 
-def _native_value(value: Any, type_name: str) -> Any:
-    return bytes(value.value()).decode() if type_name == "semver" else value.value()
+def _native_value(cel_value: Any, type_name: str) -> Any:
+    return bytes(cel_value.value()).decode() if type_name == "semver" else cel_value.value()

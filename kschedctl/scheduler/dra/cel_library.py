@@ -51,32 +51,32 @@ def declarations() -> list[Any]:
     ]
 
 
-def _declare(name: str, overloads: Overloads, *, member: bool = True) -> Any:
+def _declare(name: str, overloads: Overloads, *, is_member_function: bool = True) -> Any:
     return cel.FunctionDecl(
         name,
         [
             cel.Overload(
                 f"k8s_{name.replace('.', '_')}_{i}",
-                result,
+                result_type,
                 list(parameters),
-                member,
-                BUDGET.with_cost_tracking(name, call),
+                is_member_function,
+                BUDGET.with_cost_tracking(name, implementation),
             )
-            for i, (result, parameters, call) in enumerate(overloads)
+            for i, (result_type, parameters, implementation) in enumerate(overloads)
         ],
     )
 
 
-def _decode_quantity(value: dict[int, str]) -> int:
-    return int(value[0])
+def _decode_quantity(encoded_quantity: dict[int, str]) -> int:
+    return int(encoded_quantity[0])
 
 
 def _to_nano(value: int) -> int:
     return value * 10**9
 
 
-def _decode_semver(value: bytes) -> semver.Semver:
-    return semver.parse(bytes(value).decode())
+def _decode_semver(encoded_version: bytes) -> semver.Semver:
+    return semver.parse(bytes(encoded_version).decode())
 
 
 def _compare(a: Any, b: Any) -> int:
@@ -87,23 +87,31 @@ def _quantity(text: str) -> dict[int, str]:
     return quantity_value(parse_quantity(text))
 
 
-def _as_integer(value: dict[int, str]) -> int:
-    whole, rest = divmod(_decode_quantity(value), 10**9)
-    if rest or not -(2**63) <= whole < 2**63:
+def _as_integer(encoded_quantity: dict[int, str]) -> int:
+    whole_units, nano_remainder = divmod(_decode_quantity(encoded_quantity), 10**9)
+    if nano_remainder or not -(2**63) <= whole_units < 2**63:
         raise ValueError("cannot convert value to integer")
-    return whole
+    return whole_units
 
 
 def _quantity_functions() -> list[Any]:
     def quantity_overload(
-        call: Callable[[int, int], Any], result: Any = _Type.BOOL
+        implementation: Callable[[int, int], Any], result_type: Any = _Type.BOOL
     ) -> tuple[Any, Sequence[Any], Callable[..., Any]]:
-        return (result, [_QUANTITY, _QUANTITY], lambda a, b: call(_decode_quantity(a), _decode_quantity(b)))
+        return (
+            result_type,
+            [_QUANTITY, _QUANTITY],
+            lambda a, b: implementation(_decode_quantity(a), _decode_quantity(b)),
+        )
 
     def semver_overload(
-        call: Callable[..., Any], result: Any = _Type.BOOL
+        implementation: Callable[..., Any], result_type: Any = _Type.BOOL
     ) -> tuple[Any, Sequence[Any], Callable[..., Any]]:
-        return (result, [_SEMVER, _SEMVER], lambda a, b: call(_decode_semver(a), _decode_semver(b)))
+        return (
+            result_type,
+            [_SEMVER, _SEMVER],
+            lambda a, b: implementation(_decode_semver(a), _decode_semver(b)),
+        )
 
     def sum_overloads(sign: int) -> Overloads:
         return [
@@ -120,11 +128,29 @@ def _quantity_functions() -> list[Any]:
         ]
 
     return [
-        _declare("quantity", [(_QUANTITY, [_Type.STRING], _quantity)], member=False),
-        _declare("isQuantity", [(_Type.BOOL, [_Type.STRING], is_quantity)], member=False),
-        _declare("isInteger", [(_Type.BOOL, [_QUANTITY], lambda q: _decode_quantity(q) % 10**9 == 0)]),
+        _declare("quantity", [(_QUANTITY, [_Type.STRING], _quantity)], is_member_function=False),
+        _declare("isQuantity", [(_Type.BOOL, [_Type.STRING], is_quantity)], is_member_function=False),
+        _declare(
+            "isInteger",
+            [
+                (
+                    _Type.BOOL,
+                    [_QUANTITY],
+                    lambda encoded_quantity: _decode_quantity(encoded_quantity) % 10**9 == 0,
+                )
+            ],
+        ),
         _declare("asInteger", [(_Type.INT, [_QUANTITY], _as_integer)]),
-        _declare("asApproximateFloat", [(_Type.DOUBLE, [_QUANTITY], lambda q: _decode_quantity(q) / 10**9)]),
+        _declare(
+            "asApproximateFloat",
+            [
+                (
+                    _Type.DOUBLE,
+                    [_QUANTITY],
+                    lambda encoded_quantity: _decode_quantity(encoded_quantity) / 10**9,
+                )
+            ],
+        ),
         _declare_sign(),
         _declare("add", sum_overloads(1)),
         _declare("sub", sum_overloads(-1)),
@@ -140,9 +166,13 @@ def _declare_sign() -> Any:
     """Declare both `q.sign()` (as documented) and `sign(q)` (as declared upstream), to accept either."""
     overloads = [
         cel.Overload(
-            f"k8s_sign_{member}", _Type.INT, [_QUANTITY], member, lambda q: _compare(_decode_quantity(q), 0)
+            f"k8s_sign_{is_member_function}",
+            _Type.INT,
+            [_QUANTITY],
+            is_member_function,
+            lambda encoded_quantity: _compare(_decode_quantity(encoded_quantity), 0),
         )
-        for member in (False, True)
+        for is_member_function in (False, True)
     ]
     return cel.FunctionDecl("sign", overloads)
 
@@ -162,63 +192,79 @@ def _is_semver(text: str, normalize: bool = False) -> bool:
 def _semver_functions() -> list[Any]:
     signatures: tuple[Sequence[Any], ...] = ([_Type.STRING], [_Type.STRING, _Type.BOOL])
     return [
-        _declare("semver", [(_SEMVER, p, _semver) for p in signatures], member=False),
-        _declare("isSemver", [(_Type.BOOL, p, _is_semver) for p in signatures], member=False),
-        _declare("major", [(_Type.INT, [_SEMVER], lambda v: _decode_semver(v).major)]),
-        _declare("minor", [(_Type.INT, [_SEMVER], lambda v: _decode_semver(v).minor)]),
-        _declare("patch", [(_Type.INT, [_SEMVER], lambda v: _decode_semver(v).patch)]),
+        _declare(
+            "semver",
+            [(_SEMVER, parameter_types, _semver) for parameter_types in signatures],
+            is_member_function=False,
+        ),
+        _declare(
+            "isSemver",
+            [(_Type.BOOL, parameter_types, _is_semver) for parameter_types in signatures],
+            is_member_function=False,
+        ),
+        _declare(
+            "major", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).major)]
+        ),
+        _declare(
+            "minor", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).minor)]
+        ),
+        _declare(
+            "patch", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).patch)]
+        ),
     ]
 
 
-def _min_or_max(pick: Callable[[Sequence[Any]], Any], name: str) -> Callable[[Sequence[Any]], Any]:
-    def call(items: Sequence[Any]) -> Any:
-        if not items:
+def _min_or_max(select_extreme: Callable[[Sequence[Any]], Any], name: str) -> Callable[[Sequence[Any]], Any]:
+    def implementation(list_items: Sequence[Any]) -> Any:
+        if not list_items:
             raise ValueError(f"{name} called on empty list")
-        return pick(items)
+        return select_extreme(list_items)
 
-    return call
-
-
-def _sum(items: Sequence[Any]) -> Any:
-    return sum(items)
+    return implementation
 
 
-def _slice(items: Sequence[Any], start: int, end: int) -> list[Any]:
-    problem = ""
+def _sum(list_items: Sequence[Any]) -> Any:
+    return sum(list_items)
+
+
+def _slice(list_items: Sequence[Any], start: int, end: int) -> list[Any]:
+    error_text = ""
     if start < 0 or end < 0:
-        problem = "negative indexes not supported"
+        error_text = "negative indexes not supported"
     elif start > end:
-        problem = "start index must be less than or equal to end index"
-    elif end > len(items):
-        problem = f"list is length {len(items)}"
-    if problem:
-        raise ValueError(f"cannot slice({start}, {end}), {problem}")
-    return list(items)[start:end]
+        error_text = "start index must be less than or equal to end index"
+    elif end > len(list_items):
+        error_text = f"list is length {len(list_items)}"
+    if error_text:
+        raise ValueError(f"cannot slice({start}, {end}), {error_text}")
+    return list(list_items)[start:end]
 
 
-def _flatten(items: Sequence[Any], depth: int = 1) -> list[Any]:
+def _flatten(list_items: Sequence[Any], depth: int = 1) -> list[Any]:
     if depth < 0:
         raise ValueError("level must be non-negative")
-    flat: list[Any] = []
-    for item in items:
-        flat += _flatten(item, depth - 1) if depth and isinstance(item, list) else [item]
-    BUDGET.count_steps(len(flat))
-    return flat
+    flattened_items: list[Any] = []
+    for item in list_items:
+        flattened_items += _flatten(item, depth - 1) if depth and isinstance(item, list) else [item]
+    BUDGET.count_steps(len(flattened_items))
+    return flattened_items
 
 
 def _range(length: int) -> list[int]:
     return list(range(length))
 
 
-def _distinct(items: Sequence[Any]) -> list[Any]:
-    return [value for i, value in enumerate(items) if value not in items[:i]]
+def _distinct(list_items: Sequence[Any]) -> list[Any]:
+    return [value for i, value in enumerate(list_items) if value not in list_items[:i]]
 
 
 def _list_functions() -> list[Any]:
     """Declare the list functions. List elements are dynamically typed, so one overload covers all element types."""
     list_type = _Type.List(_Type.DYN)
     return [
-        _declare("isSorted", [(_Type.BOOL, [list_type], lambda x: list(x) == sorted(x))]),
+        _declare(
+            "isSorted", [(_Type.BOOL, [list_type], lambda list_value: list(list_value) == sorted(list_value))]
+        ),
         _declare("sum", [(_Type.DYN, [list_type], _sum)]),
         _declare("min", [(_Type.DYN, [list_type], _min_or_max(min, "min"))]),
         _declare("max", [(_Type.DYN, [list_type], _min_or_max(max, "max"))]),
@@ -227,16 +273,16 @@ def _list_functions() -> list[Any]:
             "flatten", [(list_type, [list_type], _flatten), (list_type, [list_type, _Type.INT], _flatten)]
         ),
         _declare("distinct", [(list_type, [list_type], _distinct)]),
-        _declare("reverse", [(list_type, [list_type], lambda x: list(x)[::-1])]),
+        _declare("reverse", [(list_type, [list_type], lambda list_value: list(list_value)[::-1])]),
         _declare("sort", [(list_type, [list_type], sorted)]),
-        _declare("lists.range", [(_Type.List(_Type.INT), [_Type.INT], _range)], member=False),
+        _declare("lists.range", [(_Type.List(_Type.INT), [_Type.INT], _range)], is_member_function=False),
     ]
 
 
-def _includes(items: Sequence[Any], item: Any) -> bool:
-    if len(items) > _MAX_INCLUDES:
+def _includes(list_items: Sequence[Any], item: Any) -> bool:
+    if len(list_items) > _MAX_INCLUDES:
         raise ValueError(f"'includes' function cannot be applied to lists longer than {_MAX_INCLUDES} values")
-    return any(_cel_equals(value, item) for value in items)
+    return any(_cel_equals(value, item) for value in list_items)
 
 
 def _cel_equals(value: Any, item: Any) -> bool:
@@ -255,17 +301,17 @@ def _size(value: Any) -> int:
     return len(value)
 
 
-def _equal(pair: Sequence[Any]) -> bool:
+def _equal(operands: Sequence[Any]) -> bool:
     """Implement `==`. Comparing a version with another type is an error."""
-    is_equal = _compare_equal(*pair)
+    is_equal = _compare_equal(*operands)
     if is_equal is None:
         raise ValueError(NO_OVERLOAD)
     return is_equal
 
 
-def _unequal(pair: Sequence[Any]) -> bool:
+def _unequal(operands: Sequence[Any]) -> bool:
     """Implement `!=`, which never fails: values that cannot be compared are unequal."""
-    return _compare_equal(*pair) is not True
+    return _compare_equal(*operands) is not True
 
 
 def _compare_equal(left: Any, right: Any) -> bool | None:
@@ -274,16 +320,16 @@ def _compare_equal(left: Any, right: Any) -> bool | None:
         return bool(left == right) if _is_version(right) else None
     if isinstance(left, list) and isinstance(right, list):
         return len(left) == len(right) and all(
-            _compare_equal(*pair) is not False for pair in zip(left, right, strict=True)
+            _compare_equal(*operands) is not False for operands in zip(left, right, strict=True)
         )
     return _cel_equals(left, right)
 
 
-def _ordering_operand(wrapped: Sequence[Any]) -> Any:
+def _ordering_operand(wrapped_operand: Sequence[Any]) -> Any:
     """Return an operand of an ordering operator, rejecting versions."""
-    if _is_version(wrapped[0]):
+    if _is_version(wrapped_operand[0]):
         raise ValueError(NO_OVERLOAD)
-    return wrapped[0]
+    return wrapped_operand[0]
 
 
 def _on_iteration(builds_list: bool) -> bool:
@@ -292,12 +338,12 @@ def _on_iteration(builds_list: bool) -> bool:
     return False
 
 
-def _contains(items: Sequence[Any], wanted: Sequence[Any]) -> bool:
-    return all(item in items for item in wanted)
+def _contains(list_items: Sequence[Any], wanted_items: Sequence[Any]) -> bool:
+    return all(item in list_items for item in wanted_items)
 
 
-def _intersects(items: Sequence[Any], wanted: Sequence[Any]) -> bool:
-    return any(item in items for item in wanted)
+def _intersects(list_items: Sequence[Any], wanted_items: Sequence[Any]) -> bool:
+    return any(item in list_items for item in wanted_items)
 
 
 def _find_all(text: str, pattern: str, limit: int = -1) -> list[str]:
@@ -310,9 +356,9 @@ def _find(text: str, pattern: str) -> str:
 
 def _regex_matches(text: str, pattern: str) -> Iterator[str]:
     """Yield the matches of a regular expression that RE2 accepts."""
-    problem = go_regex.pattern_error(pattern)
-    if problem:
-        raise ValueError(problem)
+    error_text = go_regex.pattern_error(pattern)
+    if error_text:
+        raise ValueError(error_text)
     try:
         for match in go_regex.find_all(pattern, text):
             BUDGET.count_steps(len(text))
@@ -335,16 +381,20 @@ def _other_functions() -> list[Any]:
                 for right_type in (*_SCALARS, _SEMVER)
             ],
         ),
-        _declare(ITERATION_FUNCTION, [(_Type.BOOL, [_Type.BOOL], _on_iteration)], member=False),
-        _declare(EQUAL, [(_Type.BOOL, [list_type], _equal)], member=False),
-        _declare(UNEQUAL, [(_Type.BOOL, [list_type], _unequal)], member=False),
-        _declare(ORDERED, [(_Type.DYN, [list_type], _ordering_operand)], member=False),
+        _declare(ITERATION_FUNCTION, [(_Type.BOOL, [_Type.BOOL], _on_iteration)], is_member_function=False),
+        _declare(EQUAL, [(_Type.BOOL, [list_type], _equal)], is_member_function=False),
+        _declare(UNEQUAL, [(_Type.BOOL, [list_type], _unequal)], is_member_function=False),
+        _declare(ORDERED, [(_Type.DYN, [list_type], _ordering_operand)], is_member_function=False),
         cel.FunctionDecl(
             SIZE,
             [
-                cel.Overload(f"{SIZE}_{i}_{member}", _Type.INT, [kind], member, _size)
-                for i, kind in enumerate((_Type.STRING, _SEMVER, list_type, _Type.Map(_Type.DYN, _Type.DYN)))
-                for member in (False, True)
+                cel.Overload(
+                    f"{SIZE}_{i}_{is_member_function}", _Type.INT, [operand_type], is_member_function, _size
+                )
+                for i, operand_type in enumerate(
+                    (_Type.STRING, _SEMVER, list_type, _Type.Map(_Type.DYN, _Type.DYN))
+                )
+                for is_member_function in (False, True)
             ],
         ),
         _declare("find", [(_Type.STRING, [_Type.STRING, _Type.STRING], _find)]),
@@ -355,11 +405,11 @@ def _other_functions() -> list[Any]:
                 (_Type.List(_Type.STRING), [_Type.STRING, _Type.STRING, _Type.INT], _find_all),
             ],
         ),
-        _declare("sets.contains", [(_Type.BOOL, two_lists, _contains)], member=False),
-        _declare("sets.intersects", [(_Type.BOOL, two_lists, _intersects)], member=False),
+        _declare("sets.contains", [(_Type.BOOL, two_lists, _contains)], is_member_function=False),
+        _declare("sets.intersects", [(_Type.BOOL, two_lists, _intersects)], is_member_function=False),
         _declare(
             "sets.equivalent",
             [(_Type.BOOL, two_lists, lambda a, b: _contains(a, b) and _contains(b, a))],
-            member=False,
+            is_member_function=False,
         ),
     ]

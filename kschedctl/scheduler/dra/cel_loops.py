@@ -19,16 +19,18 @@ _MACROS: Final = (*_LIST_MACROS, "all", "exists", "exists_one", "existsOne")
 
 def with_counted_loops(expression: str) -> str:
     """Return the expression with a call to ITERATION before the body of every loop."""
-    parts: list[str] = []
-    previous = guard = ""
-    for kind, text in tokenize(expression):
-        parts.append(text)
-        if text == "(" and previous in _MACROS:
+    output_tokens: list[str] = []
+    previous_token = iteration_guard = ""
+    for token_kind, token_text in tokenize(expression):
+        output_tokens.append(token_text)
+        if token_text == "(" and previous_token in _MACROS:
             # The conditional has the lowest precedence, so the body needs no parentheses.
-            guard = f"{ITERATION_FUNCTION}({str(previous in _LIST_MACROS).lower()}) ? dyn(false) : "
-        elif text == ",":  # the first one follows the loop variable
-            parts.append(guard)
-            guard = ""
-        if kind not in ("space", "comment"):
-            previous = text
-    return "".join(parts)
+            iteration_guard = (
+                f"{ITERATION_FUNCTION}({str(previous_token in _LIST_MACROS).lower()}) ? dyn(false) : "
+            )
+        elif token_text == ",":  # the first one follows the loop variable
+            output_tokens.append(iteration_guard)
+            iteration_guard = ""
+        if token_kind not in ("space", "comment"):
+            previous_token = token_text
+    return "".join(output_tokens)

@@ -26,55 +26,64 @@ def with_checked_operators(expression: str) -> str:
 
 def _merge_operators(raw_tokens: Sequence[Token]) -> Iterator[str]:
     """Yield the texts of tokens without comments; operators of two characters are one word."""
-    code_tokens = [(kind, text) for kind, text in raw_tokens if kind != "comment"]
-    skip = False
-    for i, (kind, text) in enumerate(code_tokens):
-        if skip:
-            skip = False
+    code_tokens = [
+        (token_kind, token_text) for token_kind, token_text in raw_tokens if token_kind != "comment"
+    ]
+    skip_next_token = False
+    for i, (token_kind, token_text) in enumerate(code_tokens):
+        if skip_next_token:
+            skip_next_token = False
             continue
         next_text = code_tokens[i + 1][1] if i + 1 < len(code_tokens) else ""
-        skip = kind == "other" and text + next_text in ("==", "!=", "<=", ">=", "&&", "||")
-        yield text + next_text if skip else text
+        skip_next_token = token_kind == "other" and token_text + next_text in (
+            "==",
+            "!=",
+            "<=",
+            ">=",
+            "&&",
+            "||",
+        )
+        yield token_text + next_text if skip_next_token else token_text
 
 
-def _rewrite_level(words: Sequence[str]) -> str:
+def _rewrite_level(tokens: Sequence[str]) -> str:
     """Rewrite the words inside one pair of brackets, recursively."""
-    output: list[str] = []
+    output_tokens: list[str] = []
     operands: list[list[str]] = [[]]
     relations: list[str] = []
     i = 0
-    while i < len(words):
-        word = words[i]
-        if word == "(" and _last_word(operands[-1]) == "size":
+    while i < len(tokens):
+        token = tokens[i]
+        if token == "(" and _last_word(operands[-1]) == "size":
             operands[-1][-1] = SIZE
-        if word in _CLOSING_BRACKETS:
-            end = _closing_bracket_index(words, i)
-            operands[-1] += [word, _rewrite_level(words[i + 1 : end]), _CLOSING_BRACKETS[word]]
-            i = end
-        elif word in _SEPARATORS and not (word == "?" and _is_optional(operands[-1])):
-            output += [_join_comparisons(operands, relations), word]
+        if token in _CLOSING_BRACKETS:
+            closing_index = _closing_bracket_index(tokens, i)
+            operands[-1] += [token, _rewrite_level(tokens[i + 1 : closing_index]), _CLOSING_BRACKETS[token]]
+            i = closing_index
+        elif token in _SEPARATORS and not (token == "?" and _is_optional(operands[-1])):
+            output_tokens += [_join_comparisons(operands, relations), token]
             operands, relations = [[]], []
-        elif word in _RELATIONS and not (word == "in" and _last_word(operands[-1]) == "."):
-            relations.append(word)
+        elif token in _RELATIONS and not (token == "in" and _last_word(operands[-1]) == "."):
+            relations.append(token)
             operands.append([])
         else:
-            operands[-1].append(word)
+            operands[-1].append(token)
         i += 1
-    return "".join([*output, _join_comparisons(operands, relations)])
+    return "".join([*output_tokens, _join_comparisons(operands, relations)])
 
 
-def _closing_bracket_index(words: Sequence[str], start: int) -> int:
-    """Return the index of the bracket that closes the one at `start`."""
-    depth = 0
-    for i in range(start, len(words)):
-        depth += (words[i] in _CLOSING_BRACKETS) - (words[i] in _CLOSING_BRACKETS.values())
-        if not depth:
+def _closing_bracket_index(tokens: Sequence[str], opening_index: int) -> int:
+    """Return the index of the bracket that closes the one at `opening_index`."""
+    bracket_depth = 0
+    for i in range(opening_index, len(tokens)):
+        bracket_depth += (tokens[i] in _CLOSING_BRACKETS) - (tokens[i] in _CLOSING_BRACKETS.values())
+        if not bracket_depth:
             return i
-    return len(words)
+    return len(tokens)
 
 
-def _last_word(words: Sequence[str]) -> str:
-    return next((word for word in reversed(words) if word.strip()), "")
+def _last_word(tokens: Sequence[str]) -> str:
+    return next((token for token in reversed(tokens) if token.strip()), "")
 
 
 def _is_optional(operand: Sequence[str]) -> bool:
@@ -84,12 +93,12 @@ def _is_optional(operand: Sequence[str]) -> bool:
 
 def _join_comparisons(operands: Sequence[Sequence[str]], relations: Sequence[str]) -> str:
     """Join operands with their checked relations, from left to right."""
-    first, *others = ("".join(operand) for operand in operands)
-    for relation, other in zip(relations, others, strict=True):
+    left_expression, *right_operands = ("".join(operand) for operand in operands)
+    for relation, right_operand in zip(relations, right_operands, strict=True):
         if relation in ("==", "!="):
-            first = f"{EQUAL if relation == '==' else UNEQUAL}([{first},{other}])"
+            left_expression = f"{EQUAL if relation == '==' else UNEQUAL}([{left_expression},{right_operand}])"
         elif relation == "in":
-            first = f"{first} in {other}"
+            left_expression = f"{left_expression} in {right_operand}"
         else:
-            first = f"{ORDERED}([{first}]) {relation} {ORDERED}([{other}])"
-    return first
+            left_expression = f"{ORDERED}([{left_expression}]) {relation} {ORDERED}([{right_operand}])"
+    return left_expression

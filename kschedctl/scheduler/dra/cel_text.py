@@ -120,29 +120,33 @@ def tokenize(expression: str) -> list[Token]:
 def rewrite(expression: str) -> RewrittenExpression:
     """Redirect each domain lookup to the variable that contains every domain that might be requested."""
     all_tokens = tokenize(expression)
-    candidate_domains = [_unquoted(text) for kind, text in all_tokens if kind == "string"]
-    code_indexes = [i for i, (kind, _) in enumerate(all_tokens) if kind not in ("space", "comment")]
-    texts = [text for _, text in all_tokens]
-    aliased = False
+    candidate_domains = [
+        _unquoted(token_text) for token_kind, token_text in all_tokens if token_kind == "string"
+    ]
+    code_indexes = [
+        i for i, (token_kind, _) in enumerate(all_tokens) if token_kind not in ("space", "comment")
+    ]
+    token_texts = [token_text for _, token_text in all_tokens]
+    aliases_domain_map = False
     references: set[AttributeReference | None] = set()
 
     def preceding_texts(position: int) -> list[str]:
         return [all_tokens[j][1] for j in code_indexes[max(0, position - 2) : position]]
 
     for position, i in enumerate(code_indexes):
-        next_texts = [texts[j] for j in code_indexes[position : position + 9]] + [""] * 9
+        next_texts = [token_texts[j] for j in code_indexes[position : position + 9]] + [""] * 9
         if next_texts[0] == "device" and next_texts[1:3] not in _PLAIN_FIELDS:
             references.add(_parse_reference(next_texts[2:]))
         if next_texts[:2] != ["device", "."] or next_texts[2] not in _DOMAIN_MAP_FIELDS:
             continue
         if preceding_texts(position)[-1:] == ["."]:
             continue
-        aliased |= not (
+        aliases_domain_map |= not (
             _is_key_lookup(next_texts[3:]) or _is_only_iterated(next_texts[3:], preceding_texts(position))
         )
         if _is_key_lookup(next_texts[3:]):
-            texts[i] = DOMAIN_LOOKUP_VARIABLES[next_texts[2]]
-            texts[code_indexes[position + 1]] = texts[code_indexes[position + 2]] = ""
+            token_texts[i] = DOMAIN_LOOKUP_VARIABLES[next_texts[2]]
+            token_texts[code_indexes[position + 1]] = token_texts[code_indexes[position + 2]] = ""
             candidate_domains += [name for name in next_texts[4:6] if name.isidentifier()]
     known_references = (
         None
@@ -150,13 +154,13 @@ def rewrite(expression: str) -> RewrittenExpression:
         else frozenset(reference for reference in references if reference is not None)
     )
     return RewrittenExpression(
-        "".join(texts), tuple(dict.fromkeys(candidate_domains)), aliased, known_references
+        "".join(token_texts), tuple(dict.fromkeys(candidate_domains)), aliases_domain_map, known_references
     )
 
 
 def _parse_reference(next_texts: list[str]) -> AttributeReference | None:
     """Return what `attributes["domain"].name` or `attributes["domain"]["name"]` reads, None for all other forms."""
-    kind, open_bracket, domain, close_bracket, *rest = next_texts
+    kind, open_bracket, domain, close_bracket, *following_tokens = next_texts
     if (
         kind not in _DOMAIN_MAP_FIELDS
         or open_bracket != "["
@@ -164,10 +168,14 @@ def _parse_reference(next_texts: list[str]) -> AttributeReference | None:
         or not _PLAIN_STRING.fullmatch(domain)
     ):
         return None
-    if rest[0] == "." and rest[1].isidentifier() and rest[2] != "(":
-        return AttributeReference(kind, domain[1:-1], rest[1])
-    if rest[0] == "[" and rest[2] == "]" and _PLAIN_STRING.fullmatch(rest[1]):
-        return AttributeReference(kind, domain[1:-1], rest[1][1:-1])
+    if following_tokens[0] == "." and following_tokens[1].isidentifier() and following_tokens[2] != "(":
+        return AttributeReference(kind, domain[1:-1], following_tokens[1])
+    if (
+        following_tokens[0] == "["
+        and following_tokens[2] == "]"
+        and _PLAIN_STRING.fullmatch(following_tokens[1])
+    ):
+        return AttributeReference(kind, domain[1:-1], following_tokens[1][1:-1])
     return None
 
 
@@ -177,13 +185,13 @@ def _is_key_lookup(next_texts: list[str]) -> bool:
         return True
     if next_texts[0] != ".":
         return False
-    rest = next_texts[2:] if next_texts[1] == "?" else next_texts[1:]
-    return rest[0].isidentifier() and rest[1] != "("
+    following_tokens = next_texts[2:] if next_texts[1] == "?" else next_texts[1:]
+    return following_tokens[0].isidentifier() and following_tokens[1] != "("
 
 
-def _is_only_iterated(next_texts: list[str], preceding: list[str]) -> bool:
+def _is_only_iterated(next_texts: list[str], preceding_tokens: list[str]) -> bool:
     """Return whether a map of domains is only iterated, measured or searched for a key."""
-    return next_texts[:1] == ["."] or preceding[-1:] == ["in"] or preceding == ["size", "("]
+    return next_texts[:1] == ["."] or preceding_tokens[-1:] == ["in"] or preceding_tokens == ["size", "("]
 
 
 def without_presence_tests(expression: str) -> str:
@@ -194,61 +202,63 @@ def without_presence_tests(expression: str) -> str:
     return _HAS_BUILTIN_FIELD.sub(lambda match: "true".ljust(len(match[0])), expression)
 
 
-def _unquoted(text: str) -> str:
-    body = text.lstrip("rRbB")
-    quote_length = 3 if body[:3] in ('"""', "'''") and len(body) >= 6 else 1
-    return body[quote_length:-quote_length]
+def _unquoted(string_literal: str) -> str:
+    quoted_text = string_literal.lstrip("rRbB")
+    quote_length = 3 if quoted_text[:3] in ('"""', "'''") and len(quoted_text) >= 6 else 1
+    return quoted_text[quote_length:-quote_length]
 
 
-def compile_problem(text: str) -> str:
+def compile_problem(error_text: str) -> str:
     """Return the error message for a failed compilation.
 
     Raises:
         UnsupportedError: The expression uses a Kubernetes function that is not implemented.
     """
-    body = text.removeprefix("INVALID_ARGUMENT: ").removesuffix(" [INVALID_ARGUMENT]")
-    unsupported = sorted(
-        set(_UNDECLARED_REFERENCE_ERROR.findall(body)) & _UNSUPPORTED_FUNCTIONS
-    ) + _NO_LIST_OVERLOAD.findall(body)
-    if unsupported:
+    error_body = error_text.removeprefix("INVALID_ARGUMENT: ").removesuffix(" [INVALID_ARGUMENT]")
+    unsupported_functions = sorted(
+        set(_UNDECLARED_REFERENCE_ERROR.findall(error_body)) & _UNSUPPORTED_FUNCTIONS
+    ) + _NO_LIST_OVERLOAD.findall(error_body)
+    if unsupported_functions:
         raise UnsupportedError(
-            f"the CEL function {unsupported[0]} is not supported in device selectors",
+            f"the CEL function {unsupported_functions[0]} is not supported in device selectors",
             hint="write the selector without it",
         )
-    body = _UNDEFINED_FIELD_ERROR.sub(r"undefined field '\1'", body)
+    error_body = _UNDEFINED_FIELD_ERROR.sub(r"undefined field '\1'", error_body)
     return "compilation failed: " + _SEMVER_TYPE_PATTERN.sub(
-        "kubernetes.Semver", body.replace(QUANTITY_TYPE, "kubernetes.Quantity")
+        "kubernetes.Semver", error_body.replace(QUANTITY_TYPE, "kubernetes.Quantity")
     )
 
 
-def missing_key(text: str) -> str | None:
+def missing_key(error_text: str) -> str | None:
     """Return the key that the text of a runtime problem says is missing."""
-    return text.removeprefix(_MISSING_KEY) if text.startswith(_MISSING_KEY) else None
+    return error_text.removeprefix(_MISSING_KEY) if error_text.startswith(_MISSING_KEY) else None
 
 
-def with_optional_field_hint(text: str) -> str:
+def with_optional_field_hint(error_text: str) -> str:
     """Append kube-scheduler's advice about optional fields to a missing-key error."""
-    if _MISSING_KEY not in text:
-        return text
-    chaining = "using CEL optional chaining (.? followed by orValue())"
-    return f"{text}. consider {chaining} or guarding the check with has() for optional fields"
+    if _MISSING_KEY not in error_text:
+        return error_text
+    chaining_advice = "using CEL optional chaining (.? followed by orValue())"
+    return f"{error_text}. consider {chaining_advice} or guarding the check with has() for optional fields"
 
 
-def runtime_problem(text: str) -> str:
+def runtime_problem(error_text: str) -> str:
     """Return the error text of a failed evaluation."""
-    body = re.sub(r"^[A-Z_]+: ", "", text)
-    if match := _KEY_NOT_FOUND_ERROR.search(body):
+    error_body = re.sub(r"^[A-Z_]+: ", "", error_text)
+    if match := _KEY_NOT_FOUND_ERROR.search(error_body):
         return f"{_MISSING_KEY}{match[1]}"
-    if match := _NO_OVERLOAD_ERROR.search(body):
+    if match := _NO_OVERLOAD_ERROR.search(error_body):
         if not match["name"].isidentifier():
             return "no such overload"
         type_names = ", ".join(_overload_type_names(match["target"], match["args"]))
         return f"no such overload: {match['name'].removeprefix('k8s_')}({type_names})"
-    if match := _INDEX_ERROR.search(body):
+    if match := _INDEX_ERROR.search(error_body):
         return f"index out of bounds: {match[1]}"
-    return {"divide by zero": "division by zero"}.get(body, body)
+    return {"divide by zero": "division by zero"}.get(error_body, error_body)
 
 
-def _overload_type_names(target: str | None, args: str) -> Iterator[str]:
-    for kind in ([target] if target else []) + [a for a in args.split(", ") if a]:
-        yield _UPSTREAM_TYPE_NAMES.get(kind, kind)
+def _overload_type_names(receiver_type: str | None, args: str) -> Iterator[str]:
+    for type_name in ([receiver_type] if receiver_type else []) + [
+        argument_type for argument_type in args.split(", ") if argument_type
+    ]:
+        yield _UPSTREAM_TYPE_NAMES.get(type_name, type_name)

@@ -62,13 +62,19 @@ class ClaimTracker:
         self._usage = DeviceUsage.from_claims(features, self._claims.values())
         checks_negative = features.consumable_capacity and features.allocator_rules.rejects_negative_amounts
         self._negative_claim_keys = (
-            [key for key, c in self._claims.items() if negative_consumption_error(c)]
+            [
+                claim_key
+                for claim_key, stored_claim in self._claims.items()
+                if negative_consumption_error(stored_claim)
+            ]
             if checks_negative
             else []
         )
-        compiler = SliceCompiler(features, tuple(devices.taint_rules))
+        slice_compiler = SliceCompiler(features, tuple(devices.taint_rules))
         sorted_slices = sorted(devices.slices, key=lambda resource_slice: resource_slice.name)
-        slices = SliceIndex(features, [compiler.compile(resource_slice) for resource_slice in sorted_slices])
+        slices = SliceIndex(
+            features, [slice_compiler.compile(resource_slice) for resource_slice in sorted_slices]
+        )
         self.allocator = Allocator(features, slices, self._usage, self.classes.find)
 
     @property
@@ -82,16 +88,16 @@ class ClaimTracker:
 
     def negative_consumption_error(self) -> str:
         """Return the error for a claim that consumes a negative capacity, in versions that reject it, or ""."""
-        texts = (
-            negative_consumption_error(self._claims[key])
-            for key in self._negative_claim_keys
-            if key in self._claims
+        error_texts = (
+            negative_consumption_error(self._claims[claim_key])
+            for claim_key in self._negative_claim_keys
+            if claim_key in self._claims
         )
-        return next(filter(None, texts), "")
+        return next(filter(None, error_texts), "")
 
     def claims_for_pod(self, pod: AdmittedPod) -> list[ResourceClaim]:
         """Return the claims that a pod uses or that were made for it, by name."""
-        return [self._claims[key] for key in sorted(self._keys_by_pod_uid.get(pod.uid, ()))]
+        return [self._claims[claim_key] for claim_key in sorted(self._keys_by_pod_uid.get(pod.uid, ()))]
 
     def add(self, claim: ResourceClaim) -> Undo:
         """Add or replace a claim."""
@@ -103,22 +109,28 @@ class ClaimTracker:
 
     def reserve(self, claim: ResourceClaim, consumer: ResourceClaimConsumer) -> Undo:
         """Add a consumer to `status.reservedFor`, unless it is already listed."""
-        current = self._claims[claim.namespace, claim.name]
-        if any(existing.uid == consumer.uid for existing in current.status.reserved_for):
+        stored_claim = self._claims[claim.namespace, claim.name]
+        if any(
+            existing_consumer.uid == consumer.uid for existing_consumer in stored_claim.status.reserved_for
+        ):
             return _noop
-        return self._update_status(claim, reserved_for=(*current.status.reserved_for, consumer))
+        return self._update_status(claim, reserved_for=(*stored_claim.status.reserved_for, consumer))
 
     def unreserve(self, claim: ResourceClaim, uid: str) -> Undo:
         """Remove a consumer from `status.reservedFor`, keeping the allocation."""
-        current = self._claims[claim.namespace, claim.name]
-        remaining = tuple(existing for existing in current.status.reserved_for if existing.uid != uid)
-        return self._update_status(claim, reserved_for=remaining)
+        stored_claim = self._claims[claim.namespace, claim.name]
+        remaining_consumers = tuple(
+            existing_consumer
+            for existing_consumer in stored_claim.status.reserved_for
+            if existing_consumer.uid != uid
+        )
+        return self._update_status(claim, reserved_for=remaining_consumers)
 
     def mark_in_flight(self, claim: ResourceClaim) -> Undo:
         """Mark a claim as allocated in an unfinished cycle and not yet written to the API."""
-        key = claim.namespace, claim.name
-        self.in_flight.add(key)
-        return lambda: self.in_flight.discard(key)
+        claim_key = claim.namespace, claim.name
+        self.in_flight.add(claim_key)
+        return lambda: self.in_flight.discard(claim_key)
 
     def deallocate(self, claim: ResourceClaim) -> Undo:
         """Clear a claim's status, which frees its devices."""
@@ -136,22 +148,22 @@ class ClaimTracker:
         Claims generated for the pod are kept, unallocated, for its replacement. The extended resource claim
         is deleted, because it would make the replacement unschedulable.
         """
-        undo: list[Undo] = []
+        undo_steps: list[Undo] = []
         for claim in self.claims_for_pod(pod):
             consumers = claim.status.reserved_for
-            remaining = tuple(consumer for consumer in consumers if consumer.uid != pod.uid)
+            remaining_consumers = tuple(consumer for consumer in consumers if consumer.uid != pod.uid)
             owner = claim.metadata.controller
             if owner is not None and owner.uid == pod.uid:
-                undo.append(
+                undo_steps.append(
                     self.delete(claim) if is_extended_resource_claim(claim) else self.deallocate(claim)
                 )
-            elif remaining != consumers:
-                undo.append(
-                    self._update_status(claim, reserved_for=remaining)
-                    if remaining
+            elif remaining_consumers != consumers:
+                undo_steps.append(
+                    self._update_status(claim, reserved_for=remaining_consumers)
+                    if remaining_consumers
                     else self.deallocate(claim)
                 )
-        return lambda: _undo_all(undo)
+        return lambda: _undo_all(undo_steps)
 
     def _update_status(
         self,
@@ -160,40 +172,43 @@ class ClaimTracker:
         allocation: AllocationResult | None = None,
         reserved_for: tuple[ResourceClaimConsumer, ...] | None = None,
     ) -> Undo:
-        key = (claim.namespace, claim.name)
-        current = self._claims.get(key, claim)
-        status = current.status
+        claim_key = (claim.namespace, claim.name)
+        stored_claim = self._claims.get(claim_key, claim)
+        status = stored_claim.status
         if allocation is not None:
             status = msgspec.structs.replace(status, allocation=allocation)
         if reserved_for is not None:
             status = msgspec.structs.replace(status, reserved_for=reserved_for)
-        return self._replace(key, msgspec.structs.replace(current, status=status))
+        return self._replace(claim_key, msgspec.structs.replace(stored_claim, status=status))
 
-    def _replace(self, key: ClaimKey, new: ResourceClaim | None) -> Undo:
-        old = self._claims.get(key)
-        marks = []
-        old_results, new_results = _allocation_results(old), _allocation_results(new)
+    def _replace(self, claim_key: ClaimKey, new_claim: ResourceClaim | None) -> Undo:
+        old_claim = self._claims.get(claim_key)
+        usage_snapshots = []
+        old_results, new_results = _allocation_results(old_claim), _allocation_results(new_claim)
         if old_results != new_results:
-            marks = [self._usage.apply_results(old_results, -1), self._usage.apply_results(new_results, 1)]
-        self._store(key, new)
+            usage_snapshots = [
+                self._usage.apply_results(old_results, -1),
+                self._usage.apply_results(new_results, 1),
+            ]
+        self._store(claim_key, new_claim)
 
         def undo() -> None:
-            for mark in reversed(marks):
-                self._usage.undo(mark)
-            self._store(key, old)
+            for usage_snapshot in reversed(usage_snapshots):
+                self._usage.undo(usage_snapshot)
+            self._store(claim_key, old_claim)
 
         return undo
 
-    def _store(self, key: ClaimKey, claim: ResourceClaim | None) -> None:
-        old = self._claims.get(key)
-        for uid in _related_pod_uids(old):
-            self._keys_by_pod_uid[uid].discard(key)
+    def _store(self, claim_key: ClaimKey, claim: ResourceClaim | None) -> None:
+        old_claim = self._claims.get(claim_key)
+        for uid in _related_pod_uids(old_claim):
+            self._keys_by_pod_uid[uid].discard(claim_key)
         for uid in _related_pod_uids(claim):
-            self._keys_by_pod_uid[uid].add(key)
+            self._keys_by_pod_uid[uid].add(claim_key)
         if claim is None:
-            self._claims.pop(key, None)
+            self._claims.pop(claim_key, None)
         else:
-            self._claims[key] = claim
+            self._claims[claim_key] = claim
 
 
 def _related_pod_uids(claim: ResourceClaim | None) -> set[str]:
@@ -210,9 +225,9 @@ def _allocation_results(claim: ResourceClaim | None) -> tuple[DeviceAllocationRe
     return allocation.devices.results if allocation is not None else ()
 
 
-def _undo_all(undo: list[Undo]) -> None:
-    for step in reversed(undo):
-        step()
+def _undo_all(undo_steps: list[Undo]) -> None:
+    for undo_step in reversed(undo_steps):
+        undo_step()
 
 
 def _noop() -> None:

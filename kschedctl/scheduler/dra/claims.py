@@ -44,43 +44,50 @@ def resolve_pod_claims(
     """
     owner_uids = (pod.uid, *owner_uids)
     claims: list[ResourceClaim] = []
-    for entry in pod.spec.resource_claims:
-        resolved = _resolve_entry(pod, entry, find_claim, rules, owner_uids)
-        if isinstance(resolved, DeviceClaimProblem):
-            return resolved
-        if resolved is not None:
-            claims.append(resolved)
+    for pod_claim in pod.spec.resource_claims:
+        claim_or_problem = _resolve_entry(pod, pod_claim, find_claim, rules, owner_uids)
+        if isinstance(claim_or_problem, DeviceClaimProblem):
+            return claim_or_problem
+        if claim_or_problem is not None:
+            claims.append(claim_or_problem)
     return tuple(claims)
 
 
 def _resolve_entry(
     pod: AdmittedPod,
-    entry: PodResourceClaim,
+    pod_claim: PodResourceClaim,
     find_claim: ClaimLookup,
     rules: DeviceRules,
     owner_uids: Collection[str],
 ) -> ResourceClaim | DeviceClaimProblem | None:
     """Return the claim of one entry, or None if no claim is needed for it."""
-    name = entry.resource_claim_name
-    must_check_owner = name is None
-    if name is None:
-        if entry.resource_claim_template_name is None:
-            error_prefix = f'pod "{pod.full_name}", spec.resourceClaim "{entry.name}"'
+    claim_name = pod_claim.resource_claim_name
+    must_check_owner = claim_name is None
+    if claim_name is None:
+        if pod_claim.resource_claim_template_name is None:
+            error_prefix = f'pod "{pod.full_name}", spec.resourceClaim "{pod_claim.name}"'
             return unresolvable(f"{error_prefix}: none of the supported fields are set")
-        status = next((s for s in pod.status.resource_claim_statuses if s.name == entry.name), None)
+        status = next(
+            (
+                claim_status
+                for claim_status in pod.status.resource_claim_statuses
+                if claim_status.name == pod_claim.name
+            ),
+            None,
+        )
         if status is None:
             return unresolvable(f'pod "{pod.full_name}": ResourceClaim not created yet')
         if status.resource_claim_name is None:
             return None
-        name = status.resource_claim_name
-    claim = find_claim(pod.namespace, name)
+        claim_name = status.resource_claim_name
+    claim = find_claim(pod.namespace, claim_name)
     if claim is None:
-        return unresolvable(f'could not find ResourceClaim "{pod.namespace}/{name}"')
+        return unresolvable(f'could not find ResourceClaim "{pod.namespace}/{claim_name}"')
     if claim.metadata.deletion_timestamp is not None:
         return unresolvable(f'resourceclaim "{claim.name}" is being deleted')
     controller = claim.metadata.controller
     if must_check_owner and (controller is None or controller.uid not in owner_uids):
-        kind = "Pod" if rules.capitalizes_owner_error else "pod"
-        owner = f"{kind} {pod.full_name} ({kind} is not owner)"
-        return unresolvable(f"ResourceClaim {claim.full_name} was not created for {owner}")
+        owner_kind = "Pod" if rules.capitalizes_owner_error else "pod"
+        owner_text = f"{owner_kind} {pod.full_name} ({owner_kind} is not owner)"
+        return unresolvable(f"ResourceClaim {claim.full_name} was not created for {owner_text}")
     return claim

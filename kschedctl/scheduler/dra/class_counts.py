@@ -56,7 +56,10 @@ class ClassCounts:
     ) -> None:
         self.nodes = nodes
         self.total: Ints = np.zeros(len(nodes), np.int64)
-        self._expressions = [s.cel.expression if s.cel else "" for s in device_class.spec.selectors]
+        self._expressions = [
+            class_selector.cel.expression if class_selector.cel else ""
+            for class_selector in device_class.spec.selectors
+        ]
         self._selectors = selectors
         self._usage = usage
         self._allocated: Ints = np.zeros(len(nodes), np.int64)
@@ -65,14 +68,14 @@ class ClassCounts:
         self._groups_by_pool: dict[PoolId, list[_DeviceGroup]] = defaultdict(list)
         unknown_nodes = np.zeros(len(nodes), bool)
         for slice_entry in slices:
-            for matcher, devices in _devices_by_matcher(slice_entry):
-                self._add_devices(slice_entry.pool, matcher, devices, unknown_nodes)
+            for node_matcher, devices in _devices_by_matcher(slice_entry):
+                self._add_devices(slice_entry.pool, node_matcher, devices, unknown_nodes)
         self.total[unknown_nodes] = 0
 
     def update_nodes(self, nodes: Sequence[Node]) -> bool:
         """Switch to updated Node objects. Return False if the counts may no longer be valid."""
         rows = changed_rows(self.nodes, nodes)
-        if rows is None or any(nodes[r].metadata.labels != self.nodes[r].metadata.labels for r in rows):
+        if rows is None or any(nodes[row].metadata.labels != self.nodes[row].metadata.labels for row in rows):
             return False
         self.nodes = nodes
         return True
@@ -82,21 +85,24 @@ class ClassCounts:
         changed_pools = self._change_cursor.read_new()
         for pool in self._groups_by_pool if changed_pools is None else set(changed_pools):
             usage = self._usage.pool_usage(pool)
-            for group in self._groups_by_pool.get(pool, ()):
-                previous, group.allocated_count = group.allocated_count, group.count_allocated(usage)
-                self._allocated[group.rows] += group.allocated_count - previous
+            for device_group in self._groups_by_pool.get(pool, ()):
+                previous_count, device_group.allocated_count = (
+                    device_group.allocated_count,
+                    device_group.count_allocated(usage),
+                )
+                self._allocated[device_group.rows] += device_group.allocated_count - previous_count
         return self._allocated
 
     def _add_devices(
         self,
         pool: PoolId,
-        matcher: NodeMatcher,
+        node_matcher: NodeMatcher,
         devices: Sequence[ParsedDevice],
         unknown_nodes: npt.NDArray[np.bool_],
     ) -> None:
         """Add devices to the nodes that they serve. On error, mark those nodes in `unknown_nodes`, bool (N,)."""
         try:
-            rows = self._matching_rows(matcher)
+            rows = self._matching_rows(node_matcher)
         except NodeSelectionError:
             unknown_nodes[:] = True
             return
@@ -112,23 +118,23 @@ class ClassCounts:
             self.total[rows] += len(matching_names)
             self._groups_by_pool[pool].append(_DeviceGroup(rows, matching_names))
 
-    def _matching_rows(self, matcher: NodeMatcher) -> Ints:
+    def _matching_rows(self, node_matcher: NodeMatcher) -> Ints:
         """Return the rows of the nodes that a matcher matches, int64.
 
         Raises:
             NodeSelectionError: The selector is invalid.
         """
-        if matcher.node_name:
-            row = self._row_by_name.get(matcher.node_name)
+        if node_matcher.node_name:
+            row = self._row_by_name.get(node_matcher.node_name)
             return np.array([] if row is None else [row], np.int64)
-        return np.flatnonzero([matcher.matches(node) for node in self.nodes]).astype(np.int64)
+        return np.flatnonzero([node_matcher.matches(node) for node in self.nodes]).astype(np.int64)
 
     def _matches_class(self, device: ParsedDevice) -> bool | None:
         """Return whether all of the class's selectors match a device, or None if one fails."""
         for expression in self._expressions:
-            result = self._selectors.matches(expression, device.selector_input)
-            if result is not True:
-                return None if result else False
+            match_result = self._selectors.matches(expression, device.selector_input)
+            if match_result is not True:
+                return None if match_result else False
         return True
 
 

@@ -33,17 +33,17 @@ class ClusterDevices:
         self.releases_on_delete = True
         self._cluster = cluster
         self._ledgers: dict[Features, ClaimTracker] = {}
-        self._classes: dict[ExtendedResourceRules, DeviceClassIndex] = {}
+        self._class_indexes: dict[ExtendedResourceRules, DeviceClassIndex] = {}
         self._changes: list[_LedgerChange] = []
         cluster.on_removal(self._on_pod_removed)
 
     def class_index(self, rules: ExtendedResourceRules) -> DeviceClassIndex:
         """Return the DeviceClass index without building a ledger."""
-        index = self._classes.get(rules)
-        if index is None:
-            index = DeviceClassIndex(self._cluster.objects.all(DeviceClass).values(), rules)
-            self._classes[rules] = index
-        return index
+        device_class_index = self._class_indexes.get(rules)
+        if device_class_index is None:
+            device_class_index = DeviceClassIndex(self._cluster.objects.all(DeviceClass).values(), rules)
+            self._class_indexes[rules] = device_class_index
+        return device_class_index
 
     @classmethod
     def for_cluster(cls, cluster: ClusterState) -> ClusterDevices:

@@ -37,8 +37,8 @@ def groups_in_use(counter_pool: CounterPool, usage: PoolUsage) -> GroupsInUse:
     by_counter_set: dict[str, CounterSetGroups] = {}
     for device in counter_pool.devices:
         if usage.is_used(device.name):
-            for name, groups in device.compatibility_groups.items():
-                by_counter_set[name] = _with_device(by_counter_set.get(name), groups)
+            for counter_set_name, groups in device.compatibility_groups.items():
+                by_counter_set[counter_set_name] = _with_device(by_counter_set.get(counter_set_name), groups)
     return by_counter_set
 
 
@@ -46,26 +46,28 @@ class CompatibilityTracker:
     """The compatibility state during one search, undone in reverse order."""
 
     def __init__(self) -> None:
-        self._current: dict[tuple[Hashable, str], CounterSetGroups] = {}
+        self._groups_by_counter_set: dict[tuple[Hashable, str], CounterSetGroups] = {}
         self._undo_stack: list[dict[tuple[Hashable, str], CounterSetGroups]] = []
 
     def add_device(
         self, counter_pool: CounterPool, device: ParsedDevice, allocated_groups: GroupsInUse
     ) -> str:
         """Add a device to its counter sets. Return why it is incompatible, or an empty string."""
-        updated = dict(self._current)
-        for name, groups in device.compatibility_groups.items():
-            set_groups = updated.get((counter_pool.key, name), allocated_groups.get(name))
+        updated_groups = dict(self._groups_by_counter_set)
+        for counter_set_name, groups in device.compatibility_groups.items():
+            set_groups = updated_groups.get(
+                (counter_pool.key, counter_set_name), allocated_groups.get(counter_set_name)
+            )
             if set_groups is not None and not set_groups.is_compatible(groups):
-                return f"no compatibility group in common with the devices that use counter set {name}"
-            updated[counter_pool.key, name] = _with_device(set_groups, groups)
-        self._undo_stack.append(self._current)
-        self._current = updated
+                return f"no compatibility group in common with the devices that use counter set {counter_set_name}"
+            updated_groups[counter_pool.key, counter_set_name] = _with_device(set_groups, groups)
+        self._undo_stack.append(self._groups_by_counter_set)
+        self._groups_by_counter_set = updated_groups
         return ""
 
     def undo_last(self) -> None:
         """Undo the last `add_device`."""
-        self._current = self._undo_stack.pop()
+        self._groups_by_counter_set = self._undo_stack.pop()
 
 
 def _with_device(set_groups: CounterSetGroups | None, groups: frozenset[str]) -> CounterSetGroups:

@@ -30,20 +30,20 @@ class Constraint:
         self._requests = frozenset(spec.requests)
         self._device_count = 0
 
-    def add(self, request: str, subrequest: str, value: AttributeValue | None) -> bool:
+    def add(self, request: str, subrequest: str, device_value: AttributeValue | None) -> bool:
         """Add a device, or return False and change nothing if it violates the constraint.
 
-        `subrequest` is empty for an exact request. `value` is None if the device lacks the attribute.
+        `subrequest` is empty for an exact request. `device_value` is None if the device lacks the attribute.
         """
         if not self.applies_to(request, subrequest):
             return True
         if (
-            value is None
-            or not self._is_comparable(value)
-            or (self._device_count and not self._accepts(request, value))
+            device_value is None
+            or not self._is_comparable(device_value)
+            or (self._device_count and not self._accepts(request, device_value))
         ):
             return False
-        self._push_value(request, value)
+        self._push_value(request, device_value)
         self._device_count += 1
         return True
 
@@ -53,9 +53,13 @@ class Constraint:
             self._device_count -= 1
             self._pop_value(request)
 
-    def rejection_reason(self, request: str, value: AttributeValue | None) -> str:
+    def rejection_reason(self, request: str, device_value: AttributeValue | None) -> str:
         """Explain why `add` returned False."""
-        return f"no attribute {self.attribute}" if value is None else self._conflict_message(request, value)
+        return (
+            f"no attribute {self.attribute}"
+            if device_value is None
+            else self._conflict_message(request, device_value)
+        )
 
     def applies_to(self, request: str, subrequest: str) -> bool:
         """Return whether the constraint is about the devices of a request."""
@@ -63,20 +67,20 @@ class Constraint:
             return True
         return bool(subrequest) and f"{request}/{subrequest}" in self._requests
 
-    def _is_comparable(self, value: AttributeValue) -> bool:
+    def _is_comparable(self, device_value: AttributeValue) -> bool:
         """Return whether a value is of a kind that can be compared."""
         return True
 
-    def _accepts(self, request: str, value: AttributeValue) -> bool:
+    def _accepts(self, request: str, device_value: AttributeValue) -> bool:
         raise NotImplementedError
 
-    def _push_value(self, request: str, value: AttributeValue) -> None:
+    def _push_value(self, request: str, device_value: AttributeValue) -> None:
         raise NotImplementedError
 
     def _pop_value(self, request: str) -> None:
         raise NotImplementedError
 
-    def _conflict_message(self, request: str, value: AttributeValue) -> str:
+    def _conflict_message(self, request: str, device_value: AttributeValue) -> str:
         raise NotImplementedError
 
 
@@ -85,18 +89,18 @@ class MatchAttribute(Constraint):
 
     _first_value: AttributeValue = (NON_SCALAR, None)
 
-    def _accepts(self, request: str, value: AttributeValue) -> bool:
-        return value[0] != NON_SCALAR and value == self._first_value
+    def _accepts(self, request: str, device_value: AttributeValue) -> bool:
+        return device_value[0] != NON_SCALAR and device_value == self._first_value
 
-    def _push_value(self, request: str, value: AttributeValue) -> None:
+    def _push_value(self, request: str, device_value: AttributeValue) -> None:
         if not self._device_count:
-            self._first_value = value
+            self._first_value = device_value
 
     def _pop_value(self, request: str) -> None:
         return
 
-    def _conflict_message(self, request: str, value: AttributeValue) -> str:
-        return f"{self.attribute} is {value[1]}, but the devices already chosen have {self._first_value[1]}"
+    def _conflict_message(self, request: str, device_value: AttributeValue) -> str:
+        return f"{self.attribute} is {device_value[1]}, but the devices already chosen have {self._first_value[1]}"
 
 
 class MatchListAttribute(Constraint):
@@ -107,23 +111,27 @@ class MatchListAttribute(Constraint):
         self._intersections: list[AttributeValueSet] = []
         """The running intersection after each placed device."""
 
-    def _is_comparable(self, value: AttributeValue) -> bool:
-        return bool(_value_set(value))
+    def _is_comparable(self, device_value: AttributeValue) -> bool:
+        return bool(_value_set(device_value))
 
-    def _accepts(self, request: str, value: AttributeValue) -> bool:
-        return bool(self._intersection_with(value))
+    def _accepts(self, request: str, device_value: AttributeValue) -> bool:
+        return bool(self._intersection_with(device_value))
 
-    def _push_value(self, request: str, value: AttributeValue) -> None:
-        self._intersections.append(self._intersection_with(value))
+    def _push_value(self, request: str, device_value: AttributeValue) -> None:
+        self._intersections.append(self._intersection_with(device_value))
 
     def _pop_value(self, request: str) -> None:
         self._intersections.pop()
 
-    def _intersection_with(self, value: AttributeValue) -> AttributeValueSet:
-        return self._intersections[-1] & _value_set(value) if self._intersections else _value_set(value)
+    def _intersection_with(self, device_value: AttributeValue) -> AttributeValueSet:
+        return (
+            self._intersections[-1] & _value_set(device_value)
+            if self._intersections
+            else _value_set(device_value)
+        )
 
-    def _conflict_message(self, request: str, value: AttributeValue) -> str:
-        return f"{self.attribute} is {value[1]}, which shares no value with the devices already chosen"
+    def _conflict_message(self, request: str, device_value: AttributeValue) -> str:
+        return f"{self.attribute} is {device_value[1]}, which shares no value with the devices already chosen"
 
 
 class DistinctAttribute(Constraint):
@@ -133,19 +141,19 @@ class DistinctAttribute(Constraint):
         super().__init__(spec, attribute)
         self._values: dict[str, AttributeValue] = {}
 
-    def _accepts(self, request: str, value: AttributeValue) -> bool:
+    def _accepts(self, request: str, device_value: AttributeValue) -> bool:
         if not self._values:
             return True
-        return value[0] != NON_SCALAR and value not in self._values.values()
+        return device_value[0] != NON_SCALAR and device_value not in self._values.values()
 
-    def _push_value(self, request: str, value: AttributeValue) -> None:
-        self._values[request] = value
+    def _push_value(self, request: str, device_value: AttributeValue) -> None:
+        self._values[request] = device_value
 
     def _pop_value(self, request: str) -> None:
         self._values.pop(request, None)
 
-    def _conflict_message(self, request: str, value: AttributeValue) -> str:
-        return f"{self.attribute} is {value[1]}, the same as a device already chosen"
+    def _conflict_message(self, request: str, device_value: AttributeValue) -> str:
+        return f"{self.attribute} is {device_value[1]}, the same as a device already chosen"
 
 
 class DistinctPerDevice(DistinctAttribute):
@@ -155,11 +163,11 @@ class DistinctPerDevice(DistinctAttribute):
         super().__init__(spec, attribute)
         self._placed_values: list[AttributeValue] = []
 
-    def _accepts(self, request: str, value: AttributeValue) -> bool:
-        return value[0] != NON_SCALAR and value not in self._placed_values
+    def _accepts(self, request: str, device_value: AttributeValue) -> bool:
+        return device_value[0] != NON_SCALAR and device_value not in self._placed_values
 
-    def _push_value(self, request: str, value: AttributeValue) -> None:
-        self._placed_values.append(value)
+    def _push_value(self, request: str, device_value: AttributeValue) -> None:
+        self._placed_values.append(device_value)
 
     def _pop_value(self, request: str) -> None:
         self._placed_values.pop()
@@ -168,18 +176,21 @@ class DistinctPerDevice(DistinctAttribute):
 class DistinctListAttribute(DistinctPerDevice):
     """Requires the devices' values to be disjoint. A scalar counts as a one-element list."""
 
-    def _is_comparable(self, value: AttributeValue) -> bool:
-        return bool(_value_set(value))
+    def _is_comparable(self, device_value: AttributeValue) -> bool:
+        return bool(_value_set(device_value))
 
-    def _accepts(self, request: str, value: AttributeValue) -> bool:
-        return all(_value_set(value).isdisjoint(_value_set(old)) for old in self._placed_values)
+    def _accepts(self, request: str, device_value: AttributeValue) -> bool:
+        return all(
+            _value_set(device_value).isdisjoint(_value_set(placed_value))
+            for placed_value in self._placed_values
+        )
 
 
 class AttributeExists(DistinctAttribute):
     """Requires only that the attribute exists."""
 
-    def _accepts(self, request: str, value: AttributeValue) -> bool:
-        return value[0] != NON_SCALAR or not self._values
+    def _accepts(self, request: str, device_value: AttributeValue) -> bool:
+        return device_value[0] != NON_SCALAR or not self._values
 
 
 _DISTINCT_CONSTRAINT_TYPES = {
@@ -204,9 +215,11 @@ def new_constraint(spec: DeviceConstraint, features: Features) -> Constraint | N
     return constraint_type(spec, spec.distinct_attribute)
 
 
-def new_constraints(specs: Sequence[DeviceConstraint], features: Features) -> list[Constraint | None]:
+def new_constraints(
+    constraint_specs: Sequence[DeviceConstraint], features: Features
+) -> list[Constraint | None]:
     """Return the constraints of a claim, for one search."""
-    return [new_constraint(spec, features) for spec in specs]
+    return [new_constraint(spec, features) for spec in constraint_specs]
 
 
 def attribute_value(device: DeviceSelectorInput, name: str) -> AttributeValue | None:
@@ -228,25 +241,36 @@ def typed_value(attribute: DeviceAttribute) -> AttributeValue:
         return ("bool", attribute.bool_value)
     if attribute.version_value is not None:
         return ("version", attribute.version_value)
-    lists = (attribute.int_values, attribute.bool_values, attribute.string_values, attribute.version_values)
-    return (NON_SCALAR, lists)
+    value_lists = (
+        attribute.int_values,
+        attribute.bool_values,
+        attribute.string_values,
+        attribute.version_values,
+    )
+    return (NON_SCALAR, value_lists)
 
 
-def without_build_metadata(value: AttributeValue) -> AttributeValue:
+def without_build_metadata(device_value: AttributeValue) -> AttributeValue:
     """Remove the build metadata from versions, so that `1.0.0+a` equals `1.0.0+b`."""
-    kind, content = value
-    if kind == "version":
-        return kind, str(content).partition("+")[0]
-    if kind != NON_SCALAR:
-        return value
-    *others, versions = cast("tuple[Any, ...]", content)
-    return kind, (*others, versions and tuple(version.partition("+")[0] for version in versions))
+    value_type, raw_value = device_value
+    if value_type == "version":
+        return value_type, str(raw_value).partition("+")[0]
+    if value_type != NON_SCALAR:
+        return device_value
+    *non_version_lists, versions = cast("tuple[Any, ...]", raw_value)
+    return value_type, (
+        *non_version_lists,
+        versions and tuple(version.partition("+")[0] for version in versions),
+    )
 
 
-def _value_set(value: AttributeValue) -> AttributeValueSet:
+def _value_set(device_value: AttributeValue) -> AttributeValueSet:
     """Return an attribute's values as a set of `(type, value)` pairs."""
-    kind, content = value
-    if kind != NON_SCALAR:
-        return frozenset({value})
-    lists = zip(("int", "bool", "string", "version"), cast("tuple[Any, ...]", content), strict=True)
-    return next((frozenset((name, item) for item in items) for name, items in lists if items), frozenset())
+    value_type, raw_value = device_value
+    if value_type != NON_SCALAR:
+        return frozenset({device_value})
+    value_lists = zip(("int", "bool", "string", "version"), cast("tuple[Any, ...]", raw_value), strict=True)
+    return next(
+        (frozenset((name, item) for item in list_items) for name, list_items in value_lists if list_items),
+        frozenset(),
+    )

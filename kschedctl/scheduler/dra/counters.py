@@ -17,36 +17,46 @@ Counters = dict[str, dict[str, int]]
 
 def available_counters(counter_pool: CounterPool, usage: PoolUsage, rules: AllocatorRules) -> Counters:
     """Return a book's counters minus what allocated devices consume. Amounts may be negative."""
-    remaining = {name: dict(values) for name, values in counter_pool.counter_sets.items()}
+    remaining_counters = {
+        counter_set_name: dict(counter_amounts)
+        for counter_set_name, counter_amounts in counter_pool.counter_sets.items()
+    }
     for device in counter_pool.devices:
         if not device.consumes_counters or not _holds_counters(device.name, usage, rules):
             continue
-        for set_name, values in device.consumes_counters:
-            for counter, amount in values:
-                if counter in remaining.get(set_name, {}):
-                    remaining[set_name][counter] -= amount
-    return remaining
+        for set_name, counter_amounts in device.consumes_counters:
+            for counter, amount in counter_amounts:
+                if counter in remaining_counters.get(set_name, {}):
+                    remaining_counters[set_name][counter] -= amount
+    return remaining_counters
 
 
 def competing_device_indexes(
-    device: ParsedDevice, pool: PoolView, remaining: Counters, usage: PoolUsage, rules: AllocatorRules
+    device: ParsedDevice,
+    pool: PoolView,
+    remaining_counters: Counters,
+    usage: PoolUsage,
+    rules: AllocatorRules,
 ) -> tuple[int, ...]:
     """Return the indexes of a pool's allocated devices that consume a counter of which `device` needs more."""
-    exhausted = {
-        key
-        for key, amount in _counter_consumption(device).items()
-        if amount > remaining.get(key[0], {}).get(key[1], amount)
+    exhausted_counters = {
+        counter_key
+        for counter_key, amount in _counter_consumption(device).items()
+        if amount > remaining_counters.get(counter_key[0], {}).get(counter_key[1], amount)
     }
     return tuple(
         index
-        for index, (_, other) in enumerate(pool.devices)
-        if _holds_counters(other.name, usage, rules) and not exhausted.isdisjoint(_counter_consumption(other))
+        for index, (_, other_device) in enumerate(pool.devices)
+        if _holds_counters(other_device.name, usage, rules)
+        and not exhausted_counters.isdisjoint(_counter_consumption(other_device))
     )
 
 
 def _counter_consumption(device: ParsedDevice) -> dict[tuple[str, str], int]:
     return {
-        (name, counter): amount for name, values in device.consumes_counters for counter, amount in values
+        (counter_set_name, counter): amount
+        for counter_set_name, counter_amounts in device.consumes_counters
+        for counter, amount in counter_amounts
     }
 
 
@@ -58,21 +68,23 @@ class AvailableCounters:
     """The counters available at the start of a cycle, cached by book key."""
 
     def __init__(self) -> None:
-        self._by_key: dict[Hashable, Counters] = {}
-        self._groups: dict[Hashable, GroupsInUse] = {}
+        self._available_by_pool: dict[Hashable, Counters] = {}
+        self._groups_by_pool: dict[Hashable, GroupsInUse] = {}
 
     def for_pool(self, counter_pool: CounterPool, usage: PoolUsage, rules: AllocatorRules) -> Counters:
         """Return the available counters for a book."""
-        counters = self._by_key.get(counter_pool.key)
+        counters = self._available_by_pool.get(counter_pool.key)
         if counters is None:
-            counters = self._by_key[counter_pool.key] = available_counters(counter_pool, usage, rules)
+            counters = self._available_by_pool[counter_pool.key] = available_counters(
+                counter_pool, usage, rules
+            )
         return counters
 
     def compatibility_groups(self, counter_pool: CounterPool, usage: PoolUsage) -> GroupsInUse:
         """Return the compatibility groups in use for a book."""
-        groups = self._groups.get(counter_pool.key)
+        groups = self._groups_by_pool.get(counter_pool.key)
         if groups is None:
-            groups = self._groups[counter_pool.key] = groups_in_use(counter_pool, usage)
+            groups = self._groups_by_pool[counter_pool.key] = groups_in_use(counter_pool, usage)
         return groups
 
 
@@ -80,22 +92,25 @@ class ConsumedCounters:
     """The counters consumed during one search. Some versions do not release them all on backtracking."""
 
     def __init__(self) -> None:
-        self._by_key: dict[Hashable, Counters] = {}
+        self._consumed_by_pool: dict[Hashable, Counters] = {}
 
-    def consume(self, counter_pool: CounterPool, device: ParsedDevice, remaining: Counters) -> str:
+    def consume(self, counter_pool: CounterPool, device: ParsedDevice, remaining_counters: Counters) -> str:
         """Consume a device's counters. If one is insufficient, consume nothing and return the reason."""
         self._add(counter_pool, device, 1)
-        totals = self._by_key[counter_pool.key]
-        for set_name, counters in remaining.items():
+        consumed_totals = self._consumed_by_pool[counter_pool.key]
+        for set_name, counters in remaining_counters.items():
             for counter, amount in counters.items():
-                shortfall = totals.get(set_name, {}).get(counter, 0) - amount
+                shortfall = consumed_totals.get(set_name, {}).get(counter, 0) - amount
                 if shortfall > 0:
                     self._add(counter_pool, device, -1)
-                    needed = _counter_consumption(device).get((set_name, counter), 0)
-                    if not needed:
+                    needed_amount = _counter_consumption(device).get((set_name, counter), 0)
+                    if not needed_amount:
                         return f"shared counter {set_name}/{counter} is overcommitted"
-                    free = format_nano(max(0, needed - shortfall))
-                    return f"needs {format_nano(needed)} of shared counter {set_name}/{counter}, {free} free"
+                    free_quantity = format_nano(max(0, needed_amount - shortfall))
+                    return (
+                        f"needs {format_nano(needed_amount)} of shared counter "
+                        f"{set_name}/{counter}, {free_quantity} free"
+                    )
         return ""
 
     def release(self, counter_pool: CounterPool, device: ParsedDevice) -> None:
@@ -103,8 +118,8 @@ class ConsumedCounters:
         self._add(counter_pool, device, -1)
 
     def _add(self, counter_pool: CounterPool, device: ParsedDevice, sign: int) -> None:
-        totals = self._by_key.setdefault(counter_pool.key, {})
+        consumed_totals = self._consumed_by_pool.setdefault(counter_pool.key, {})
         for set_name, counters in device.consumes_counters:
-            values = totals.setdefault(set_name, {})
+            counter_amounts = consumed_totals.setdefault(set_name, {})
             for counter, amount in counters:
-                values[counter] = values.get(counter, 0) + sign * amount
+                counter_amounts[counter] = counter_amounts.get(counter, 0) + sign * amount

@@ -16,12 +16,14 @@ class DeviceClassIndex:
     """DeviceClasses, indexed by name and by the extended resource that they back."""
 
     def __init__(self, classes: Iterable[DeviceClass], rules: ExtendedResourceRules) -> None:
-        self._by_name = {c.name: c for c in classes}
-        sorted_classes = sorted(self._by_name.values(), key=lambda c: c.name)
+        self._by_name = {device_class.name: device_class for device_class in classes}
+        sorted_classes = sorted(self._by_name.values(), key=lambda device_class: device_class.name)
         build_index = _index_by_single_name if rules.explicit_name_hides_implicit else _index_by_both_names
         self._by_resource = build_index(sorted_classes)
         if rules.losing_class_keeps_implicit_name:
-            self._by_resource |= {IMPLICIT_PREFIX + c.name: c for c in sorted_classes}
+            self._by_resource |= {
+                IMPLICIT_PREFIX + device_class.name: device_class for device_class in sorted_classes
+            }
 
     def find(self, name: str) -> DeviceClass | None:
         """Return a class by name."""
@@ -39,23 +41,26 @@ def may_be_device_backed(name: str, *, implicit: bool = True) -> bool:
 
 def _index_by_single_name(classes: Iterable[DeviceClass]) -> dict[str, DeviceClass]:
     """Map resources to classes. If several classes declare a resource, the last one wins."""
-    return {c.spec.extended_resource_name or IMPLICIT_PREFIX + c.name: c for c in classes}
+    return {
+        device_class.spec.extended_resource_name or IMPLICIT_PREFIX + device_class.name: device_class
+        for device_class in classes
+    }
 
 
 def _index_by_both_names(classes: Iterable[DeviceClass]) -> dict[str, DeviceClass]:
     """Map resources to classes. A new class that loses its explicit name gets no implicit name either."""
-    by_resource: dict[str, DeviceClass] = {}
+    class_by_resource: dict[str, DeviceClass] = {}
     for device_class in classes:
         explicit_name = device_class.spec.extended_resource_name
         if explicit_name is not None:
-            existing = by_resource.get(explicit_name)
-            if existing is not None and not _is_newer(device_class, existing):
+            existing_class = class_by_resource.get(explicit_name)
+            if existing_class is not None and not _is_newer(device_class, existing_class):
                 continue
-            by_resource[explicit_name] = device_class
-        by_resource[IMPLICIT_PREFIX + device_class.name] = device_class
-    return by_resource
+            class_by_resource[explicit_name] = device_class
+        class_by_resource[IMPLICIT_PREFIX + device_class.name] = device_class
+    return class_by_resource
 
 
-def _is_newer(new: DeviceClass, old: DeviceClass) -> bool:
-    """Return whether `new` is newer. Ties go to the first by name, since classes arrive in name order."""
-    return (new.metadata.creation_timestamp or "") > (old.metadata.creation_timestamp or "")
+def _is_newer(new_class: DeviceClass, old_class: DeviceClass) -> bool:
+    """Return whether `new_class` is newer. Ties go to the first by name, since classes arrive in name order."""
+    return (new_class.metadata.creation_timestamp or "") > (old_class.metadata.creation_timestamp or "")

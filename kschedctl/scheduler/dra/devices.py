@@ -29,8 +29,11 @@ T = TypeVar("T")
 
 def without_domain(values: Mapping[str, T], driver: str) -> dict[str, T]:
     """Remove the driver's domain from the names. If both spellings are present, the qualified one wins."""
-    prefix = f"{driver}/"
-    return {name.removeprefix(prefix): values.get(prefix + name, value) for name, value in values.items()}
+    driver_prefix = f"{driver}/"
+    return {
+        name.removeprefix(driver_prefix): values.get(driver_prefix + name, value)
+        for name, value in values.items()
+    }
 
 
 class PoolId(NamedTuple):
@@ -155,11 +158,11 @@ class ParsedSlice(Struct, frozen=True, eq=False):
 class Interner(Struct):
     """Assigns the same small integer to equal values."""
 
-    _ids: dict[object, int] = field(default_factory=dict)
+    _id_by_content: dict[object, int] = field(default_factory=dict)
 
     def intern(self, content: object) -> int:
         """Return the number for a value."""
-        return self._ids.setdefault(content, len(self._ids))
+        return self._id_by_content.setdefault(content, len(self._id_by_content))
 
 
 class SliceCompiler(Struct):
@@ -184,7 +187,10 @@ class SliceCompiler(Struct):
         counter_sets = tuple(
             (
                 counter_set.name,
-                tuple((n, parse_quantity(c.value).nano) for n, c in counter_set.counters.items()),
+                tuple(
+                    (counter_name, parse_quantity(counter.value).nano)
+                    for counter_name, counter in counter_set.counters.items()
+                ),
             )
             for counter_set in spec.shared_counters
         )
@@ -193,7 +199,7 @@ class SliceCompiler(Struct):
             _encode(spec.node_selector),
             spec.per_device_node_selection,
         )
-        content = (spec.driver, node_selection, bool(spec.skip_node_operations))
+        layout_signature = (spec.driver, node_selection, bool(spec.skip_node_operations))
         return ParsedSlice(
             name=resource_slice.name,
             spec=resource_slice,
@@ -203,7 +209,7 @@ class SliceCompiler(Struct):
             devices=devices,
             counter_sets=counter_sets,
             node_matcher=new_node_matcher(spec.node_name, spec.all_nodes, spec.node_selector),
-            layout_id=self._interner.intern(content),
+            layout_id=self._interner.intern(layout_signature),
         )
 
     def _parse_device(self, pool: PoolId, device: Device) -> ParsedDevice:
@@ -213,7 +219,7 @@ class SliceCompiler(Struct):
                 device, attributes=attributes, capacity=without_domain(device.capacity, pool.driver)
             )
         taints = device.taints + tuple(self._rule_taints(pool, device.name))
-        nameless = replace(device, name="", taints=taints)
+        nameless_device = replace(device, name="", taints=taints)
         return ParsedDevice(
             name=device.name,
             spec=device,
@@ -225,7 +231,10 @@ class SliceCompiler(Struct):
             consumes_counters=tuple(
                 (
                     consumption.counter_set,
-                    tuple((n, parse_quantity(c.value).nano) for n, c in consumption.counters.items()),
+                    tuple(
+                        (counter_name, parse_quantity(c.value).nano)
+                        for counter_name, c in consumption.counters.items()
+                    ),
                 )
                 for consumption in device.consumes_counters
             ),
@@ -234,9 +243,9 @@ class SliceCompiler(Struct):
                 for consumption in device.consumes_counters
             },
             taints=taints,
-            content_id=self._interner.intern((pool.driver, _encode(nameless))),
+            content_id=self._interner.intern((pool.driver, _encode(nameless_device))),
             id_without_attributes=self._interner.intern(
-                (pool.driver, _encode(replace(nameless, attributes={})))
+                (pool.driver, _encode(replace(nameless_device, attributes={})))
             ),
             is_shareable=device.allow_multiple_allocations and self.features.consumable_capacity,
             node_matcher=new_node_matcher(device.node_name, device.all_nodes, device.node_selector),
@@ -246,12 +255,15 @@ class SliceCompiler(Struct):
         allows_sharing = (
             device.allow_multiple_allocations and self.features.allocator_rules.selectors_see_sharing
         )
-        key = _encode([driver, device.attributes, device.capacity, allows_sharing])
-        selector_input = self._selector_inputs.get(key)
+        cache_key = _encode([driver, device.attributes, device.capacity, allows_sharing])
+        selector_input = self._selector_inputs.get(cache_key)
         if selector_input is None:
-            capacity = {name: parse_quantity(c.value) for name, c in device.capacity.items()}
+            capacity = {
+                name: parse_quantity(device_capacity.value)
+                for name, device_capacity in device.capacity.items()
+            }
             selector_input = DeviceSelectorInput(driver, device.attributes, capacity, allows_sharing)
-            self._selector_inputs[key] = selector_input
+            self._selector_inputs[cache_key] = selector_input
         return selector_input
 
     def _rule_taints(self, pool: PoolId, device: str) -> Iterable[DeviceTaint]:
@@ -285,8 +297,8 @@ def _parse_policy(policy: CapacityRequestPolicy | None) -> CapacityPolicy:
     )
 
 
-def _parse_nano(raw: RawQuantity | None) -> int | None:
-    return None if raw is None else parse_quantity(raw).nano
+def _parse_nano(raw_quantity: RawQuantity | None) -> int | None:
+    return None if raw_quantity is None else parse_quantity(raw_quantity).nano
 
 
 def _encode(value: object) -> bytes:

@@ -42,13 +42,13 @@ class RequestDevices(Struct, frozen=True):
 
 def describe_holders(claims: Iterable[ResourceClaim]) -> ClaimsByDevice:
     """Map each allocated device to its ResourceClaims."""
-    by_device: dict[DeviceId, list[str]] = {}
+    holders_by_device: dict[DeviceId, list[str]] = {}
     for claim in claims:
         pods = [consumer.name for consumer in claim.status.reserved_for if consumer.resource == "pods"]
         pod_suffix = f" (pod{'s' if pods[1:] else ''} {format_names(pods, 2)})" if pods else ""
         for device in _allocated_device_ids(claim.status.allocation):
-            by_device.setdefault(device, []).append(claim.full_name + pod_suffix)
-    return by_device
+            holders_by_device.setdefault(device, []).append(claim.full_name + pod_suffix)
+    return holders_by_device
 
 
 def explain_rejection(
@@ -59,48 +59,50 @@ def explain_rejection(
         return tuple(_explain_unavailable(claims, node, rejection.unavailable_claims))
     explanations = tuple(
         ClaimExplanation(
-            describe_request(trace, _format_device_count, _in_use_text),
-            describe_request(trace, partial(_format_names_on_node, node), _holder_formatter(device_holders)),
-            _blocking_devices(trace),
+            describe_request(request_trace, _format_device_count, _in_use_text),
+            describe_request(
+                request_trace, partial(_format_names_on_node, node), _holder_formatter(device_holders)
+            ),
+            _blocking_devices(request_trace),
         )
-        for trace in (rejection.cycle.explain(node) if rejection.cycle is not None else ())
+        for request_trace in (rejection.cycle.explain(node) if rejection.cycle is not None else ())
     )
     return explanations or (_fallback_explanation(claims, rejection),)
 
 
-def _blocking_devices(trace: RequestTrace) -> tuple[DeviceId, ...]:
+def _blocking_devices(request_trace: RequestTrace) -> tuple[DeviceId, ...]:
     """List the allocated devices that block a request, unless the node has too few devices even without them."""
-    potential_devices = {*trace.placed, *(device for device, _ in trace.blocked_by)}
-    if not trace.request.all_devices and not len(trace.placed) < trace.request.count <= len(
-        potential_devices
-    ):
+    potential_devices = {*request_trace.placed, *(device for device, _ in request_trace.blocked_by)}
+    if not request_trace.request.all_devices and not len(
+        request_trace.placed
+    ) < request_trace.request.count <= len(potential_devices):
         return ()
-    return tuple(dict.fromkeys(blocker for _, blocker in trace.blocked_by))
+    return tuple(dict.fromkeys(blocker for _, blocker in request_trace.blocked_by))
 
 
 def claims_by_device(claims: Iterable[ResourceClaim]) -> Mapping[DeviceId, Sequence[ResourceClaim]]:
     """Index allocated ResourceClaims by their devices."""
-    index: dict[DeviceId, list[ResourceClaim]] = {}
+    claims_by_device_id: dict[DeviceId, list[ResourceClaim]] = {}
     for claim in claims:
         for device in dict.fromkeys(_allocated_device_ids(claim.status.allocation)):
-            index.setdefault(device, []).append(claim)
-    return index
+            claims_by_device_id.setdefault(device, []).append(claim)
+    return claims_by_device_id
 
 
-def devices_on_node(claims: PodClaims, node: Node, fit: NodeFit) -> Iterator[RequestDevices]:
+def devices_on_node(claims: PodClaims, node: Node, node_fit: NodeFit) -> Iterator[RequestDevices]:
     """Yield the devices that are already allocated, then those the node would provide."""
-    for _, allocated in claims.allocated:
-        yield from _group_by_request(_allocated_results(allocated.claim))
-    if fit.cycle is not None and fit.solution is not None:
-        names = [claim.full_name for claim in fit.cycle.claims]
+    for _, allocated_claim in claims.allocated:
+        yield from _group_by_request(_allocated_results(allocated_claim.claim))
+    if node_fit.cycle is not None and node_fit.solution is not None:
+        claim_names = [claim.full_name for claim in node_fit.cycle.claims]
         yield from _group_by_request(
-            (names[placement.request.claim_index], placement.request.result_name, device)
-            for placement, device in fit.cycle.placed_devices(fit.solution, node)
+            (claim_names[placement.request.claim_index], placement.request.result_name, device)
+            for placement, device in node_fit.cycle.placed_devices(node_fit.solution, node)
         )
 
 
 def describe_request(
-    trace: RequestTrace,
+    request_trace: RequestTrace,
     format_devices: Callable[[Sequence[DeviceId]], str],
     format_users: Callable[[Sequence[DeviceId]], str],
 ) -> str:
@@ -108,35 +110,39 @@ def describe_request(
 
     `format_devices` formats a list of devices, and `format_users` describes their current users.
     """
-    request = trace.request
-    parts = [
+    request = request_trace.request
+    clauses = [
         f"ResourceClaim {request.claim_name}, request {request.result_name}: needs {_describe_demand(request)}"
     ]
-    if trace.required:
-        parts[0] += f" ({format_devices(trace.required)})"
-    if trace.placed:
-        parts.append(f"can allocate {format_devices(tuple(trace.placed))}")
+    if request_trace.required:
+        clauses[0] += f" ({format_devices(request_trace.required)})"
+    if request_trace.placed:
+        clauses.append(f"can allocate {format_devices(tuple(request_trace.placed))}")
     rejections = [
-        rejection for rejection in trace.rejections if not trace.unselected.issuperset(rejection.devices)
+        rejection
+        for rejection in request_trace.rejections
+        if not request_trace.unselected.issuperset(rejection.devices)
     ]
-    if len(trace.placed) >= request.count and trace.conflicts:
-        parts += [
-            f"but not together: {_describe_rejection(r, format_devices, format_users)}"
-            for r in trace.conflicts[:1]
+    if len(request_trace.placed) >= request.count and request_trace.conflicts:
+        clauses += [
+            f"but not together: {_describe_rejection(conflict, format_devices, format_users)}"
+            for conflict in request_trace.conflicts[:1]
         ]
-    if len(parts) == 1 and not rejections:
-        parts.append("no candidate devices")
-    sentences = ["; ".join(parts)]
+    if len(clauses) == 1 and not rejections:
+        clauses.append("no candidate devices")
+    sentences = ["; ".join(clauses)]
     for rejection in rejections:
         blockers = {
             blocker: None
-            for device, blocker in trace.blocked_by
+            for device, blocker in request_trace.blocked_by
             if blocker != device and device in rejection.devices
         }
         if blockers:  # only shared counters let one device block another
-            overlap = f"part of the same hardware is already allocated as {format_devices(list(blockers))}"
+            overlap_text = (
+                f"part of the same hardware is already allocated as {format_devices(list(blockers))}"
+            )
             sentences.append(
-                f"Cannot use {format_devices(rejection.devices)}: {overlap} ({rejection.reason})"
+                f"Cannot use {format_devices(rejection.devices)}: {overlap_text} ({rejection.reason})"
             )
         else:
             sentences.append(f"Cannot use {_describe_rejection(rejection, format_devices, format_users)}")
@@ -158,8 +164,8 @@ def _describe_demand(request: ExactRequest) -> str:
     return f"{_format_count(request.count)} of class {request.class_name}"
 
 
-def _format_count(number: int) -> str:
-    return plural(number, "device")
+def _format_count(device_count: int) -> str:
+    return plural(device_count, "device")
 
 
 def _format_device_count(devices: Sequence[DeviceId]) -> str:
@@ -180,10 +186,12 @@ def _in_use_text(devices: Sequence[DeviceId]) -> str:
 
 def _holder_formatter(device_holders: ClaimsByDevice) -> Callable[[Sequence[DeviceId]], str]:
     def describe(devices: Sequence[DeviceId]) -> str:
-        names = list(dict.fromkeys(name for device in devices for name in device_holders.get(device, ())))
+        claim_names = list(
+            dict.fromkeys(name for device in devices for name in device_holders.get(device, ()))
+        )
         return (
-            f"in use by claim{'s' if len(names) > 1 else ''} {format_names(names, _MAX_NAMES_SHOWN)}"
-            if names
+            f"in use by claim{'s' if len(claim_names) > 1 else ''} {format_names(claim_names, _MAX_NAMES_SHOWN)}"
+            if claim_names
             else _in_use_text(devices)
         )
 
@@ -192,58 +200,70 @@ def _holder_formatter(device_holders: ClaimsByDevice) -> Callable[[Sequence[Devi
 
 def _allocated_device_ids(allocation: AllocationResult | None) -> list[DeviceId]:
     """List an allocation's devices, except those with admin access."""
-    results = allocation.devices.results if allocation is not None else ()
-    return [DeviceId(r.driver, r.pool, r.device) for r in results if not r.admin_access]
+    device_results = allocation.devices.results if allocation is not None else ()
+    return [
+        DeviceId(device_result.driver, device_result.pool, device_result.device)
+        for device_result in device_results
+        if not device_result.admin_access
+    ]
 
 
 def _allocated_results(claim: ResourceClaim) -> Iterator[tuple[str, str, DeviceId]]:
     """Yield the ResourceClaim, request and device of each allocation result."""
     allocation = claim.status.allocation
-    for result in allocation.devices.results if allocation is not None else ():
-        yield claim.full_name, result.request, DeviceId(result.driver, result.pool, result.device)
+    for device_result in allocation.devices.results if allocation is not None else ():
+        yield (
+            claim.full_name,
+            device_result.request,
+            DeviceId(device_result.driver, device_result.pool, device_result.device),
+        )
 
 
 def _group_by_request(devices: Iterable[tuple[str, str, DeviceId]]) -> Iterator[RequestDevices]:
-    by_request: dict[tuple[str, str], list[DeviceId]] = {}
+    devices_by_request: dict[tuple[str, str], list[DeviceId]] = {}
     for claim, request, device in devices:
-        by_request.setdefault((claim, request), []).append(device)
-    for (claim, request), device_ids in by_request.items():
+        devices_by_request.setdefault((claim, request), []).append(device)
+    for (claim, request), device_ids in devices_by_request.items():
         yield RequestDevices(f"ResourceClaim {claim}, request {request}", _format_names(device_ids))
 
 
 def _explain_unavailable(
-    claims: PodClaims, node: Node, unavailable: Sequence[int]
+    claims: PodClaims, node: Node, unavailable_indexes: Sequence[int]
 ) -> Iterator[ClaimExplanation]:
-    for position, allocated in claims.allocated:
-        allocation = allocated.claim.status.allocation
-        if position not in unavailable or allocation is None:
+    for claim_index, allocated_claim in claims.allocated:
+        allocation = allocated_claim.claim.status.allocation
+        if claim_index not in unavailable_indexes or allocation is None:
             continue
         reason = "they are not ready"
-        if allocated.node_terms is not None and not allocated.is_available_on(node):
-            reason = f"usable from nodes with {_format_terms(allocated.node_terms)}"
+        if allocated_claim.node_terms is not None and not allocated_claim.is_available_on(node):
+            reason = f"usable from nodes with {_format_terms(allocated_claim.node_terms)}"
         consumer_names = (
-            ", ".join(consumer.name for consumer in allocated.claim.status.reserved_for) or "no pod"
+            ", ".join(consumer.name for consumer in allocated_claim.claim.status.reserved_for) or "no pod"
         )
-        devices = [DeviceId(r.driver, r.pool, r.device) for r in allocation.devices.results]
-        text = (
-            f"ResourceClaim {allocated.claim.full_name} has {_format_names(devices)}; "
+        devices = [
+            DeviceId(device_result.driver, device_result.pool, device_result.device)
+            for device_result in allocation.devices.results
+        ]
+        explanation_text = (
+            f"ResourceClaim {allocated_claim.claim.full_name} has {_format_names(devices)}; "
             f"{reason}; reserved for {consumer_names}"
         )
-        yield ClaimExplanation(text, text)
+        yield ClaimExplanation(explanation_text, explanation_text)
 
 
 def _format_terms(terms: Sequence[NodeTerm]) -> str:
-    texts = (
+    term_texts = (
         " and ".join(
-            f"{r.key} {r.operator} [{', '.join(r.values)}]" for r in (*term.fields, *term.expressions)
+            f"{requirement.key} {requirement.operator} [{', '.join(requirement.values)}]"
+            for requirement in (*term.fields, *term.expressions)
         )
         for term in terms
     )
-    return " or ".join(texts) or "no label at all"
+    return " or ".join(term_texts) or "no label at all"
 
 
 def _fallback_explanation(claims: PodClaims, rejection: NodeRejection) -> ClaimExplanation:
-    text = rejection.problem.message
+    explanation_text = rejection.problem.message
     if rejection.problem.code != "error" and (claims.pending or claims.extended_claim is not None):
-        text = f"{text}: no device is reachable from the node"
-    return ClaimExplanation(text, text)
+        explanation_text = f"{explanation_text}: no device is reachable from the node"
+    return ClaimExplanation(explanation_text, explanation_text)

@@ -42,14 +42,14 @@ def device_backed_resources(
 
     `requests` and the node's own `allocatable` map resource names to whole units.
     """
-    device_backed: set[str] = set()
+    device_backed_names: set[str] = set()
     for name in requests:
         in_allocatable = name in allocatable and (rules.zero_allocatable_counts or bool(allocatable[name]))
         if classes.class_for_resource(name) is not None and not in_allocatable:
-            device_backed.add(name)
+            device_backed_names.add(name)
         elif name not in allocatable:
             return unresolvable("cannot fit resource")
-    return frozenset(device_backed)
+    return frozenset(device_backed_names)
 
 
 def extended_resource_requests(
@@ -95,11 +95,11 @@ def with_requests(
         if device_class is None:
             continue
         container_requests = [
-            n
-            for i, c, long_lived in _indexed_containers(pod)
-            if (n := _container_request(i, c, resource, long_lived)) is not None
+            parsed_request
+            for i, container, long_lived in _indexed_containers(pod)
+            if (parsed_request := _container_request(i, container, resource, long_lived)) is not None
         ]
-        counts = (
+        request_counts = (
             _shared_request_counts(container_requests)
             if rules.init_containers_reuse_devices
             else [
@@ -107,7 +107,7 @@ def with_requests(
                 for container_request in container_requests
             ]
         )
-        requests += [_device_request(name, count, device_class.name) for name, count in counts]
+        requests += [_device_request(name, count, device_class.name) for name, count in request_counts]
     if rules.init_containers_reuse_devices:
         requests.sort(key=lambda request: request.name)
     spec = ResourceClaimSpec(devices=DeviceClaim(requests=tuple(requests)))
@@ -133,43 +133,47 @@ def _shared_request_counts(container_requests: Sequence[_ContainerRequest]) -> l
     long_lived_requests = [
         container_request for container_request in container_requests if container_request.long_lived
     ]
-    counts = [
+    request_counts = [
         (container_request.name, container_request.quantity) for container_request in long_lived_requests
     ]
-    remainders = [
-        (container_request.name, excess)
+    init_excess_counts = [
+        (container_request.name, excess_count)
         for container_request in container_requests
-        if (excess := _init_container_excess(container_request, long_lived_requests)) > 0
+        if (excess_count := _init_container_excess(container_request, long_lived_requests)) > 0
     ]
-    if remainders:
-        counts.append(max(remainders, key=lambda r: r[1]))
-    return counts
+    if init_excess_counts:
+        request_counts.append(max(init_excess_counts, key=lambda r: r[1]))
+    return request_counts
 
 
 def _device_request(name: str, count: int, class_name: str) -> DeviceRequest:
-    exactly = ExactDeviceRequest(device_class_name=class_name, allocation_mode=MODE_EXACT_COUNT, count=count)
-    return DeviceRequest(name=name, exactly=exactly)
+    exact_request = ExactDeviceRequest(
+        device_class_name=class_name, allocation_mode=MODE_EXACT_COUNT, count=count
+    )
+    return DeviceRequest(name=name, exactly=exact_request)
 
 
 def _indexed_containers(pod: AdmittedPod) -> Iterable[tuple[int, Container, bool]]:
     """Yield each container with its index and whether it runs for the life of the pod."""
-    init: Sequence[Container] = pod.spec.init_containers
-    for i, container in enumerate(init):
+    init_containers: Sequence[Container] = pod.spec.init_containers
+    for i, container in enumerate(init_containers):
         yield i, container, container.is_sidecar
-    for i, container in enumerate(pod.spec.containers, start=len(init)):
+    for i, container in enumerate(pod.spec.containers, start=len(init_containers)):
         yield i, container, True
 
 
 def _container_request(
-    index: int, container: Container, resource: str, long_lived: bool
+    container_index: int, container: Container, resource: str, long_lived: bool
 ) -> _ContainerRequest | None:
     requests = container.resources.requests
     if resource not in requests:
         return None
     quantity = parse_quantity(requests[resource]).value()
-    position = sorted(requests).index(resource)
+    resource_index = sorted(requests).index(resource)
     return (
-        _ContainerRequest(index, f"container-{index}-request-{position}", quantity, long_lived)
+        _ContainerRequest(
+            container_index, f"container-{container_index}-request-{resource_index}", quantity, long_lived
+        )
         if quantity
         else None
     )
@@ -182,7 +186,9 @@ def _init_container_excess(
     if container_request.long_lived:
         return 0
     return container_request.quantity - sum(
-        other.quantity for other in long_lived_requests if other.index >= container_request.index
+        long_lived_request.quantity
+        for long_lived_request in long_lived_requests
+        if long_lived_request.index >= container_request.index
     )
 
 

@@ -30,19 +30,22 @@ class GroupClaims(Struct, frozen=True):
             api_group="scheduling.k8s.io", resource="podgroups", name=self.group.name, uid=self.uid
         )
 
-    def shares_claim(self, entry: PodResourceClaim) -> bool:
+    def shares_claim(self, pod_claim: PodResourceClaim) -> bool:
         """Return whether the claim of a pod's entry belongs to the group: the group has the same entry."""
-        return entry in self.group.spec.resource_claims
+        return pod_claim in self.group.spec.resource_claims
 
     def claims(self, ledger: ClaimTracker) -> Iterator[ResourceClaim]:
         """Yield the group's existing claims, in spec order."""
-        generated_names = {s.name: s.resource_claim_name for s in self.group.status.resource_claim_statuses}
-        for entry in self.group.spec.resource_claims:
-            claim_name = entry.resource_claim_name or generated_names.get(entry.name)
+        generated_names = {
+            claim_status.name: claim_status.resource_claim_name
+            for claim_status in self.group.status.resource_claim_statuses
+        }
+        for group_claim in self.group.spec.resource_claims:
+            claim_name = group_claim.resource_claim_name or generated_names.get(group_claim.name)
             claim = None if claim_name is None else ledger.find(self.group.namespace, claim_name)
             owner = None if claim is None else claim.metadata.controller
             if claim is None or (
-                entry.resource_claim_name is None and (owner is None or owner.uid != self.uid)
+                group_claim.resource_claim_name is None and (owner is None or owner.uid != self.uid)
             ):
                 continue
             yield claim

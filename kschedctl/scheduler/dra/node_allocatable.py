@@ -55,15 +55,17 @@ class NodeAllocatable(Struct, frozen=True):
         `node_pods` are the pods on the node.
         """
         pods = list(node_pods)
-        for _, allocated in (
+        for _, allocated_claim in (
             *claims.allocated,
             *(claims.in_flight if self.rules.node_costs_by_container else ()),
         ):
-            if not allocated.is_available_on(node):
+            if not allocated_claim.is_available_on(node):
                 continue
-            text = self._sharing_error(claims, allocated.claim, pods)
-            if text:
-                return unresolvable(f"node allocatable resource claim {allocated.claim.name} {text}")
+            error_text = self._sharing_error(claims, allocated_claim.claim, pods)
+            if error_text:
+                return unresolvable(
+                    f"node allocatable resource claim {allocated_claim.claim.name} {error_text}"
+                )
         return None
 
     def _sharing_error(self, claims: PodClaims, claim: ResourceClaim, node_pods: list[AdmittedPod]) -> str:
@@ -71,41 +73,45 @@ class NodeAllocatable(Struct, frozen=True):
         if self.rules.mapped_claims_have_overhead:
             own_uids = {pod.uid, *([claims.group.uid] if claims.group is not None else [])}
             consumers = {consumer.uid for consumer in claim.status.reserved_for}
-            if self.rules.node_costs_by_container and any(_refers_to(other, claim) for other in node_pods):
+            if self.rules.node_costs_by_container and any(
+                _refers_to(other_pod, claim) for other_pod in node_pods
+            ):
                 own_uids = set()
             if not consumers or consumers & own_uids or not self._has_mapped_device(claim):
                 return ""
             return "has a mapped device and cannot be shared across pods"
         user_uids = {
-            other.uid
-            for other in node_pods
-            if other.namespace == pod.namespace and _has_claim_status(other, claim)
+            other_pod.uid
+            for other_pod in node_pods
+            if other_pod.namespace == pod.namespace and _has_claim_status(other_pod, claim)
         }
         if len(user_uids) > 1:
             return "shared by multiple pods"
         return "is already used by another pod" if user_uids - {pod.uid} else ""
 
     def _has_mapped_device(self, claim: ResourceClaim) -> bool:
-        results = _allocation_results(claim.status.allocation)
+        device_results = _allocation_results(claim.status.allocation)
         if self.rules.node_costs_by_container:
-            results = tuple(result for result in results if not result.admin_access)
-        devices = (self._find_device(result, None) for result in results)
+            device_results = tuple(
+                device_result for device_result in device_results if not device_result.admin_access
+            )
+        devices = (self._find_device(device_result, None) for device_result in device_results)
         return any(
-            part.mapping is not None
+            node_resource.mapping is not None
             for device in devices
             if device is not None
-            for part in device.node_allocatable_resources.values()
+            for node_resource in device.node_allocatable_resources.values()
         )
 
     def claim_statuses(
-        self, claims: PodClaims, fit: NodeFit, node: Node
+        self, claims: PodClaims, node_fit: NodeFit, node: Node
     ) -> ClaimStatuses | DeviceClaimProblem:
         """Return the node resources that the pod would consume on a node, by claim or by device."""
         if self.rules.node_costs_by_container:
-            return self._statuses_by_device(claims, fit, node)
+            return self._statuses_by_device(claims, node_fit, node)
         statuses: list[NodeAllocatableClaimStatus] = []
         containers_by_claim = _containers_by_claim(claims)
-        for claim, allocation in self._counted_allocations(claims, fit, node):
+        for claim, allocation in self._counted_allocations(claims, node_fit, node):
             if not any(
                 device is not None and _consumes_node_resources(device)
                 for device in self._allocated_devices(allocation, node)
@@ -118,34 +124,45 @@ class NodeAllocatable(Struct, frozen=True):
                 statuses.append(status)
         statuses.sort(key=lambda status: status.resource_claim_name)
         if not self.rules.mapped_claims_have_overhead:
-            unreferenced = next((s.resource_claim_name for s in statuses if not s.containers), None)
-            if unreferenced is not None:
-                text = "node-allocatable resource claim not referenced by any container within the pod"
-                return unresolvable(f"claim {unreferenced}: {text}")
+            unreferenced_claim = next(
+                (
+                    claim_status.resource_claim_name
+                    for claim_status in statuses
+                    if not claim_status.containers
+                ),
+                None,
+            )
+            if unreferenced_claim is not None:
+                error_text = "node-allocatable resource claim not referenced by any container within the pod"
+                return unresolvable(f"claim {unreferenced_claim}: {error_text}")
         return tuple(statuses)
 
     def _statuses_by_device(
-        self, claims: PodClaims, fit: NodeFit, node: Node
+        self, claims: PodClaims, node_fit: NodeFit, node: Node
     ) -> ClaimStatuses | DeviceClaimProblem:
         """Return the node resources of each single device, with the containers that refer to its request."""
         statuses: list[NodeAllocatableClaimStatus] = []
-        for claim, allocation in self._counted_allocations(claims, fit, node):
-            for result in _allocation_results(allocation):
-                device = None if result.admin_access else self._find_device(result, node)
+        for claim, allocation in self._counted_allocations(claims, node_fit, node):
+            for device_result in _allocation_results(allocation):
+                device = None if device_result.admin_access else self._find_device(device_result, node)
                 if device is None or not device.node_allocatable_resources:
                     continue
                 if REQUIRED_NODE_FEATURE not in node.status.declared_features:
                     return unresolvable(_FEATURE_NOT_DECLARED)
-                if (consumed := result.consumed_capacity) is not None:
-                    consumed = without_domain(consumed, result.driver)
-                    consumed |= {f"{result.driver}/{name}": amount for name, amount in consumed.items()}
+                if (consumed_capacity := device_result.consumed_capacity) is not None:
+                    consumed_capacity = without_domain(consumed_capacity, device_result.driver)
+                    consumed_capacity |= {
+                        f"{device_result.driver}/{name}": amount for name, amount in consumed_capacity.items()
+                    }
                 single_allocation = AllocationResult(
-                    devices=DeviceAllocation(results=(replace(result, consumed_capacity=consumed),))
+                    devices=DeviceAllocation(
+                        results=(replace(device_result, consumed_capacity=consumed_capacity),)
+                    )
                 )
-                if claim is fit.extended_claim:
-                    containers = _extended_request_containers(claims.pod, result.request)
+                if claim is node_fit.extended_claim:
+                    containers = _extended_request_containers(claims.pod, device_result.request)
                 else:
-                    containers = _containers_by_claim(claims, result.request.partition("/")[0]).get(
+                    containers = _containers_by_claim(claims, device_result.request.partition("/")[0]).get(
                         claim.name, ()
                     )
                 status = self._claim_status(claim, single_allocation, node, containers)
@@ -156,74 +173,88 @@ class NodeAllocatable(Struct, frozen=True):
         return tuple(statuses)
 
     def _counted_allocations(
-        self, claims: PodClaims, fit: NodeFit, node: Node
+        self, claims: PodClaims, node_fit: NodeFit, node: Node
     ) -> Iterator[tuple[ResourceClaim, AllocationResult]]:
         """Yield the claims that count, with their devices."""
-        if fit.cycle is not None and fit.solution is not None:
-            yield from zip(fit.cycle.claims, fit.cycle.allocation_results(fit.solution, node), strict=True)
-        existing = claims.in_flight
+        if node_fit.cycle is not None and node_fit.solution is not None:
+            yield from zip(
+                node_fit.cycle.claims, node_fit.cycle.allocation_results(node_fit.solution, node), strict=True
+            )
+        existing_claims = claims.in_flight
         if self.rules.mapped_claims_have_overhead:
-            existing = (*existing, *claims.allocated)
-        for _, allocated in existing:
-            if allocated.claim.status.allocation is not None:
-                yield allocated.claim, allocated.claim.status.allocation
+            existing_claims = (*existing_claims, *claims.allocated)
+        for _, allocated_claim in existing_claims:
+            if allocated_claim.claim.status.allocation is not None:
+                yield allocated_claim.claim, allocated_claim.claim.status.allocation
 
     def _allocated_devices(self, allocation: AllocationResult, node: Node) -> Iterator[Device | None]:
-        return (self._find_device(result, node) for result in _allocation_results(allocation))
+        return (self._find_device(device_result, node) for device_result in _allocation_results(allocation))
 
-    def _find_device(self, result: DeviceAllocationResult, node: Node | None) -> Device | None:
+    def _find_device(self, device_result: DeviceAllocationResult, node: Node | None) -> Device | None:
         """Return the device of a result; before 1.37 the first one of that name in any pool of that name."""
         for slice_entry in self.slices:
-            if slice_entry.pool.name != result.pool:
+            if slice_entry.pool.name != device_result.pool:
                 continue
             strict_lookup = self.rules.mapped_claims_have_overhead
             if strict_lookup and (
-                slice_entry.pool.driver != result.driver or not _matches_node(slice_entry, node)
+                slice_entry.pool.driver != device_result.driver or not _matches_node(slice_entry, node)
             ):
                 continue
-            match = next((device for device in slice_entry.devices if device.name == result.device), None)
-            if match is None:
+            matching_device = next(
+                (device for device in slice_entry.devices if device.name == device_result.device), None
+            )
+            if matching_device is None:
                 continue
             if (
                 strict_lookup
                 and node is not None
                 and slice_entry.per_device_node_selection
-                and not match.node_matcher.matches(node)
+                and not matching_device.node_matcher.matches(node)
             ):
                 return None
-            return match.spec
+            return matching_device.spec
         return None
 
     def _claim_status(
         self, claim: ResourceClaim, allocation: AllocationResult, node: Node, containers: tuple[str, ...]
     ) -> NodeAllocatableClaimStatus | DeviceClaimProblem | None:
         """Return one claim's node resource usage, or None if it has none."""
-        mapped: dict[str, Quantity] = {}
+        mapped_amounts: dict[str, Quantity] = {}
         overhead: dict[str, list[NodeAllocatableOverhead]] = defaultdict(list)
-        for result in _allocation_results(allocation):
-            device = self._find_device(result, node)
-            error_prefix = f"claim {claim.full_name}, device {result.device}"
+        for device_result in _allocation_results(allocation):
+            device = self._find_device(device_result, node)
+            error_prefix = f"claim {claim.full_name}, device {device_result.device}"
             if device is None:
-                driver = f" for driver {result.driver}" if self.rules.mapped_claims_have_overhead else ""
-                driver_suffix = f", driver {result.driver}" if self.rules.mapped_claims_have_overhead else ""
-                text = f"device {result.device} not found in pool {result.pool}{driver}"
-                return DeviceClaimProblem("error", f"{error_prefix}{driver_suffix}: {text}")
+                driver = (
+                    f" for driver {device_result.driver}" if self.rules.mapped_claims_have_overhead else ""
+                )
+                driver_suffix = (
+                    f", driver {device_result.driver}" if self.rules.mapped_claims_have_overhead else ""
+                )
+                error_text = f"device {device_result.device} not found in pool {device_result.pool}{driver}"
+                return DeviceClaimProblem("error", f"{error_prefix}{driver_suffix}: {error_text}")
             for name, mapping in self._resource_mappings(device):
-                if mapping.capacity_key and result.consumed_capacity is None:
-                    field = "Resources" if self.rules.mapped_claims_have_overhead else "ResourceMappings"
-                    key = f"Capacity key '{mapping.capacity_key}' is set in NodeAllocatable{field}"
-                    text = f"ConsumedCapacity is nil, but {key} for resource {name}"
-                    return DeviceClaimProblem("error", f"{error_prefix}: {text}")
-                amount = _mapped_amount(mapping, result)
+                if mapping.capacity_key and device_result.consumed_capacity is None:
+                    field_suffix = (
+                        "Resources" if self.rules.mapped_claims_have_overhead else "ResourceMappings"
+                    )
+                    capacity_key_text = (
+                        f"Capacity key '{mapping.capacity_key}' is set in NodeAllocatable{field_suffix}"
+                    )
+                    error_text = f"ConsumedCapacity is nil, but {capacity_key_text} for resource {name}"
+                    return DeviceClaimProblem("error", f"{error_prefix}: {error_text}")
+                amount = _mapped_amount(mapping, device_result)
                 if amount is not None:
-                    mapped[name] = mapped.get(name, ZERO) + amount
+                    mapped_amounts[name] = mapped_amounts.get(name, ZERO) + amount
             if self.rules.mapped_claims_have_overhead:
-                for name, part in device.node_allocatable_resources.items():
-                    if part.overhead is not None:
-                        overhead[name].append(part.overhead)
-        if not mapped and not overhead:
+                for name, node_resource in device.node_allocatable_resources.items():
+                    if node_resource.overhead is not None:
+                        overhead[name].append(node_resource.overhead)
+        if not mapped_amounts and not overhead:
             return None
-        amounts: dict[str, RawQuantity] = {name: str(amount) for name, amount in sorted(mapped.items())}
+        amounts: dict[str, RawQuantity] = {
+            name: str(amount) for name, amount in sorted(mapped_amounts.items())
+        }
         if not self.rules.mapped_claims_have_overhead:
             return NodeAllocatableClaimStatus(claim.name, containers, resources=amounts)
         return NodeAllocatableClaimStatus(
@@ -232,9 +263,11 @@ class NodeAllocatable(Struct, frozen=True):
             mapping=tuple(NodeAllocatableMapped(name, amount) for name, amount in amounts.items()),
             overhead=tuple(
                 NodeAllocatableOverheadOfClaim(
-                    name, _sum(part.per_pod for part in parts), _sum(part.per_container for part in parts)
+                    name,
+                    _sum(node_resource.per_pod for node_resource in overheads),
+                    _sum(node_resource.per_container for node_resource in overheads),
                 )
-                for name, parts in sorted(overhead.items())
+                for name, overheads in sorted(overhead.items())
             ),
         )
 
@@ -242,16 +275,16 @@ class NodeAllocatable(Struct, frozen=True):
         if not self.rules.mapped_claims_have_overhead:
             yield from device.node_allocatable_resource_mappings.items()
             return
-        for name, part in device.node_allocatable_resources.items():
-            if part.mapping is not None:
-                yield name, part.mapping
+        for name, node_resource in device.node_allocatable_resources.items():
+            if node_resource.mapping is not None:
+                yield name, node_resource.mapping
 
 
 def _consumes_node_resources(device: Device) -> bool:
     return bool(device.node_allocatable_resource_mappings or device.node_allocatable_resources)
 
 
-def _mapped_amount(mapping: NodeAllocatableMapping, result: DeviceAllocationResult) -> Quantity | None:
+def _mapped_amount(mapping: NodeAllocatableMapping, device_result: DeviceAllocationResult) -> Quantity | None:
     """Return the node resource amount for one device, or None if the mapping does not apply."""
     if not mapping.capacity_key:
         multiplier = (
@@ -260,18 +293,18 @@ def _mapped_amount(mapping: NodeAllocatableMapping, result: DeviceAllocationResu
             else mapping.allocation_multiplier
         )
         return None if multiplier is None else parse_quantity(multiplier)
-    consumed = (result.consumed_capacity or {}).get(mapping.capacity_key)
-    if consumed is None:
+    consumed_capacity = (device_result.consumed_capacity or {}).get(mapping.capacity_key)
+    if consumed_capacity is None:
         return None
-    factor = (
+    capacity_multiplier = (
         mapping.capacity_multiplier
         if mapping.allocation_multiplier is None
         else mapping.allocation_multiplier
     )
     return (
-        parse_quantity(consumed)
-        if factor is None
-        else _product(parse_quantity(consumed), parse_quantity(factor))
+        parse_quantity(consumed_capacity)
+        if capacity_multiplier is None
+        else _product(parse_quantity(consumed_capacity), parse_quantity(capacity_multiplier))
     )
 
 
@@ -289,11 +322,11 @@ def _has_claim_status(pod: AdmittedPod, claim: ResourceClaim) -> bool:
     return any(status.resource_claim_name == claim.name for status in statuses)
 
 
-def _matches_node(entry: ParsedSlice, node: Node | None) -> bool:
-    if node is None or entry.per_device_node_selection:
+def _matches_node(parsed_slice: ParsedSlice, node: Node | None) -> bool:
+    if node is None or parsed_slice.per_device_node_selection:
         return True
     try:
-        return entry.node_matcher.matches(node)
+        return parsed_slice.node_matcher.matches(node)
     except NodeSelectionError:
         return False
 
@@ -303,8 +336,14 @@ def _allocation_results(allocation: AllocationResult | None) -> tuple[DeviceAllo
 
 
 def _claim_names(pod: AdmittedPod) -> dict[str, str | None]:
-    generated = {s.name: s.resource_claim_name for s in pod.status.resource_claim_statuses}
-    return {e.name: e.resource_claim_name or generated.get(e.name) for e in pod.spec.resource_claims}
+    generated_names = {
+        claim_status.name: claim_status.resource_claim_name
+        for claim_status in pod.status.resource_claim_statuses
+    }
+    return {
+        pod_claim.name: pod_claim.resource_claim_name or generated_names.get(pod_claim.name)
+        for pod_claim in pod.spec.resource_claims
+    }
 
 
 def _refers_to(pod: AdmittedPod, claim: ResourceClaim) -> bool:
@@ -321,10 +360,13 @@ def _containers_by_claim(claims: PodClaims, request: str | None = None) -> Mappi
     """Return the containers that use each claim, or only one `request` of it, in start order."""
     pod = claims.pod
     claim_names = _claim_names(pod)
-    by_claim: dict[str, tuple[str, ...]] = {}
+    container_names_by_claim: dict[str, tuple[str, ...]] = {}
     for container in (*pod.spec.init_containers, *pod.spec.containers):
-        for entry in container.resources.claims:
-            name = claim_names.get(entry.name)
-            if name is not None and (request is None or entry.request in ("", request)):
-                by_claim[name] = (*by_claim.get(name, ()), container.name)
-    return by_claim
+        for container_claim in container.resources.claims:
+            claim_name = claim_names.get(container_claim.name)
+            if claim_name is not None and (request is None or container_claim.request in ("", request)):
+                container_names_by_claim[claim_name] = (
+                    *container_names_by_claim.get(claim_name, ()),
+                    container.name,
+                )
+    return container_names_by_claim

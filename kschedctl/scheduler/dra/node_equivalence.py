@@ -27,12 +27,12 @@ from kschedctl.scheduler.dra.usage import EMPTY_USAGE, DeviceUsage, PoolUsage
 class NodeKeys:
     """Node keys, cached until the usage of one of the node's pools changes."""
 
-    def __init__(self, slices: SliceIndex, usage: DeviceUsage, selection: SelectorCache) -> None:
+    def __init__(self, slices: SliceIndex, usage: DeviceUsage, selector_cache: SelectorCache) -> None:
         self._slices = slices
-        self._selection = selection
+        self._selector_cache = selector_cache
         self._usage = usage
         self._change_cursor = usage.changes.cursor()
-        self._keys: dict[str, tuple[Node, int | None]] = {}
+        self._key_by_node: dict[str, tuple[Node, int | None]] = {}
         self._nodes_by_pool: dict[PoolId, set[str]] = defaultdict(set)
         self._interner = Interner()
         self._pool_keys: dict[tuple[PoolView, PoolUsage], Hashable] = {}
@@ -45,15 +45,18 @@ class NodeKeys:
             AllocationError: A node selector is invalid.
         """
         self._drop_stale_keys()
-        cached = self._keys.get(node.name)
-        if cached is None or cached[0] is not node:
+        cached_node_key = self._key_by_node.get(node.name)
+        if cached_node_key is None or cached_node_key[0] is not node:
             pools = self._slices.pools_for_node(node)
             for pool_view in pools:
                 self._nodes_by_pool[pool_view.id].add(node.name)
-            signature = self._node_signature(node, pools)
-            cached = (node, None if signature is None else self._interner.intern(signature))
-            self._keys[node.name] = cached
-        return cached[1]
+            node_signature = self._node_signature(node, pools)
+            cached_node_key = (
+                node,
+                None if node_signature is None else self._interner.intern(node_signature),
+            )
+            self._key_by_node[node.name] = cached_node_key
+        return cached_node_key[1]
 
     def affected_nodes(self, changed_pools: Sequence[PoolId] | None) -> Iterable[str]:
         """Return the nodes that use a changed pool. None means that any pool may have changed."""
@@ -62,71 +65,73 @@ class NodeKeys:
 
     def _drop_stale_keys(self) -> None:
         for name in self.affected_nodes(self._change_cursor.read_new()):
-            self._keys.pop(name, None)
+            self._key_by_node.pop(name, None)
 
     def _node_signature(self, node: Node, pools: Sequence[PoolView]) -> Hashable | None:
         pool_aliases: dict[str, int] = {}
-        parts: list[Hashable] = []
+        signature_parts: list[Hashable] = []
         if self._slices.features.optional_node_operations:
-            parts.append(declares_optional_operations(node))
+            signature_parts.append(declares_optional_operations(node))
         for pool_view in pools:
             if pool_view.counter_pools and self._slices.counters_are_ambiguous(pool_view.id):
                 return None
             device_matches = _per_device_matches(pool_view, node)
             if device_matches is None:
                 return None
-            alias = pool_aliases.setdefault(pool_view.id.name, len(pool_aliases))
-            parts.append(
-                (alias, self._pool_key(pool_view, self._usage.pool_usage(pool_view.id)), device_matches)
+            pool_alias = pool_aliases.setdefault(pool_view.id.name, len(pool_aliases))
+            signature_parts.append(
+                (pool_alias, self._pool_key(pool_view, self._usage.pool_usage(pool_view.id)), device_matches)
             )
-        return tuple(parts)
+        return tuple(signature_parts)
 
     def _pool_key(self, pool_view: PoolView, usage: PoolUsage) -> Hashable:
-        key = self._pool_keys.get((pool_view, usage))
-        if key is None:
-            key = self._interner.intern((self._layout_key(pool_view), self._usage_key(pool_view, usage)))
-            self._pool_keys[pool_view, usage] = key
-        return key
+        pool_key = self._pool_keys.get((pool_view, usage))
+        if pool_key is None:
+            pool_key = self._interner.intern((self._layout_key(pool_view), self._usage_key(pool_view, usage)))
+            self._pool_keys[pool_view, usage] = pool_key
+        return pool_key
 
     def _layout_key(self, pool_view: PoolView) -> int:
         """Return a key for a pool's devices as they appear to the claims."""
-        key = self._layout_keys.get(pool_view)
-        if key is None:
+        layout_key = self._layout_keys.get(pool_view)
+        if layout_key is None:
             devices = tuple(
-                (entry.layout_id, self._selection.equivalence_id(device))
-                for entry, device in pool_view.devices
+                (parsed_slice.layout_id, self._selector_cache.equivalence_id(device))
+                for parsed_slice, device in pool_view.devices
             )
-            content = (
+            layout_signature = (
                 pool_view.id.driver,
                 bool(pool_view.incomplete_reason),
                 bool(pool_view.invalid_reason),
                 devices,
             )
-            key = self._layout_keys[pool_view] = self._interner.intern(content)
-        return key
+            layout_key = self._layout_keys[pool_view] = self._interner.intern(layout_signature)
+        return layout_key
 
     def _usage_key(self, pool_view: PoolView, usage: PoolUsage) -> Hashable:
         """Return a key for the positions in use and the remaining shared capacity and counters."""
         if usage is EMPTY_USAGE and not pool_view.counter_pools:
             return ()
-        names = [device.name for _, device in pool_view.devices]
-        allocated = tuple((i, name in usage.exclusive) for i, name in enumerate(names) if usage.is_used(name))
-        consumed = tuple(
+        device_names = [device.name for _, device in pool_view.devices]
+        allocated_devices = tuple(
+            (i, name in usage.exclusive) for i, name in enumerate(device_names) if usage.is_used(name)
+        )
+        consumed_capacity = tuple(
             (i, tuple(sorted(usage.consumed[name].items())))
-            for i, name in enumerate(names)
+            for i, name in enumerate(device_names)
             if name in usage.consumed
         )
         rules = self._slices.features.allocator_rules
         remaining_counters = tuple(
-            (name, tuple(values.items()))
+            (name, tuple(counter_amounts.items()))
             for counter_pool in pool_view.distinct_counter_pools
-            for name, values in available_counters(counter_pool, usage, rules).items()
+            for name, counter_amounts in available_counters(counter_pool, usage, rules).items()
         )
         if not self._slices.features.compatibility_groups:
-            return (allocated, consumed, remaining_counters)
+            return (allocated_devices, consumed_capacity, remaining_counters)
         return (
-            allocated,
-            consumed,
+            allocated_devices,
+            consumed_capacity,
             remaining_counters,
             tuple(
                 tuple(groups_in_use(counter_pool, usage).items())
@@ -138,12 +143,12 @@ class NodeKeys:
 class RowKeys:
     """The keys of all nodes in a table, updated incrementally."""
 
-    def __init__(self, nodes: Sequence[Node], keys: NodeKeys, usage: DeviceUsage) -> None:
+    def __init__(self, nodes: Sequence[Node], node_keys: NodeKeys, usage: DeviceUsage) -> None:
         self.nodes = nodes
-        self._node_keys = keys
+        self._node_keys = node_keys
         self._usage = usage
         self._row_by_name = {node.name: row for row, node in enumerate(nodes)}
-        self._keys = np.fromiter(map(self._key, range(len(nodes))), np.int64, len(nodes))
+        self._key_by_row = np.fromiter(map(self._key, range(len(nodes))), np.int64, len(nodes))
         self._change_cursor = usage.changes.cursor()
 
     def update_nodes(self, nodes: Sequence[Node]) -> bool:
@@ -153,22 +158,22 @@ class RowKeys:
             return False
         self.nodes = nodes
         for row in rows:
-            self._keys[row] = self._key(row)
+            self._key_by_row[row] = self._key(row)
         return True
 
     def current_keys(self) -> npt.NDArray[np.int64]:
         """Return the keys, int64 (N,). A node that must be searched individually has a unique negative key."""
         for name in self._node_keys.affected_nodes(self._change_cursor.read_new()):
             row = self._row_by_name[name]
-            self._keys[row] = self._key(row)
-        return self._keys
+            self._key_by_row[row] = self._key(row)
+        return self._key_by_row
 
     def _key(self, row: int) -> int:
         try:
-            key = self._node_keys.key(self.nodes[row])
+            node_key = self._node_keys.key(self.nodes[row])
         except AllocationError:  # the search on this node reports it
-            key = None
-        return -1 - row if key is None else key
+            node_key = None
+        return -1 - row if node_key is None else node_key
 
 
 def _per_device_matches(pool_view: PoolView, node: Node) -> Hashable | None:
@@ -176,8 +181,8 @@ def _per_device_matches(pool_view: PoolView, node: Node) -> Hashable | None:
     try:
         return tuple(
             device.node_matcher.matches(node)
-            for entry, device in pool_view.devices
-            if entry.per_device_node_selection
+            for parsed_slice, device in pool_view.devices
+            if parsed_slice.per_device_node_selection
         )
     except NodeSelectionError:
         return None

@@ -40,19 +40,19 @@ def new_node_matcher(
 ) -> NodeMatcher:
     """Return the matcher for the three fields in which slices and devices name their nodes."""
     terms: tuple[NodeTerm, ...] = ()
-    problem = ""
+    parse_error = ""
     if selector is not None:
         try:
             terms = parse_node_selector(selector)
         except SelectorError as error:
-            problem = f"failed to parse node selector {go_string(selector)}: {error}"
-    return NodeMatcher(node_name or "", all_nodes is True, terms, problem)
+            parse_error = f"failed to parse node selector {go_string(selector)}: {error}"
+    return NodeMatcher(node_name or "", all_nodes is True, terms, parse_error)
 
 
 def single_node_selector(name: str) -> NodeSelector:
     """Return a selector for one node by name."""
-    field = NodeSelectorRequirement(key="metadata.name", operator="In", values=(name,))
-    return NodeSelector(node_selector_terms=(NodeSelectorTerm(match_fields=(field,)),))
+    name_requirement = NodeSelectorRequirement(key="metadata.name", operator="In", values=(name,))
+    return NodeSelector(node_selector_terms=(NodeSelectorTerm(match_fields=(name_requirement,)),))
 
 
 def go_string(selector: NodeSelector) -> str:
@@ -67,8 +67,9 @@ def go_string(selector: NodeSelector) -> str:
 
 
 def _requirements_go_string(requirements: Iterable[NodeSelectorRequirement]) -> str:
-    texts = "".join(
-        f"NodeSelectorRequirement{{Key:{r.key},Operator:{r.operator},Values:[{' '.join(r.values)}],}},"
-        for r in requirements
+    requirements_text = "".join(
+        f"NodeSelectorRequirement{{Key:{requirement.key},Operator:{requirement.operator},Values:[{' '.join(requirement.values)}],}}"
+        ","
+        for requirement in requirements
     )
-    return f"[]NodeSelectorRequirement{{{texts}}}"
+    return f"[]NodeSelectorRequirement{{{requirements_text}}}"

@@ -95,8 +95,8 @@ class PodClaims(Struct):
 
     def stored_claim(self, index: int) -> ResourceClaim:
         """Return an allocated claim as the API server has it, which does not know an in-flight allocation yet."""
-        if (allocated := dict(self.allocated).get(index)) is not None:
-            return allocated.claim
+        if (allocated_claim := dict(self.allocated).get(index)) is not None:
+            return allocated_claim.claim
         return replace(dict(self.in_flight)[index].claim, status=ResourceClaimStatus())
 
 
@@ -157,25 +157,25 @@ def pre_filter(
         )
     if not claims and extended_claim is None:
         return None
-    allocated: list[tuple[int, AllocatedClaim]] = []
+    allocated_claims: list[tuple[int, AllocatedClaim]] = []
     in_flight: list[tuple[int, AllocatedClaim]] = []
     for i, claim in enumerate(claims):
-        inspected = _inspect_claim(claim, ledger)
-        if isinstance(inspected, DeviceClaimProblem):
-            return inspected
-        if inspected is not None:
+        claim_or_problem = _inspect_claim(claim, ledger)
+        if isinstance(claim_or_problem, DeviceClaimProblem):
+            return claim_or_problem
+        if claim_or_problem is not None:
             is_in_flight = (claim.namespace, claim.name) in ledger.in_flight
             if is_in_flight and in_flight_anywhere:
-                inspected = replace(inspected, node_terms=None)
-            (in_flight if is_in_flight else allocated).append((i, inspected))
-    if (extended_claim is not None or len(allocated) < len(claims)) and (
-        text := ledger.negative_consumption_error()
+                claim_or_problem = replace(claim_or_problem, node_terms=None)
+            (in_flight if is_in_flight else allocated_claims).append((i, claim_or_problem))
+    if (extended_claim is not None or len(allocated_claims) < len(claims)) and (
+        error_text := ledger.negative_consumption_error()
     ):
-        return DeviceClaimProblem("error", f"gather allocation state: {text}")
-    allocated_indexes = {i for i, _ in allocated}
+        return DeviceClaimProblem("error", f"gather allocation state: {error_text}")
+    allocated_indexes = {i for i, _ in allocated_claims}
     return PodClaims(
         pod,
-        tuple(allocated),
+        tuple(allocated_claims),
         tuple(claim for claim in claims if claim.status.allocation is None),
         extended_claim,
         group=group,
@@ -189,7 +189,9 @@ def _group_claim_indexes(pod: AdmittedPod, group: GroupClaims | None) -> frozens
     """Return the positions of the claims that belong to the group."""
     if group is None:
         return frozenset()
-    return frozenset(i for i, entry in enumerate(pod.spec.resource_claims) if group.shares_claim(entry))
+    return frozenset(
+        i for i, pod_claim in enumerate(pod.spec.resource_claims) if group.shares_claim(pod_claim)
+    )
 
 
 def filter_node(
@@ -214,12 +216,12 @@ def filter_node(
     Raises:
         UnsupportedError: A selector is unsupported, or the search is too large.
     """
-    device_backed = _device_backed_resources(claims.extended_claim, allocatable, ledger)
-    if isinstance(device_backed, DeviceClaimProblem):
-        return NodeRejection(device_backed)
-    if not device_backed and not claims.pending and not claims.allocated and not claims.in_flight:
+    device_backed_names = _device_backed_resources(claims.extended_claim, allocatable, ledger)
+    if isinstance(device_backed_names, DeviceClaimProblem):
+        return NodeRejection(device_backed_names)
+    if not device_backed_names and not claims.pending and not claims.allocated and not claims.in_flight:
         return NodeFit()
-    unavailable = tuple(
+    unavailable_indexes = tuple(
         i
         for i, claim in claims.allocated
         if not claim.is_available_on(node)
@@ -227,26 +229,26 @@ def filter_node(
     )
     for _, claim in claims.in_flight:
         if claim.needs_optional_operations and not declares_optional_operations(node):
-            text = (
+            error_text = (
                 f"resource claim {claim.claim.full_name} allocation requires "
                 f"{OPTIONAL_OPERATIONS_FEATURE} feature on the node"
             )
-            return NodeRejection(unresolvable(text))
-    result = _allocate(claims, node, device_backed, ledger)
-    unavailable += tuple(i for i, claim in claims.in_flight if not claim.is_available_on(node))
-    if isinstance(result, NodeFit) and unavailable:
-        return NodeRejection(unresolvable(NOT_AVAILABLE), unavailable, fit=result)
-    return result
+            return NodeRejection(unresolvable(error_text))
+    fit_or_rejection = _allocate(claims, node, device_backed_names, ledger)
+    unavailable_indexes += tuple(i for i, claim in claims.in_flight if not claim.is_available_on(node))
+    if isinstance(fit_or_rejection, NodeFit) and unavailable_indexes:
+        return NodeRejection(unresolvable(NOT_AVAILABLE), unavailable_indexes, fit=fit_or_rejection)
+    return fit_or_rejection
 
 
 def allocation_cycle(
     claims: PodClaims, allocatable: Mapping[str, int], ledger: ClaimTracker
 ) -> AllocationCycle | None:
     """Return the allocation for nodes with this allocatable, or None if none is needed or they are rejected."""
-    device_backed = _device_backed_resources(claims.extended_claim, allocatable, ledger)
-    if isinstance(device_backed, DeviceClaimProblem) or not (device_backed or claims.pending):
+    device_backed_names = _device_backed_resources(claims.extended_claim, allocatable, ledger)
+    if isinstance(device_backed_names, DeviceClaimProblem) or not (device_backed_names or claims.pending):
         return None
-    return _cached_cycle(claims, device_backed, ledger)
+    return _cached_cycle(claims, device_backed_names, ledger)
 
 
 def score(claims: PodClaims, fit: NodeFit, rules: DeviceRules) -> int | DeviceClaimProblem:
@@ -257,19 +259,24 @@ def score(claims: PodClaims, fit: NodeFit, rules: DeviceRules) -> int | DeviceCl
     if fit.cycle is None or fit.solution is None:
         return 0
     new_result_names = [
-        [placement.request.result_name for placement in placed] for placed in fit.solution.placements
+        [placement.request.result_name for placement in claim_placements]
+        for claim_placements in fit.solution.placements
     ]
     new_claims = fit.cycle.claims
-    allocated = [claim.claim for _, claim in claims.allocated]
+    allocated_claims = [claim.claim for _, claim in claims.allocated]
     if rules.results_are_paired_by_position is None:
-        existing_result_names = [_result_names(claim.status.allocation) for claim in allocated]
-        pairs = zip((*allocated, *new_claims), (*existing_result_names, *new_result_names), strict=True)
-    elif allocated:
-        text = f"number of allocations {len(new_result_names)} is smaller than number of claims"
-        return DeviceClaimProblem("error", text, rules.results_are_paired_by_position)
+        existing_result_names = [_result_names(claim.status.allocation) for claim in allocated_claims]
+        claims_with_results = zip(
+            (*allocated_claims, *new_claims), (*existing_result_names, *new_result_names), strict=True
+        )
+    elif allocated_claims:
+        error_text = f"number of allocations {len(new_result_names)} is smaller than number of claims"
+        return DeviceClaimProblem("error", error_text, rules.results_are_paired_by_position)
     else:
-        pairs = zip(new_claims, new_result_names, strict=True)
-    return sum(_subrequest_score(claim, frozenset(names)) for claim, names in pairs)
+        claims_with_results = zip(new_claims, new_result_names, strict=True)
+    return sum(
+        _subrequest_score(claim, frozenset(result_names)) for claim, result_names in claims_with_results
+    )
 
 
 def _device_backed_resources(
@@ -302,17 +309,20 @@ def _inspect_claim(claim: ResourceClaim, ledger: ClaimTracker) -> AllocatedClaim
 def _request_problem(claim: ResourceClaim, ledger: ClaimTracker) -> DeviceClaimProblem | None:
     for request in claim.spec.devices.requests:
         error_prefix = f"resource claim {claim.full_name}, request {request.name}"
-        classes: list[tuple[str, str]] = []
+        class_by_request: list[tuple[str, str]] = []
         if request.exactly is not None:
-            classes = [(request.name, request.exactly.device_class_name)]
+            class_by_request = [(request.name, request.exactly.device_class_name)]
         elif not request.first_available:
             return unresolvable(f"{error_prefix}: unknown request type")
         elif not ledger.features.prioritized_list:
-            text = "has subrequests, but the DRAPrioritizedList feature is disabled"
-            return unresolvable(f"{error_prefix}: {text}")
+            error_text = "has subrequests, but the DRAPrioritizedList feature is disabled"
+            return unresolvable(f"{error_prefix}: {error_text}")
         else:
-            classes = [(f"{request.name}/{s.name}", s.device_class_name) for s in request.first_available]
-        for name, device_class in classes:
+            class_by_request = [
+                (f"{request.name}/{subrequest.name}", subrequest.device_class_name)
+                for subrequest in request.first_available
+            ]
+        for name, device_class in class_by_request:
             if not device_class:
                 return DeviceClaimProblem("error", f"request {name}: unsupported request type")
             if ledger.classes.find(device_class) is None:
@@ -325,57 +335,65 @@ def _binding_conditions_allow(
 ) -> bool:
     if not ledger.features.binding_conditions:
         return True
-    state = claim_readiness(claim)
-    if state is Readiness.FAILED:
+    readiness = claim_readiness(claim)
+    if readiness is Readiness.FAILED:
         return False
-    return state is Readiness.READY or not is_claim_timed_out(claim, timeout, now)
+    return readiness is Readiness.READY or not is_claim_timed_out(claim, timeout, now)
 
 
 def _allocate(
-    claims: PodClaims, node: Node, device_backed: frozenset[str], ledger: ClaimTracker
+    claims: PodClaims, node: Node, device_backed_names: frozenset[str], ledger: ClaimTracker
 ) -> NodeFilterResult:
     if not claims.pending and claims.extended_claim is None:
         return NodeFit()
-    cycle = _cached_cycle(claims, device_backed, ledger)
-    outcome = cycle.allocate(node)
-    if isinstance(outcome, AllocatorFailure):
-        problem = DeviceClaimProblem("unresolvable" if outcome.node_only else "error", outcome.message)
+    cycle = _cached_cycle(claims, device_backed_names, ledger)
+    allocation_outcome = cycle.allocate(node)
+    if isinstance(allocation_outcome, AllocatorFailure):
+        problem = DeviceClaimProblem(
+            "unresolvable" if allocation_outcome.node_only else "error", allocation_outcome.message
+        )
         return NodeRejection(problem, cycle=cycle, is_node_specific=True)
-    if isinstance(outcome, NoSolution):
-        problem = unresolvable(INVALID_POOLS if outcome.invalid_pools else CANNOT_ALLOCATE)
+    if isinstance(allocation_outcome, NoSolution):
+        problem = unresolvable(INVALID_POOLS if allocation_outcome.invalid_pools else CANNOT_ALLOCATE)
         return NodeRejection(problem, cycle=cycle)
-    return NodeFit(cycle, outcome, cycle.claims[-1] if claims.extended_claim is not None else None)
+    return NodeFit(cycle, allocation_outcome, cycle.claims[-1] if claims.extended_claim is not None else None)
 
 
-def _cached_cycle(claims: PodClaims, device_backed: frozenset[str], ledger: ClaimTracker) -> AllocationCycle:
-    cycle = claims.cycles.get(device_backed)
+def _cached_cycle(
+    claims: PodClaims, device_backed_names: frozenset[str], ledger: ClaimTracker
+) -> AllocationCycle:
+    cycle = claims.cycles.get(device_backed_names)
     if cycle is None:
-        cycle = claims.cycles[device_backed] = ledger.allocator.start_cycle(
-            _claims_to_allocate(claims, device_backed, ledger)
+        cycle = claims.cycles[device_backed_names] = ledger.allocator.start_cycle(
+            _claims_to_allocate(claims, device_backed_names, ledger)
         )
     return cycle
 
 
 def _claims_to_allocate(
-    claims: PodClaims, device_backed: frozenset[str], ledger: ClaimTracker
+    claims: PodClaims, device_backed_names: frozenset[str], ledger: ClaimTracker
 ) -> tuple[ResourceClaim, ...]:
     if claims.extended_claim is None:
         return claims.pending
     rules = ledger.features.extended_rules
-    resources = claims.extended_claim.requests if rules.requests_node_provided_too else device_backed
+    resources = claims.extended_claim.requests if rules.requests_node_provided_too else device_backed_names
     extended_claim = with_requests(claims.extended_claim.claim, claims.pod, resources, ledger.classes, rules)
     return (*claims.pending, extended_claim)
 
 
 def _result_names(allocation: AllocationResult | None) -> Iterable[str]:
-    return (result.request for result in allocation.devices.results) if allocation is not None else ()
+    return (
+        (device_result.request for device_result in allocation.devices.results)
+        if allocation is not None
+        else ()
+    )
 
 
-def _subrequest_score(claim: ResourceClaim, names: frozenset[str]) -> int:
+def _subrequest_score(claim: ResourceClaim, result_names: frozenset[str]) -> int:
     return sum(
         # Upstream counts down from 8, the maximum number of alternatives in a request.
         8 - i
         for request in claim.spec.devices.requests
         for i, subrequest in enumerate(request.first_available)
-        if f"{request.name}/{subrequest.name}" in names
+        if f"{request.name}/{subrequest.name}" in result_names
     )

@@ -60,39 +60,39 @@ class SliceIndex:
     def __init__(self, features: Features, slices: Iterable[ParsedSlice]) -> None:
         self.features = features
         self._rules = features.allocator_rules
-        self._by_node: dict[str, list[ParsedSlice]] = defaultdict(list)
+        self._slices_by_node: dict[str, list[ParsedSlice]] = defaultdict(list)
         self._multi_node_slices: list[ParsedSlice] = []
-        self._by_pool: dict[PoolId, list[ParsedSlice]] = defaultdict(list)
+        self._slices_by_pool: dict[PoolId, list[ParsedSlice]] = defaultdict(list)
         self._pools_by_node: dict[str, tuple[Node, tuple[PoolView, ...]]] = {}
         self._broken_pools_cache: tuple[PoolView, ...] | None = None
         self._counter_slices: dict[PoolId, list[ParsedSlice]] = defaultdict(list)
         self._input_order: dict[ParsedSlice, int] = {}
-        for entry in slices:
-            self._add_slice(entry)
+        for parsed_slice in slices:
+            self._add_slice(parsed_slice)
         self._counter_pools_by_name: dict[str, set[PoolId]] = defaultdict(set)
-        for pool, entries in self._by_pool.items():
-            if any(entry.counter_sets for entry in entries):
+        for pool, parsed_slices in self._slices_by_pool.items():
+            if any(parsed_slice.counter_sets for parsed_slice in parsed_slices):
                 self._counter_pools_by_name[pool.name].add(pool)
 
-    def _add_slice(self, entry: ParsedSlice) -> None:
-        spec = entry.spec.spec
-        self._by_pool[entry.pool].append(entry)
+    def _add_slice(self, parsed_slice: ParsedSlice) -> None:
+        spec = parsed_slice.spec.spec
+        self._slices_by_pool[parsed_slice.pool].append(parsed_slice)
         if not self.features.partitionable_devices and self._is_partitioned(spec):
             return  # It still counts toward a complete pool.
-        self._input_order[entry] = len(self._input_order)
-        if self._is_ignored(entry):
+        self._input_order[parsed_slice] = len(self._input_order)
+        if self._is_ignored(parsed_slice):
             return
         if spec.shared_counters and self._rules.counters_reach_every_node:
-            self._counter_slices[entry.pool].append(entry)
+            self._counter_slices[parsed_slice.pool].append(parsed_slice)
         elif spec.node_name:
-            self._by_node[spec.node_name].append(entry)
+            self._slices_by_node[spec.node_name].append(parsed_slice)
         else:
-            self._multi_node_slices.append(entry)
+            self._multi_node_slices.append(parsed_slice)
 
-    def _is_ignored(self, entry: ParsedSlice) -> bool:
+    def _is_ignored(self, parsed_slice: ParsedSlice) -> bool:
         """Return whether a slice is ignored because it uses compatibility groups while they are disabled."""
         groups_disabled = self.features.rules.alpha_fields_exist and not self.features.compatibility_groups
-        return groups_disabled and entry.has_compatibility_groups
+        return groups_disabled and parsed_slice.has_compatibility_groups
 
     def _is_partitioned(self, spec: ResourceSliceSpec) -> bool:
         if spec.per_device_node_selection is not None:
@@ -112,10 +112,10 @@ class SliceIndex:
         Raises:
             AllocationError: A node selector is invalid.
         """
-        cached = self._pools_by_node.get(node.name)
-        if cached is None or cached[0] is not node:
-            cached = self._pools_by_node[node.name] = (node, self._gather_pools(node))
-        return cached[1]
+        cached_pools = self._pools_by_node.get(node.name)
+        if cached_pools is None or cached_pools[0] is not node:
+            cached_pools = self._pools_by_node[node.name] = (node, self._gather_pools(node))
+        return cached_pools[1]
 
     def counters_are_ambiguous(self, pool: PoolId) -> bool:
         """Return whether same-named pools share a counter book without all belonging to one node."""
@@ -124,145 +124,180 @@ class SliceIndex:
         same_name_pools = self._counter_pools_by_name.get(pool.name, ())
         if len(same_name_pools) < 2:
             return False
-        nodes = {entry.spec.spec.node_name for pool_id in same_name_pools for entry in self._by_pool[pool_id]}
+        nodes = {
+            parsed_slice.spec.spec.node_name
+            for pool_id in same_name_pools
+            for parsed_slice in self._slices_by_pool[pool_id]
+        }
         return len(nodes) > 1 or None in nodes
 
     def _gather_pools(self, node: Node) -> tuple[PoolView, ...]:
-        relevant: dict[PoolId, list[ParsedSlice]] = defaultdict(list)
-        for entry in chain(self._by_node.get(node.name, ()), self._multi_node_slices):
-            if _slice_matches_node(entry, node):
-                relevant[entry.pool].append(entry)
-        for pool, entries in relevant.items():
-            entries += self._counter_slices.get(pool, ())
-        views = [view for pool, entries in relevant.items() if (view := self._build_pool(pool, entries))]
-        views += [view for view in self._broken_counter_pools() if view.id not in relevant]
-        views = [view for view in views if view.devices or not view.is_usable]
-        return tuple(sorted(views, key=lambda view: (view.has_binding_conditions, view.id)))
+        relevant_slices: dict[PoolId, list[ParsedSlice]] = defaultdict(list)
+        for parsed_slice in chain(self._slices_by_node.get(node.name, ()), self._multi_node_slices):
+            if _slice_matches_node(parsed_slice, node):
+                relevant_slices[parsed_slice.pool].append(parsed_slice)
+        for pool, parsed_slices in relevant_slices.items():
+            parsed_slices += self._counter_slices.get(pool, ())
+        pool_views = [
+            pool_view
+            for pool, parsed_slices in relevant_slices.items()
+            if (pool_view := self._build_pool(pool, parsed_slices))
+        ]
+        pool_views += [
+            pool_view for pool_view in self._broken_counter_pools() if pool_view.id not in relevant_slices
+        ]
+        pool_views = [pool_view for pool_view in pool_views if pool_view.devices or not pool_view.is_usable]
+        return tuple(
+            sorted(pool_views, key=lambda pool_view: (pool_view.has_binding_conditions, pool_view.id))
+        )
 
     def _broken_counter_pools(self) -> tuple[PoolView, ...]:
         """Return the unusable pools as seen from nodes that see only their counter slices."""
         if self._broken_pools_cache is None:
-            views = (self._build_pool(pool, entries) for pool, entries in self._counter_slices.items())
-            self._broken_pools_cache = tuple(v for v in views if v and not v.is_usable)
+            pool_views = (
+                self._build_pool(pool, parsed_slices) for pool, parsed_slices in self._counter_slices.items()
+            )
+            self._broken_pools_cache = tuple(
+                pool_view for pool_view in pool_views if pool_view and not pool_view.is_usable
+            )
         return self._broken_pools_cache
 
-    def _build_pool(self, pool: PoolId, relevant: Sequence[ParsedSlice]) -> PoolView | None:
+    def _build_pool(self, pool: PoolId, relevant_slices: Sequence[ParsedSlice]) -> PoolView | None:
         """Return the view of a pool, or None if newer slices elsewhere make it obsolete."""
-        generation = max(entry.generation for entry in relevant)
-        node_slices = self._in_search_order(entry for entry in relevant if entry.generation == generation)
+        generation = max(parsed_slice.generation for parsed_slice in relevant_slices)
+        node_slices = self._in_search_order(
+            parsed_slice for parsed_slice in relevant_slices if parsed_slice.generation == generation
+        )
         other_slices: list[ParsedSlice] = []
         actual_count, expected_count = len(node_slices), node_slices[0].count
         if actual_count != expected_count and self._rules.counts_other_nodes_slices:
-            pool_slices = self._by_pool[pool]
-            if any(entry.generation > generation for entry in pool_slices):
+            pool_slices = self._slices_by_pool[pool]
+            if any(parsed_slice.generation > generation for parsed_slice in pool_slices):
                 return None
-            same_generation = [
-                entry
-                for entry in pool_slices
-                if entry.generation == generation and not self._is_ignored(entry)
+            same_generation_slices = [
+                parsed_slice
+                for parsed_slice in pool_slices
+                if parsed_slice.generation == generation and not self._is_ignored(parsed_slice)
             ]
             other_slices = [
-                entry for entry in same_generation if entry not in node_slices and entry in self._input_order
+                parsed_slice
+                for parsed_slice in same_generation_slices
+                if parsed_slice not in node_slices and parsed_slice in self._input_order
             ]
-            actual_count = len(same_generation)
-        incomplete, invalid = "", ""
+            actual_count = len(same_generation_slices)
+        incomplete_reason, invalid_reason = "", ""
         if actual_count != expected_count:
-            incomplete = f"{actual_count} of {expected_count} slices of generation {generation}"
+            incomplete_reason = f"{actual_count} of {expected_count} slices of generation {generation}"
         elif self._rules.sorts_slices_by_name:
-            node_slices.sort(key=lambda entry: entry.name)
-        if not incomplete or self._rules.uses_incomplete_pools:
-            invalid = self._invalid_reason(node_slices, other_slices)
-        devices = tuple((entry, device) for entry in node_slices for device in entry.devices)
-        is_searched = self._rules.uses_incomplete_pools or not (incomplete or invalid)
+            node_slices.sort(key=lambda parsed_slice: parsed_slice.name)
+        if not incomplete_reason or self._rules.uses_incomplete_pools:
+            invalid_reason = self._invalid_reason(node_slices, other_slices)
+        devices = tuple(
+            (parsed_slice, device) for parsed_slice in node_slices for device in parsed_slice.devices
+        )
+        is_searched = self._rules.uses_incomplete_pools or not (incomplete_reason or invalid_reason)
         return PoolView(
             id=pool,
-            incomplete_reason=incomplete,
-            invalid_reason=invalid,
+            incomplete_reason=incomplete_reason,
+            invalid_reason=invalid_reason,
             devices=devices,
             counter_pools=self._build_counter_pools(pool, node_slices, other_slices),
             has_binding_conditions=is_searched
             and any(device.spec.binding_conditions for _, device in devices),
         )
 
-    def _in_search_order(self, entries: Iterable[ParsedSlice]) -> list[ParsedSlice]:
+    def _in_search_order(self, parsed_slices: Iterable[ParsedSlice]) -> list[ParsedSlice]:
         """Return the slices in the order in which they are looked at."""
-        ordered = sorted(entries, key=self._input_order.__getitem__)
+        ordered_slices = sorted(parsed_slices, key=self._input_order.__getitem__)
         if self._rules.conditional_slices_last:
-            ordered.sort(key=lambda entry: any(device.spec.binding_conditions for device in entry.devices))
-        return ordered
+            ordered_slices.sort(
+                key=lambda parsed_slice: any(
+                    device.spec.binding_conditions for device in parsed_slice.devices
+                )
+            )
+        return ordered_slices
 
     def _build_counter_pools(
         self, pool: PoolId, node_slices: Sequence[ParsedSlice], other_slices: Sequence[ParsedSlice]
     ) -> dict[str, CounterPool]:
-        scope = self._rules.counter_scope
-        if scope is CounterScope.SLICE:
+        counter_scope = self._rules.counter_scope
+        if counter_scope is CounterScope.SLICE:
             return {
-                entry.name: _new_counter_pool(entry.name, (entry,))
-                for entry in node_slices
-                if entry.counter_sets
+                parsed_slice.name: _new_counter_pool(parsed_slice.name, (parsed_slice,))
+                for parsed_slice in node_slices
+                if parsed_slice.counter_sets
             }
-        if not any(entry.counter_sets for entry in chain(node_slices, other_slices)):
+        if not any(parsed_slice.counter_sets for parsed_slice in chain(node_slices, other_slices)):
             return {}
         counter_pool = _new_counter_pool(
-            pool if scope is CounterScope.POOL else pool.name, (*node_slices, *other_slices)
+            pool if counter_scope is CounterScope.POOL else pool.name, (*node_slices, *other_slices)
         )
-        return {entry.name: counter_pool for entry in node_slices}
+        return {parsed_slice.name: counter_pool for parsed_slice in node_slices}
 
     def _invalid_reason(self, node_slices: Sequence[ParsedSlice], other_slices: Iterable[ParsedSlice]) -> str:
         """Return why a pool cannot be used, or an empty string if it can."""
-        names: set[str] = set()
-        for entry in node_slices:
-            for device in entry.devices:
-                if device.name in names:
+        seen_device_names: set[str] = set()
+        for parsed_slice in node_slices:
+            for device in parsed_slice.devices:
+                if device.name in seen_device_names:
                     return f"duplicate device name {device.name}"
-                names.add(device.name)
+                seen_device_names.add(device.name)
         if self._rules.counter_scope is CounterScope.SLICE or not self.features.partitionable_devices:
             return ""
-        entries = (*node_slices, *other_slices)
-        return _counter_problem(entries) or (
-            _negative_counter_problem(entries) if self._rules.rejects_negative_amounts else ""
+        parsed_slices = (*node_slices, *other_slices)
+        return _counter_problem(parsed_slices) or (
+            _negative_counter_problem(parsed_slices) if self._rules.rejects_negative_amounts else ""
         )
 
 
-def _new_counter_pool(key: Hashable, entries: Sequence[ParsedSlice]) -> CounterPool:
+def _new_counter_pool(key: Hashable, parsed_slices: Sequence[ParsedSlice]) -> CounterPool:
     return CounterPool(
         key=key,
-        counter_sets={name: dict(counters) for entry in entries for name, counters in entry.counter_sets},
-        devices=tuple(device for entry in entries for device in entry.devices),
+        counter_sets={
+            counter_set_name: dict(counters)
+            for parsed_slice in parsed_slices
+            for counter_set_name, counters in parsed_slice.counter_sets
+        },
+        devices=tuple(device for parsed_slice in parsed_slices for device in parsed_slice.devices),
     )
 
 
-def _slice_matches_node(entry: ParsedSlice, node: Node) -> bool:
+def _slice_matches_node(parsed_slice: ParsedSlice, node: Node) -> bool:
     try:
-        return entry.matches_node(node)
+        return parsed_slice.matches_node(node)
     except NodeSelectionError as error:
-        text = f"gather pool information: failed to perform node selection for slice {entry.name}: {error}"
-        raise AllocationError(text) from error
+        error_text = (
+            "gather pool information: failed to perform node selection "
+            f"for slice {parsed_slice.name}: {error}"
+        )
+        raise AllocationError(error_text) from error
 
 
-def _negative_counter_problem(entries: Sequence[ParsedSlice]) -> str:
-    for entry in entries:
-        for name, values in chain(
-            entry.counter_sets, *(device.consumes_counters for device in entry.devices)
+def _negative_counter_problem(parsed_slices: Sequence[ParsedSlice]) -> str:
+    for parsed_slice in parsed_slices:
+        for counter_set_name, counter_amounts in chain(
+            parsed_slice.counter_sets, *(device.consumes_counters for device in parsed_slice.devices)
         ):
-            for counter, amount in values:
+            for counter, amount in counter_amounts:
                 if amount < 0:
-                    return f"counter {counter} in counter set {name} is negative"
+                    return f"counter {counter} in counter set {counter_set_name} is negative"
     return ""
 
 
-def _counter_problem(entries: Sequence[ParsedSlice]) -> str:
+def _counter_problem(parsed_slices: Sequence[ParsedSlice]) -> str:
     """Return what is wrong with the counters of a pool, or an empty string if nothing is."""
-    sets: dict[str, set[str]] = {}
-    for name, values in chain.from_iterable(entry.counter_sets for entry in entries):
-        if name in sets:
-            return f"duplicate counter set name {name}"
-        sets[name] = {counter for counter, _ in values}
-    for device in chain.from_iterable(entry.devices for entry in entries):
-        for name, values in device.consumes_counters:
-            if name not in sets:
-                return f"counter set {name} not found"
-            for counter, _ in values:
-                if counter not in sets[name]:
-                    return f"counter {counter} not found in counter set {name}"
+    counters_by_set: dict[str, set[str]] = {}
+    for counter_set_name, counter_amounts in chain.from_iterable(
+        parsed_slice.counter_sets for parsed_slice in parsed_slices
+    ):
+        if counter_set_name in counters_by_set:
+            return f"duplicate counter set name {counter_set_name}"
+        counters_by_set[counter_set_name] = {counter for counter, _ in counter_amounts}
+    for device in chain.from_iterable(parsed_slice.devices for parsed_slice in parsed_slices):
+        for counter_set_name, counter_amounts in device.consumes_counters:
+            if counter_set_name not in counters_by_set:
+                return f"counter set {counter_set_name} not found"
+            for counter, _ in counter_amounts:
+                if counter not in counters_by_set[counter_set_name]:
+                    return f"counter {counter} not found in counter set {counter_set_name}"
     return ""

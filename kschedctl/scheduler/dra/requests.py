@@ -110,17 +110,22 @@ def compile_claims(
     claims: Sequence[ResourceClaim], find_class: ClassLookup, features: Features
 ) -> tuple[ParsedClaim, ...]:
     """Parse a pod's unallocated claims. Raise InputError for an invalid quantity."""
-    serials = count()
+    request_serials = count()
     return tuple(
-        _compile_claim(claim, _RequestCompiler(claim.full_name, i, find_class, features, serials))
+        _compile_claim(claim, _RequestCompiler(claim.full_name, i, find_class, features, request_serials))
         for i, claim in enumerate(claims)
     )
 
 
-def _compile_claim(claim: ResourceClaim, compiler: _RequestCompiler) -> ParsedClaim:
-    specs = claim.spec.devices.constraints
+def _compile_claim(claim: ResourceClaim, request_compiler: _RequestCompiler) -> ParsedClaim:
+    constraint_specs = claim.spec.devices.constraints
     unknown_index = next(
-        (i for i, spec in enumerate(specs) if new_constraint(spec, compiler.features) is None), None
+        (
+            i
+            for i, spec in enumerate(constraint_specs)
+            if new_constraint(spec, request_compiler.features) is None
+        ),
+        None,
     )
     problem = ""
     if unknown_index is not None:
@@ -128,17 +133,19 @@ def _compile_claim(claim: ResourceClaim, compiler: _RequestCompiler) -> ParsedCl
             f"claim {claim.full_name}, constraint #{unknown_index}: empty "
             "constraint (unsupported constraint type?)"
         )
-    features = compiler.features
-    distinct_index = next((i for i, spec in enumerate(specs) if spec.distinct_attribute is not None), None)
+    features = request_compiler.features
+    distinct_index = next(
+        (i for i, spec in enumerate(constraint_specs) if spec.distinct_attribute is not None), None
+    )
     if (
         distinct_index is not None
         and features.allocator_rules.strict_constraints
         and not features.consumable_capacity
     ):
-        text = "has distinctAttribute, but the DRAConsumableCapacity feature is disabled"
-        problem = f"claim {claim.full_name}, constraint #{distinct_index}: {text}"
-    requests = tuple(compiler.compile_request(request) for request in claim.spec.devices.requests)
-    return ParsedClaim(claim, requests, specs, problem)
+        error_text = "has distinctAttribute, but the DRAConsumableCapacity feature is disabled"
+        problem = f"claim {claim.full_name}, constraint #{distinct_index}: {error_text}"
+    requests = tuple(request_compiler.compile_request(request) for request in claim.spec.devices.requests)
+    return ParsedClaim(claim, requests, constraint_specs, problem)
 
 
 class _RequestCompiler(Struct, frozen=True):
@@ -151,7 +158,8 @@ class _RequestCompiler(Struct, frozen=True):
     def compile_request(self, request: DeviceRequest) -> RequestAlternatives:
         if request.first_available:
             alternatives = tuple(
-                self._compile_exact(request.name, sub, i) for i, sub in enumerate(request.first_available)
+                self._compile_exact(request.name, subrequest, i)
+                for i, subrequest in enumerate(request.first_available)
             )
         else:
             alternatives = (self._compile_exact(request.name, request.exactly or ExactDeviceRequest(), 0),)
@@ -165,15 +173,16 @@ class _RequestCompiler(Struct, frozen=True):
         rejection_mode = self.features.allocator_rules.capacity_rejection_mode
         if self.features.consumable_capacity or rejection_mode is CapacityRejectionMode.IGNORED:
             return ""
-        text = f"has capacity requests, {disabled_template.format('DRAConsumableCapacity')}"
+        error_text = f"has capacity requests, {disabled_template.format('DRAConsumableCapacity')}"
         if request.exactly is not None and request.exactly.capacity is not None:
-            return f"{error_prefix}: {text}"
+            return f"{error_prefix}: {error_text}"
         subrequest_name = next(
-            (sub.name for sub in request.first_available if sub.capacity is not None), None
+            (subrequest.name for subrequest in request.first_available if subrequest.capacity is not None),
+            None,
         )
         if subrequest_name is None or rejection_mode is CapacityRejectionMode.BY_REQUEST:
-            return f"{error_prefix}: {text}" if subrequest_name is not None else ""
-        return f"claim {self.claim_name}, subrequest {subrequest_name}: {text}"
+            return f"{error_prefix}: {error_text}" if subrequest_name is not None else ""
+        return f"claim {self.claim_name}, subrequest {subrequest_name}: {error_text}"
 
     def _compile_exact(
         self, request: str, spec: ExactDeviceRequest | DeviceSubRequest, index: int
@@ -198,7 +207,10 @@ class _RequestCompiler(Struct, frozen=True):
             tolerations=spec.tolerations,
             capacity=self._parse_capacity(capacity),
             selectors=self._collect_selectors(spec.selectors, device_class),
-            derived_attributes={d.name: d.expression for d in spec.derived_attributes}
+            derived_attributes={
+                derived_attribute.name: derived_attribute.expression
+                for derived_attribute in spec.derived_attributes
+            }
             if self.features.derived_attributes
             else {},
             problem=f"{error_prefix}{problem}" if problem else "",
@@ -219,7 +231,7 @@ class _RequestCompiler(Struct, frozen=True):
         has_derived_attributes = self.features.rules.alpha_fields_exist and bool(spec.derived_attributes)
         if has_derived_attributes and not self.features.derived_attributes:
             return ": cannot handle request with derived attributes, the feature is disabled"
-        empty_index = next((i for i, s in enumerate(spec.selectors) if s.cel is None), None)
+        empty_index = next((i for i, selector in enumerate(spec.selectors) if selector.cel is None), None)
         if empty_index is not None:
             return f", selector #{empty_index}: CEL expression empty (unsupported selector type?)"
         if admin_access is not None and not self.features.admin_access:
@@ -227,8 +239,8 @@ class _RequestCompiler(Struct, frozen=True):
         if not spec.device_class_name:
             return ": missing device class name (unsupported request type?)"
         if device_class is None:
-            missing = f'deviceclass.resource.k8s.io "{spec.device_class_name}" not found'
-            return f": could not retrieve device class {spec.device_class_name}: {missing}"
+            not_found_text = f'deviceclass.resource.k8s.io "{spec.device_class_name}" not found'
+            return f": could not retrieve device class {spec.device_class_name}: {not_found_text}"
         if spec.allocation_mode not in ("", MODE_EXACT_COUNT, MODE_ALL):
             return f": unsupported count mode {spec.allocation_mode}"
         return ""
@@ -236,11 +248,11 @@ class _RequestCompiler(Struct, frozen=True):
     def _collect_selectors(
         self, request_selectors: tuple[DeviceSelector, ...], device_class: DeviceClass | None
     ) -> tuple[RequestSelector, ...]:
-        sources = [(f"claim {self.claim_name}", request_selectors)]
+        selector_sources = [(f"claim {self.claim_name}", request_selectors)]
         if device_class is not None:
-            sources.insert(0, (f"class {device_class.name}", device_class.spec.selectors))
+            selector_sources.insert(0, (f"class {device_class.name}", device_class.spec.selectors))
         return tuple(
             RequestSelector(owner, i, selector.cel.expression if selector.cel else "")
-            for owner, selectors in sources
+            for owner, selectors in selector_sources
             for i, selector in enumerate(selectors)
         )

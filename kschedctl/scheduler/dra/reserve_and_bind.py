@@ -44,23 +44,25 @@ class Deallocation(Struct, frozen=True):
         return any(change is not None for change in (self.to_deallocate, self.to_delete, self.to_unreserve))
 
 
-def post_filter(claims: PodClaims | None, unavailable: Iterable[int], pod: AdmittedPod) -> Deallocation:
+def post_filter(
+    claims: PodClaims | None, unavailable_indexes: Iterable[int], pod: AdmittedPod
+) -> Deallocation:
     """Choose the claim to deallocate, if any.
 
     Args:
         claims: The result of `pre_filter`, or None if the pod has no claims or was rejected.
-        unavailable: Indices of the claims that were unavailable on some node.
+        unavailable_indexes: Indices of the claims that were unavailable on some node.
         pod: The unschedulable pod.
     """
     if claims is None:
         return Deallocation(NO_NEW_CLAIMS)
-    deallocatable = [
+    deallocatable_claims = [
         claim
-        for claim in map(claims.stored_claim, sorted(set(unavailable)))
+        for claim in map(claims.stored_claim, sorted(set(unavailable_indexes)))
         if _is_reserved_only_for(claim, pod)
     ]
-    if deallocatable:
-        return Deallocation(DEALLOCATED, deallocatable[0], len(deallocatable))
+    if deallocatable_claims:
+        return Deallocation(DEALLOCATED, deallocatable_claims[0], len(deallocatable_claims))
     if claims.extended_claim is not None and claims.extended_claim.is_left_over:
         return Deallocation(EXTENDED_CLAIM_DELETED, to_delete=claims.extended_claim.claim)
     return Deallocation(STILL_NOT_SCHEDULABLE)
@@ -79,8 +81,8 @@ def plan_group_deallocation(
 
     `members` pairs each pod's claims with the indices of those that were unavailable on some node.
     """
-    for claims, unavailable in members:
-        for claim in map(claims.stored_claim, sorted(set(unavailable))):
+    for claims, unavailable_indexes in members:
+        for claim in map(claims.stored_claim, sorted(set(unavailable_indexes))):
             consumers = claim.status.reserved_for
             if not consumers or (len(consumers) == 1 and consumers[0].uid == group.uid):
                 return Deallocation(GROUP_DEALLOCATED, claim)
@@ -120,27 +122,29 @@ def bind_claims(
     """
     allocations: list[tuple[ResourceClaim, AllocationResult]] = []
     if fit.cycle is not None and fit.solution is not None:
-        results = fit.cycle.allocation_results(fit.solution, node)
-        allocations = list(zip(fit.cycle.claims, results, strict=True))
+        allocation_results = fit.cycle.allocation_results(fit.solution, node)
+        allocations = list(zip(fit.cycle.claims, allocation_results, strict=True))
     undo_steps: list[Undo] = []
-    for claim, result in allocations:
+    for claim, allocation_result in allocations:
         if claim is fit.extended_claim:
-            undo_or_problem = _create_extended_resource_claim(claim, result, claims.pod, ledger)
+            undo_or_problem = _create_extended_resource_claim(claim, allocation_result, claims.pod, ledger)
             if isinstance(undo_or_problem, DeviceClaimProblem):
                 _undo_all(undo_steps)
                 return undo_or_problem
             undo_steps.append(undo_or_problem)
     undo_steps += _assign_allocations(
-        claims, [result for claim, result in allocations if claim is not fit.extended_claim], ledger
+        claims,
+        [allocation_result for claim, allocation_result in allocations if claim is not fit.extended_claim],
+        ledger,
     )
     if in_flight:  # reservations are written when the pods are bound
         undo_steps += [ledger.mark_in_flight(claim) for _, claim in claims.unallocated]
         return lambda: _undo_all(undo_steps)
-    for position, claim in (
+    for claim_index, claim in (
         *claims.unallocated,
-        *((i, allocated.claim) for i, allocated in claims.allocated),
+        *((i, allocated_claim.claim) for i, allocated_claim in claims.allocated),
     ):
-        is_group_claim = claims.group is not None and position in claims.group_claim_indexes
+        is_group_claim = claims.group is not None and claim_index in claims.group_claim_indexes
         consumer = claims.group.consumer if claims.group and is_group_claim else pod_consumer(claims.pod)
         undo_steps.append(ledger.reserve(claim, consumer))
     return lambda: _undo_all(undo_steps)
@@ -156,38 +160,48 @@ def _assign_allocations(
     """
     if not ledger.features.rules.in_flight_results_are_mixed_up:
         return [
-            ledger.allocate(claim, result) for claim, result in zip(claims.pending, new_results, strict=False)
+            ledger.allocate(claim, allocation_result)
+            for claim, allocation_result in zip(claims.pending, new_results, strict=False)
         ]
     in_flight = dict(claims.in_flight)
     in_flight_results = [
         in_flight[i].claim.status.allocation for i, _ in claims.unallocated if i in in_flight
     ]
-    results = [*new_results, *(allocation for allocation in in_flight_results if allocation is not None)]
+    allocation_results = [
+        *new_results,
+        *(allocation for allocation in in_flight_results if allocation is not None),
+    ]
     return [
-        ledger.allocate(claim, result)
-        for (i, claim), result in zip(claims.unallocated, results, strict=False)
+        ledger.allocate(claim, allocation_result)
+        for (i, claim), allocation_result in zip(claims.unallocated, allocation_results, strict=False)
         if i not in in_flight
     ]
 
 
 def _create_extended_resource_claim(
-    extended_claim: ResourceClaim, result: AllocationResult, pod: AdmittedPod, ledger: ClaimTracker
+    extended_claim: ResourceClaim, allocation_result: AllocationResult, pod: AdmittedPod, ledger: ClaimTracker
 ) -> Undo | DeviceClaimProblem:
     """Create the extended resource claim with its allocation."""
     if not extended_claim.spec.devices.requests:
         reason = "nil or empty request mappings"
-        text = f"{reason}, no update of pod {pod.full_name} ExtendedResourceClaimStatus"
-        return DeviceClaimProblem("error", text)
+        error_text = f"{reason}, no update of pod {pod.full_name} ExtendedResourceClaimStatus"
+        return DeviceClaimProblem("error", error_text)
     claim = with_created_metadata(extended_claim, pod, _unused_claim_name(pod, ledger))
-    undo_steps = [ledger.add(claim), ledger.allocate(claim, result), ledger.reserve(claim, pod_consumer(pod))]
+    undo_steps = [
+        ledger.add(claim),
+        ledger.allocate(claim, allocation_result),
+        ledger.reserve(claim, pod_consumer(pod)),
+    ]
     return lambda: _undo_all(undo_steps)
 
 
 def _unused_claim_name(pod: AdmittedPod, ledger: ClaimTracker) -> str:
     """Return an unused name for a pod's extended resource claim. The real name is generated."""
-    base = f"{pod.name}-extended-resources"
-    numbered = (f"{base}-{number}" for number in count(1))
-    return next(name for name in chain([base], numbered) if ledger.find(pod.namespace, name) is None)
+    base_name = f"{pod.name}-extended-resources"
+    numbered_names = (f"{base_name}-{name_suffix}" for name_suffix in count(1))
+    return next(
+        name for name in chain([base_name], numbered_names) if ledger.find(pod.namespace, name) is None
+    )
 
 
 def _is_reserved_only_for(claim: ResourceClaim, pod: AdmittedPod) -> bool:
@@ -196,5 +210,5 @@ def _is_reserved_only_for(claim: ResourceClaim, pod: AdmittedPod) -> bool:
 
 
 def _undo_all(undo_steps: list[Undo]) -> None:
-    for step in reversed(undo_steps):
-        step()
+    for undo_step in reversed(undo_steps):
+        undo_step()

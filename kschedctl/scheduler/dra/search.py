@@ -45,7 +45,7 @@ def is_pruning_safe(
     claims: Sequence[ParsedClaim], devices: Iterable[CandidateDevice], rules: AllocatorRules
 ) -> bool:
     """Return whether symmetry pruning is safe for these claims and devices."""
-    constrained = False
+    has_constraints = False
     loses_distinct_values = rules.distinct_values is DistinctValues.LAST_OF_EACH_REQUEST
     for claim in claims:
         all_mode_requests = [
@@ -59,18 +59,18 @@ def is_pruning_safe(
             alternative.index for alternative in all_mode_requests
         ):
             return False  # after the first device, the allocator continues with the first alternative
-        constrained |= bool(claim.constraints)
+        has_constraints |= bool(claim.constraints)
     if rules.refusals_leave_no_trace:
         return True
-    return not any(_may_leak_counters(candidate, constrained=constrained) for candidate in devices)
+    return not any(_may_leak_counters(candidate, has_constraints=has_constraints) for candidate in devices)
 
 
 def equivalence_key(
-    selection: SelectorCache, candidate: CandidateDevice, holders: frozenset[int]
+    selector_cache: SelectorCache, candidate: CandidateDevice, holding_claims: frozenset[int]
 ) -> Hashable | None:
     """Return a key that is equal for interchangeable devices, or None if the device is unique.
 
-    `holders` are the claims that hold the device in this search.
+    `holding_claims` are the claims that hold the device in this search.
 
     Raises:
         UnsupportedError: A selector uses an unsupported CEL feature.
@@ -79,17 +79,17 @@ def equivalence_key(
     if device.is_shareable or device.name in usage.consumed or device.name in usage.shared:
         return None
     counters = candidate.pool.counter_pools.get(candidate.slice.name) if device.consumes_counters else None
-    return (selection.equivalence_id(device), counters, device.name in usage.exclusive, holders)
+    return (selector_cache.equivalence_id(device), counters, device.name in usage.exclusive, holding_claims)
 
 
 def _all_alternatives(claim: ParsedClaim) -> Iterable[ExactRequest]:
     return (alternative for request in claim.requests for alternative in request.asks)
 
 
-def _may_leak_counters(candidate: CandidateDevice, *, constrained: bool) -> bool:
+def _may_leak_counters(candidate: CandidateDevice, *, has_constraints: bool) -> bool:
     """Return whether a failed attempt with this device could leak counters."""
     device = candidate.device
-    return bool(device.consumes_counters) and (constrained or device.is_shareable or bool(device.taints))
+    return bool(device.consumes_counters) and (has_constraints or device.is_shareable or bool(device.taints))
 
 
 class CycleContext(Struct):
@@ -109,7 +109,7 @@ class DeviceSearch:
         cycle: CycleContext,
         node: Node,
         pools: Sequence[PoolView],
-        usages: Sequence[PoolUsage],
+        pool_usages: Sequence[PoolUsage],
         trace: SearchTrace | None = None,
     ) -> None:
         self._cycle = cycle
@@ -118,14 +118,14 @@ class DeviceSearch:
         self._node = node
         self._pools = pools
         self._trace = trace
-        self._candidates = list(candidate_devices(pools, usages))
+        self._candidates = list(candidate_devices(pools, pool_usages))
         self._all_mode_devices: dict[ExactRequest, list[CandidateDevice]] = {}
-        self._state = SearchState(cycle.claims, cycle.features, cycle.counters, cycle.selection, trace)
+        self._search_state = SearchState(cycle.claims, cycle.features, cycle.counters, cycle.selection, trace)
         depends_on_order = self._rules.checks_nth_device_capacity and self._features.consumable_capacity
         self._prunes_equivalent = not depends_on_order and is_pruning_safe(
             cycle.claims, self._candidates, self._rules
         )
-        self._steps = 0
+        self._step_count = 0
 
     def run(self) -> tuple[tuple[DevicePlacement, ...], ...] | None:
         """Return the devices of each claim, or None if there is no solution.
@@ -137,7 +137,7 @@ class DeviceSearch:
         for claim in self._cycle.claims:
             self._validate_claim(claim)
         try:
-            return self._state.placements if self._allocate_request(0, 0) else None
+            return self._search_state.placements if self._allocate_request(0, 0) else None
         except RecursionError as error:
             raise UnsupportedError(
                 f"the claims on node {self._node.name} request too many devices"
@@ -145,19 +145,23 @@ class DeviceSearch:
 
     def _validate_claim(self, claim: ParsedClaim) -> None:
         """Validate a claim's requests and list the devices for those with `allocationMode: All`."""
-        total = 0
+        total_devices = 0
         for request in claim.requests:
             if request.problem:
                 raise AllocationError(request.problem)
             min_count = min(self._requested_count(alternative) for alternative in request.asks)
-            if self._rules.limit_names_the_request and total + min_count > MAX_DEVICES:
-                text = f"adding {min_count} devices exceeds the claim limit of {MAX_DEVICES}"
-                name = f"claim {claim.claim.full_name}, request {request.asks[0].request_name}"
-                raise AllocationError(f"{name}: {text}, with {total} already accounted for")
-            total += min_count
-        if total > MAX_DEVICES:
-            text = f"number of requested devices {total} exceeds the claim limit of {MAX_DEVICES}"
-            raise AllocationError(f"claim {claim.claim.full_name}: {text}")
+            if self._rules.limit_names_the_request and total_devices + min_count > MAX_DEVICES:
+                error_text = f"adding {min_count} devices exceeds the claim limit of {MAX_DEVICES}"
+                error_prefix = f"claim {claim.claim.full_name}, request {request.asks[0].request_name}"
+                raise AllocationError(
+                    f"{error_prefix}: {error_text}, with {total_devices} already accounted for"
+                )
+            total_devices += min_count
+        if total_devices > MAX_DEVICES:
+            error_text = (
+                f"number of requested devices {total_devices} exceeds the claim limit of {MAX_DEVICES}"
+            )
+            raise AllocationError(f"claim {claim.claim.full_name}: {error_text}")
         if claim.problem:
             raise AllocationError(claim.problem)
 
@@ -173,31 +177,35 @@ class DeviceSearch:
         return len(devices)
 
     def _find_all_devices(self, request: ExactRequest) -> Iterator[CandidateDevice]:
-        offset = 0
+        pool_offset = 0
         selecting_request = self._selecting_request(request)
         for pool in self._pools:
-            problem = (pool.incomplete_reason and "currently being updated") or (
+            pool_problem = (pool.incomplete_reason and "currently being updated") or (
                 pool.invalid_reason and "currently invalid"
             )
-            if problem:
-                text = f"asks for all devices, but resource pool {pool.id} is {problem}"
-                error = AllocationError if self._rules.broken_pools_fail_the_cycle else NodeAllocationError
-                raise error(f"{request.error_prefix}: {text}")
-            for candidate in self._candidates[offset : offset + len(pool.devices)]:
-                if self._is_selectable(selecting_request, candidate) and self._state.has_capacity(
+            if pool_problem:
+                error_text = f"asks for all devices, but resource pool {pool.id} is {pool_problem}"
+                error_type = (
+                    AllocationError if self._rules.broken_pools_fail_the_cycle else NodeAllocationError
+                )
+                raise error_type(f"{request.error_prefix}: {error_text}")
+            for candidate in self._candidates[pool_offset : pool_offset + len(pool.devices)]:
+                if self._is_selectable(selecting_request, candidate) and self._search_state.has_capacity(
                     request, candidate, ignore_usage=self._rules.all_counts_used_up_devices
                 ):
                     yield candidate
-            offset += len(pool.devices)
+            pool_offset += len(pool.devices)
 
     def _selecting_request(self, alternative: ExactRequest) -> ExactRequest:
         """Return the request whose selectors apply. See `confuses_all_mode_subrequests`."""
         if not self._rules.confuses_all_mode_subrequests or alternative.index != 1:
             return alternative
-        parent = next(
-            r for r in self._cycle.claims[alternative.claim_index].requests if alternative in r.asks
+        parent_request = next(
+            claim_request
+            for claim_request in self._cycle.claims[alternative.claim_index].requests
+            if alternative in claim_request.asks
         )
-        return parent.asks[0] if parent.asks[0].all_devices else alternative
+        return parent_request.asks[0] if parent_request.asks[0].all_devices else alternative
 
     def _allocate_request(self, claim_index: int, request_index: int) -> bool:
         """Allocate devices for this request and all later ones."""
@@ -212,7 +220,7 @@ class DeviceSearch:
         )
 
     def _allocate_devices(
-        self, request_index: int, alternative: ExactRequest, placed_count: int, start: int
+        self, request_index: int, alternative: ExactRequest, placed_count: int, start_index: int
     ) -> bool:
         """Allocate a request's remaining devices, starting at number `placed_count`, then all later requests."""
         device_count = (
@@ -222,11 +230,11 @@ class DeviceSearch:
             return False
         if placed_count >= device_count:
             return self._allocate_request(alternative.claim_index, request_index + 1)
-        if self._state.count(alternative.claim_index) + device_count - placed_count > MAX_DEVICES:
+        if self._search_state.count(alternative.claim_index) + device_count - placed_count > MAX_DEVICES:
             return False
         if alternative.all_devices:
             return self._allocate_next_all_mode(request_index, alternative, placed_count)
-        return self._allocate_next_exact_count(request_index, alternative, placed_count, start)
+        return self._allocate_next_exact_count(request_index, alternative, placed_count, start_index)
 
     def _allocate_next_all_mode(
         self, request_index: int, alternative: ExactRequest, placed_count: int
@@ -236,43 +244,43 @@ class DeviceSearch:
                 alternative, [candidate.location for candidate in self._all_mode_devices[alternative]]
             )
         candidate = self._all_mode_devices[alternative][placed_count]
-        if not self._try_device(alternative, candidate, required=True):
+        if not self._try_device(alternative, candidate, is_required=True):
             return False
         next_request = alternative
         if self._rules.confuses_all_mode_subrequests and alternative.index:
             next_request = self._cycle.claims[alternative.claim_index].requests[request_index].asks[0]
         if self._allocate_devices(request_index, next_request, placed_count + 1, 0):
             return True
-        self._state.deallocate_device(alternative, candidate)
+        self._search_state.deallocate_device(alternative, candidate)
         return False
 
     def _allocate_next_exact_count(
-        self, request_index: int, alternative: ExactRequest, placed_count: int, start: int
+        self, request_index: int, alternative: ExactRequest, placed_count: int, start_index: int
     ) -> bool:
         failed_keys: set[Hashable] = set()
-        for candidate in self._candidates[start:]:
+        for candidate in self._candidates[start_index:]:
             if not self._is_pool_usable(alternative, candidate):
                 continue
             if self._trace is not None:
                 self._record_mismatch(alternative, candidate)
-            if not self._state.is_available(alternative, candidate):
+            if not self._search_state.is_available(alternative, candidate):
                 continue
             device_key = self._equivalence_key(candidate)
             if device_key in failed_keys:
-                self._state.record_rejection(
+                self._search_state.record_rejection(
                     alternative, candidate, "equivalent to a device that was already tried"
                 )
                 continue
             if not self._is_selectable(alternative, candidate):
                 continue
-            if not self._state.has_capacity(alternative, candidate):
+            if not self._search_state.has_capacity(alternative, candidate):
                 continue
-            if not self._try_device(alternative, candidate, required=False):
+            if not self._try_device(alternative, candidate, is_required=False):
                 continue
             next_start = candidate.index + 1 if self._rules.resumes_after_last_device else 0
             if self._allocate_devices(request_index, alternative, placed_count + 1, next_start):
                 return True
-            self._state.deallocate_device(alternative, candidate)
+            self._search_state.deallocate_device(alternative, candidate)
             if device_key is not None:
                 failed_keys.add(device_key)
         return False
@@ -280,29 +288,29 @@ class DeviceSearch:
     def _equivalence_key(self, candidate: CandidateDevice) -> Hashable | None:
         if not self._prunes_equivalent:
             return None
-        return equivalence_key(self._cycle.selection, candidate, self._state.holding_claims(candidate))
+        return equivalence_key(self._cycle.selection, candidate, self._search_state.holding_claims(candidate))
 
     def _is_pool_usable(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
         pool = candidate.pool
         if pool.invalid_reason and self._rules.invalid_pools_are_fatal:
             raise AllocationError(f"pool {pool.id.name} is invalid: {pool.invalid_reason}")
         if pool.invalid_reason or (pool.incomplete_reason and not self._rules.uses_incomplete_pools):
-            self._state.record_rejection(request, candidate, _pool_problem)
+            self._search_state.record_rejection(request, candidate, _pool_problem)
             return False
         return True
 
     def _is_selectable(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
         device = candidate.device
         if device.spec.binding_conditions and not self._features.binding_conditions:
-            self._state.record_rejection(
+            self._search_state.record_rejection(
                 request, candidate, "has binding conditions, but that feature is disabled"
             )
             return False
-        verdict = self._cycle.selection.selector_result(request, device.selector_input)
-        if verdict.failed_index >= 0:
-            selector = request.selectors[verdict.failed_index]
-            if verdict.problem is not None:
-                raise AllocationError(self._selector_error(selector, verdict.problem, candidate))
+        selector_result = self._cycle.selection.selector_result(request, device.selector_input)
+        if selector_result.failed_index >= 0:
+            selector = request.selectors[selector_result.failed_index]
+            if selector_result.problem is not None:
+                raise AllocationError(self._selector_error(selector, selector_result.problem, candidate))
             if self._trace is not None:
                 self._record_mismatch(request, candidate)
             return False
@@ -310,18 +318,21 @@ class DeviceSearch:
 
     def _record_mismatch(self, request: ExactRequest, candidate: CandidateDevice) -> None:
         """Record a selector mismatch. It outranks "in use", because releasing such a device would not help."""
-        verdict = self._cycle.selection.selector_result(request, candidate.device.selector_input)
-        if verdict.failed_index >= 0 and verdict.problem is None:
-            describe = partial(_describe_mismatch, request.selectors[verdict.failed_index])
-            self._state.record_rejection(request, candidate, SelectorMismatch(describe))
+        selector_result = self._cycle.selection.selector_result(request, candidate.device.selector_input)
+        if selector_result.failed_index >= 0 and selector_result.problem is None:
+            describe_mismatch = partial(_describe_mismatch, request.selectors[selector_result.failed_index])
+            self._search_state.record_rejection(request, candidate, SelectorMismatch(describe_mismatch))
 
     def _selector_error(
         self, selector: RequestSelector, problem: CelProblem, candidate: CandidateDevice
     ) -> str:
-        source, text = selector.source, problem.message
+        selector_source, error_text = selector.source, problem.message
         if self._rules.selector_errors_name_the_device and problem.kind == "runtime":
-            source, text = f"{source} on device {candidate.id}", with_optional_field_hint(text)
-        return f"{source}: CEL {problem.kind} error: {text}"
+            selector_source, error_text = (
+                f"{selector_source} on device {candidate.id}",
+                with_optional_field_hint(error_text),
+            )
+        return f"{selector_source}: CEL {problem.kind} error: {error_text}"
 
     def _matches_node(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
         try:
@@ -329,22 +340,22 @@ class DeviceSearch:
         except NodeSelectionError as error:
             raise AllocationError(str(error)) from error
         if not is_match:
-            self._state.record_rejection(request, candidate, "is for other nodes")
+            self._search_state.record_rejection(request, candidate, "is for other nodes")
         return is_match
 
-    def _try_device(self, request: ExactRequest, candidate: CandidateDevice, *, required: bool) -> bool:
-        self._steps += 1
-        if self._steps > MAX_STEPS:
+    def _try_device(self, request: ExactRequest, candidate: CandidateDevice, *, is_required: bool) -> bool:
+        self._step_count += 1
+        if self._step_count > MAX_STEPS:
             raise UnsupportedError(
                 f"the search for devices on node {self._node.name} exceeded the step limit",
                 hint="kube-scheduler gives up after the filterTimeout of DynamicResources",
             )
         if candidate.slice.skips_node_operations and self._requires_node_operations():
-            self._state.record_rejection(
+            self._search_state.record_rejection(
                 request, candidate, "requires a node that declares DRAOptionalNodeOperations"
             )
             return False
-        return self._state.allocate_device(request, candidate, required=required)
+        return self._search_state.allocate_device(request, candidate, required=is_required)
 
     def _requires_node_operations(self) -> bool:
         """Return whether node operations cannot be skipped on this node."""
@@ -358,5 +369,5 @@ def _pool_problem(pool: PoolView, device: ParsedDevice) -> str:
 
 
 def _describe_mismatch(selector: RequestSelector, pool: PoolView, device: ParsedDevice) -> str:
-    values = format_referenced_attributes(device.selector_input, selector.expression)
-    return f"{selector.name} is false for {values} ({selector.expression})"
+    attributes_text = format_referenced_attributes(device.selector_input, selector.expression)
+    return f"{selector.name} is false for {attributes_text} ({selector.expression})"

@@ -89,7 +89,7 @@ class SearchState:
         claims: The claims to allocate.
         features: The enabled DRA features.
         counters: The shared counters available at the start of the cycle.
-        selection: Cached selector results and attributes.
+        selector_cache: Cached selector results and attributes.
         trace: Records why devices were rejected, if given.
     """
 
@@ -98,15 +98,15 @@ class SearchState:
         claims: Sequence[ParsedClaim],
         features: Features,
         counters: AvailableCounters,
-        selection: SelectorCache,
+        selector_cache: SelectorCache,
         trace: SearchTrace | None,
     ) -> None:
         self._features = features
         self._rules = features.allocator_rules
         self._available_counters = counters
-        self._selection = selection
+        self._selector_cache = selector_cache
         self._trace = trace
-        self._placed: list[list[DevicePlacement]] = [[] for _ in claims]
+        self._placements_by_claim: list[list[DevicePlacement]] = [[] for _ in claims]
         self._constraints: list[list[Constraint]] = [_known_constraints(claim, features) for claim in claims]
         self._holders_by_device: dict[int, set[int]] = {}
         self._consumed_capacity: dict[int, Consumption] = {}
@@ -116,11 +116,11 @@ class SearchState:
     @property
     def placements(self) -> tuple[tuple[DevicePlacement, ...], ...]:
         """The devices placed for each claim."""
-        return tuple(tuple(placed) for placed in self._placed)
+        return tuple(tuple(placed_devices) for placed_devices in self._placements_by_claim)
 
     def count(self, claim_index: int) -> int:
         """Return how many devices a claim has so far."""
-        return len(self._placed[claim_index])
+        return len(self._placements_by_claim[claim_index])
 
     def holding_claims(self, candidate: CandidateDevice) -> frozenset[int]:
         """Return the claims that hold an exclusive device in this search, as `_holder_id` numbers them."""
@@ -145,13 +145,13 @@ class SearchState:
 
     def is_available(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
         """Return whether no existing allocation keeps the request from using the device."""
-        holders = self._holders_by_device.get(candidate.index, ())
+        holding_claims = self._holders_by_device.get(candidate.index, ())
         if request.admin_access:
-            return request.claim_index not in holders and ~request.claim_index not in holders
+            return request.claim_index not in holding_claims and ~request.claim_index not in holding_claims
         if candidate.device.name in candidate.usage.exclusive:
             self.record_rejection(request, candidate, IN_USE)
             return False
-        if holders and (max(holders) >= 0 or ~request.claim_index in holders):
+        if holding_claims and (max(holding_claims) >= 0 or ~request.claim_index in holding_claims):
             self.record_rejection(request, candidate, "taken by an earlier request of the pod")
             return False
         return True
@@ -167,26 +167,31 @@ class SearchState:
         if not self._features.consumable_capacity:
             return True
         fractional = self._features.fractional_capacity
-        capacity, consumes = self._requested_capacity(request, candidate), self._consumes_capacity(request)
+        capacity, consumes_capacity = (
+            self._requested_capacity(request, candidate),
+            self._consumes_capacity(request),
+        )
         problem = (
             request_problem(candidate.device, request.capacity)
             if capacity and self._rules.rejects_negative_amounts
             else ""
         )
-        if self._rules.capacity_is_checked and consumes and not problem:
+        if self._rules.capacity_is_checked and consumes_capacity and not problem:
             problem = arithmetic_problem(candidate.device, capacity, fractional=fractional)
         if problem:
             device = candidate.device.name if ignore_usage else candidate.id
             raise AllocationError(f"{request.error_prefix}: checking capacity for device {device}: {problem}")
-        committed = candidate.usage.consumed.get(candidate.device.name, _NO_CONSUMPTION)
-        attempted = self._consumed_capacity.get(candidate.index, _NO_CONSUMPTION)
-        used = () if ignore_usage else (committed, attempted)
-        if consumes:
-            problem = shortage_reason(candidate.device, capacity, *used, fractional=fractional)
+        committed_usage = candidate.usage.consumed.get(candidate.device.name, _NO_CONSUMPTION)
+        tentative_usage = self._consumed_capacity.get(candidate.index, _NO_CONSUMPTION)
+        counted_usages = () if ignore_usage else (committed_usage, tentative_usage)
+        if consumes_capacity:
+            problem = shortage_reason(candidate.device, capacity, *counted_usages, fractional=fractional)
         else:
             problem = exceeds_total_reason(candidate.device, capacity)
         if problem and self._trace is not None:
-            fits_alone = not shortage_reason(candidate.device, capacity, attempted, fractional=fractional)
+            fits_alone = not shortage_reason(
+                candidate.device, capacity, tentative_usage, fractional=fractional
+            )
             self.record_rejection(
                 request, candidate, Contention(problem, (candidate.location[1],)) if fits_alone else problem
             )
@@ -200,9 +205,9 @@ class SearchState:
         """
         if not self.is_available(request, candidate):
             return False
-        exclusive = not request.admin_access and not candidate.device.is_shareable
+        needs_exclusive_use = not request.admin_access and not candidate.device.is_shareable
         if (
-            exclusive
+            needs_exclusive_use
             and self._rules.shares_block_exclusive_use
             and candidate.usage.is_used(candidate.device.name)
         ):
@@ -223,7 +228,7 @@ class SearchState:
             request, self._capacity_checked_device(request, candidate)
         ):
             self._roll_back_partial(
-                request, candidate, consumes_counters=consumes_counters, constrained=is_accepted
+                request, candidate, consumes_counters=consumes_counters, added_to_constraints=is_accepted
             )
             return False
         self._record_placement(request, candidate, consumes_counters=consumes_counters)
@@ -236,8 +241,8 @@ class SearchState:
         if not (self._rules.checks_nth_device_capacity and self._features.consumable_capacity):
             return candidate
         placed_count = sum(
-            placed.request.request_name == request.request_name
-            for placed in self._placed[request.claim_index]
+            placement.request.request_name == request.request_name
+            for placement in self._placements_by_claim[request.claim_index]
         )
         devices = candidate.slice.devices
         if placed_count >= len(devices):
@@ -265,29 +270,34 @@ class SearchState:
         counter_pool = candidate.pool.counter_pools.get(candidate.slice.name)
         if counter_pool is None:
             return True
-        available = self._available_counters.for_pool(counter_pool, candidate.usage, self._rules)
+        available_counters = self._available_counters.for_pool(counter_pool, candidate.usage, self._rules)
         problem = ""
         if self._features.compatibility_groups:
             groups_in_use = self._available_counters.compatibility_groups(counter_pool, candidate.usage)
             problem = self._compatibility.add_device(counter_pool, candidate.device, groups_in_use)
         if not problem:
-            problem = self._consumed_counters.consume(counter_pool, candidate.device, available)
+            problem = self._consumed_counters.consume(counter_pool, candidate.device, available_counters)
             if problem and self._features.compatibility_groups:
                 self._compatibility.undo_last()
         if problem and self._trace is not None:
-            users = competing_device_indexes(
-                candidate.device, candidate.pool, available, candidate.usage, self._rules
+            competing_indexes = competing_device_indexes(
+                candidate.device, candidate.pool, available_counters, candidate.usage, self._rules
             )
-            self.record_rejection(request, candidate, Contention(problem, users))
+            self.record_rejection(request, candidate, Contention(problem, competing_indexes))
         return not problem
 
     def _roll_back_partial(
-        self, request: ExactRequest, candidate: CandidateDevice, *, consumes_counters: bool, constrained: bool
+        self,
+        request: ExactRequest,
+        candidate: CandidateDevice,
+        *,
+        consumes_counters: bool,
+        added_to_constraints: bool,
     ) -> None:
         """Roll back a partly placed device, in versions that do so."""
         if not self._rules.refusals_leave_no_trace:
             return
-        if constrained:
+        if added_to_constraints:
             self._remove_from_constraints(request)
         if consumes_counters:
             self._release_counters(candidate)
@@ -296,21 +306,28 @@ class SearchState:
         self, request: ExactRequest, candidate: CandidateDevice, *, consumes_counters: bool
     ) -> None:
         """Record a successful placement."""
-        consumed: Consumption | None = None
-        previous = self._consumed_capacity.get(candidate.index)
+        consumed_amounts: Consumption | None = None
+        previous_consumption = self._consumed_capacity.get(candidate.index)
         if not candidate.device.is_shareable:
             self._holders_by_device.setdefault(candidate.index, set()).add(self._holder_id(request))
         elif self._consumes_capacity(request):
             fractional = self._features.fractional_capacity
-            consumed = consumed_capacity(
+            consumed_amounts = consumed_capacity(
                 candidate.device, self._requested_capacity(request, candidate), fractional=fractional
             )
-            totals = previous or _NO_CONSUMPTION
-            self._consumed_capacity[candidate.index] = {k: totals.get(k, 0) + v for k, v in consumed.items()}
+            previous_totals = previous_consumption or _NO_CONSUMPTION
+            self._consumed_capacity[candidate.index] = {
+                capacity_name: previous_totals.get(capacity_name, 0) + amount
+                for capacity_name, amount in consumed_amounts.items()
+            }
         placement = DevicePlacement(
-            request, candidate.location, consumed, consumes_counters, is_first_share=previous is None
+            request,
+            candidate.location,
+            consumed_amounts,
+            consumes_counters,
+            is_first_share=previous_consumption is None,
         )
-        self._placed[request.claim_index].append(placement)
+        self._placements_by_claim[request.claim_index].append(placement)
 
     def _tolerates_taints(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
         if not self._features.device_taints:
@@ -322,16 +339,20 @@ class SearchState:
 
     def _add_to_constraints(self, request: ExactRequest, candidate: CandidateDevice, required: bool) -> bool:
         claim_constraints = self._constraints[request.claim_index]
-        for i, current in enumerate(claim_constraints):
-            value = self._constraint_value(request, candidate, current)
-            if current.add(request.request_name, request.subrequest_name, value):
+        for i, claim_constraint in enumerate(claim_constraints):
+            attribute_value = self._constraint_value(request, candidate, claim_constraint)
+            if claim_constraint.add(request.request_name, request.subrequest_name, attribute_value):
                 continue
             if required:
-                text = f"cannot add device {candidate.id} because a claim constraint would not be satisfied"
-                raise AllocationError(f"{request.error_prefix}: {text}")
-            self.record_rejection(request, candidate, current.rejection_reason(request.request_name, value))
-            for earlier in claim_constraints[:i]:
-                earlier.remove(request.request_name, request.subrequest_name)
+                error_text = (
+                    f"cannot add device {candidate.id} because a claim constraint would not be satisfied"
+                )
+                raise AllocationError(f"{request.error_prefix}: {error_text}")
+            self.record_rejection(
+                request, candidate, claim_constraint.rejection_reason(request.request_name, attribute_value)
+            )
+            for earlier_constraint in claim_constraints[:i]:
+                earlier_constraint.remove(request.request_name, request.subrequest_name)
             return False
         return True
 
@@ -341,25 +362,27 @@ class SearchState:
         """Return the attribute that a constraint compares, or None if it is missing or does not apply."""
         if not claim_constraint.applies_to(request.request_name, request.subrequest_name):
             return None
-        value = self._selection.constraint_value(
+        attribute_value = self._selector_cache.constraint_value(
             request, candidate.device.selector_input, claim_constraint.attribute
         )
-        if not isinstance(value, CelProblem):
-            if value is None or not self._rules.strict_constraints:
-                return value
-            if value[0] == NON_SCALAR and not self._features.list_attributes:
+        if not isinstance(attribute_value, CelProblem):
+            if attribute_value is None or not self._rules.strict_constraints:
+                return attribute_value
+            if attribute_value[0] == NON_SCALAR and not self._features.list_attributes:
                 raise AllocationError(
                     f"device {candidate.id}: unsupported attribute value for {claim_constraint.attribute}"
                 )
-            return without_build_metadata(value)
-        derivation = f"derived attribute {claim_constraint.attribute}"
-        if value.kind == "compile":
-            raise AllocationError(f"compile {derivation} failed: {value.message}")
-        raise AllocationError(f"evaluate {derivation} on device {candidate.id} failed: {value.message}")
+            return without_build_metadata(attribute_value)
+        derived_attribute_text = f"derived attribute {claim_constraint.attribute}"
+        if attribute_value.kind == "compile":
+            raise AllocationError(f"compile {derived_attribute_text} failed: {attribute_value.message}")
+        raise AllocationError(
+            f"evaluate {derived_attribute_text} on device {candidate.id} failed: {attribute_value.message}"
+        )
 
     def deallocate_device(self, request: ExactRequest, candidate: CandidateDevice) -> None:
         """Undo a claim's last device placement, but only to the extent that kube-scheduler does."""
-        placement = self._placed[request.claim_index].pop()
+        placement = self._placements_by_claim[request.claim_index].pop()
         self._remove_from_constraints(request)
         full_rollback = self._rules.refusals_leave_no_trace
         if placement.consumes_counters and (full_rollback or placement.consumed_capacity is None):
@@ -389,12 +412,12 @@ class SearchState:
 
         Other shares that consume zero capacity also rely on that entry. `drop_entry` drops it regardless.
         """
-        consumed = self._consumed_capacity.get(candidate.index)
-        if consumed is None:
+        consumed_amounts = self._consumed_capacity.get(candidate.index)
+        if consumed_amounts is None:
             return
         for name, amount in (placement.consumed_capacity or _NO_CONSUMPTION).items():
-            consumed[name] -= amount
-        if drop_entry and not any(consumed.values()):
+            consumed_amounts[name] -= amount
+        if drop_entry and not any(consumed_amounts.values()):
             del self._consumed_capacity[candidate.index]
 
     def record_rejection(
@@ -406,4 +429,6 @@ class SearchState:
 
 
 def _known_constraints(claim: ParsedClaim, features: Features) -> list[Constraint]:
-    return [c for c in new_constraints(claim.constraints, features) if c is not None]
+    return [
+        constraint for constraint in new_constraints(claim.constraints, features) if constraint is not None
+    ]

@@ -36,10 +36,13 @@ class SelectorCache:
             alternative for claim in claims for request in claim.requests for alternative in request.asks
         ]
         constraints = [constraint for claim in claims for constraint in claim.constraints]
-        names = (c.match_attribute or c.distinct_attribute for c in constraints)
-        self._attributes = tuple(dict.fromkeys(name for name in names if name))
+        attribute_names = (
+            device_constraint.match_attribute or device_constraint.distinct_attribute
+            for device_constraint in constraints
+        )
+        self._constraint_attributes = tuple(dict.fromkeys(name for name in attribute_names if name))
         self._selectors = selectors
-        self._results: dict[tuple[int, DeviceSelectorInput], SelectorResult] = {}
+        self._selector_results: dict[tuple[int, DeviceSelectorInput], SelectorResult] = {}
         self._equivalence_ids: dict[int, int] = {}
         self._interner = Interner()
 
@@ -49,17 +52,17 @@ class SelectorCache:
         Raises:
             UnsupportedError: A selector uses an unsupported CEL feature.
         """
-        key = (request.serial, device)
-        result = self._results.get(key)
-        if result is None:
-            result = self._results[key] = self._evaluate(request, device)
-        return result
+        cache_key = (request.serial, device)
+        match_result = self._selector_results.get(cache_key)
+        if match_result is None:
+            match_result = self._selector_results[cache_key] = self._evaluate(request, device)
+        return match_result
 
     def _evaluate(self, request: ExactRequest, device: DeviceSelectorInput) -> SelectorResult:
         for i, selector in enumerate(request.selectors):
-            result = self._selectors.matches(selector.expression, device)
-            if result is not True:
-                return SelectorResult(i, result or None)
+            match_result = self._selectors.matches(selector.expression, device)
+            if match_result is not True:
+                return SelectorResult(i, match_result or None)
         return SELECTED
 
     def constraint_value(
@@ -73,8 +76,10 @@ class SelectorCache:
         expression = request.derived_attributes.get(name)
         if expression is None:
             return attribute_value(device, name)
-        derived = self._selectors.derived_attribute(expression, device)
-        return derived if isinstance(derived, CelProblem) else typed_value(derived)
+        derived_attribute = self._selectors.derived_attribute(expression, device)
+        return (
+            derived_attribute if isinstance(derived_attribute, CelProblem) else typed_value(derived_attribute)
+        )
 
     def equivalence_id(self, device: ParsedDevice) -> int:
         """Return a number that is equal for devices that are interchangeable for these claims.
@@ -91,10 +96,10 @@ class SelectorCache:
 
     def _device_signature(self, device: ParsedDevice) -> Hashable:
         selector_input = device.selector_input
-        verdicts = tuple(self.selector_result(request, selector_input) for request in self._requests)
-        values = tuple(
+        selector_results = tuple(self.selector_result(request, selector_input) for request in self._requests)
+        constraint_values = tuple(
             self.constraint_value(request, selector_input, name)
             for request in self._requests
-            for name in self._attributes
+            for name in self._constraint_attributes
         )
-        return (device.id_without_attributes, verdicts, values)
+        return (device.id_without_attributes, selector_results, constraint_values)

@@ -35,8 +35,11 @@ class Semver(Struct, frozen=True, eq=False):
     prerelease: tuple[str, ...] = ()
 
     def _sort_key(self) -> tuple[object, ...]:
-        pre = tuple((0, int(p), "") if p.isdigit() else (1, 0, p) for p in self.prerelease)
-        return (self.major, self.minor, self.patch, not self.prerelease, pre)
+        prerelease_part = tuple(
+            (0, int(identifier), "") if identifier.isdigit() else (1, 0, identifier)
+            for identifier in self.prerelease
+        )
+        return (self.major, self.minor, self.patch, not self.prerelease, prerelease_part)
 
     def __eq__(self, other: object) -> bool:
         return self._sort_key() == other._sort_key() if isinstance(other, Semver) else NotImplemented
@@ -54,48 +57,48 @@ class Semver(Struct, frozen=True, eq=False):
         return hash(self._sort_key())
 
     def __str__(self) -> str:
-        core = f"{self.major}.{self.minor}.{self.patch}"
-        return f"{core}-{'.'.join(self.prerelease)}" if self.prerelease else core
+        version_core = f"{self.major}.{self.minor}.{self.patch}"
+        return f"{version_core}-{'.'.join(self.prerelease)}" if self.prerelease else version_core
 
 
 @lru_cache(maxsize=4096)
-def parse(text: str, normalize: bool = False) -> Semver:
+def parse(version_text: str, normalize: bool = False) -> Semver:
     """Parse a semantic version, or raise SemverError.
 
     `normalize` also accepts a leading `v`, missing minor and patch numbers, and leading zeros.
     """
-    match = _SEMVER_PATTERN.fullmatch(_normalized(text) if normalize else text)
+    match = _SEMVER_PATTERN.fullmatch(_normalized(version_text) if normalize else version_text)
     if match is None:
-        raise SemverError(_parse_error_message(text))
-    major, minor, patch, pre, _ = match.groups()
-    prerelease = tuple(pre.split(".")) if pre else ()
-    for part in (major, minor, patch, *filter(str.isdigit, prerelease)):
-        if len(part) > _MAX_DIGITS or int(part) > _MAX_UINT64:
-            raise SemverError(f'strconv.ParseUint: parsing "{part}": value out of range')
+        raise SemverError(_parse_error_message(version_text))
+    major, minor, patch, prerelease_part, _ = match.groups()
+    prerelease = tuple(prerelease_part.split(".")) if prerelease_part else ()
+    for version_part in (major, minor, patch, *filter(str.isdigit, prerelease)):
+        if len(version_part) > _MAX_DIGITS or int(version_part) > _MAX_UINT64:
+            raise SemverError(f'strconv.ParseUint: parsing "{version_part}": value out of range')
     return Semver(int(major), int(minor), int(patch), prerelease)
 
 
-def _normalized(text: str) -> str:
-    parts = text.removeprefix("v").split(".", 2)
-    if len(parts) < 3:
-        if re.search(r"[+-]", parts[-1]):
-            return text
-        parts += ["0"] * (3 - len(parts))
-    return ".".join(re.sub(r"^0+(?=[0-9])", "", part) for part in parts)
+def _normalized(version_text: str) -> str:
+    version_parts = version_text.removeprefix("v").split(".", 2)
+    if len(version_parts) < 3:
+        if re.search(r"[+-]", version_parts[-1]):
+            return version_text
+        version_parts += ["0"] * (3 - len(version_parts))
+    return ".".join(re.sub(r"^0+(?=[0-9])", "", version_part) for version_part in version_parts)
 
 
-def _parse_error_message(text: str) -> str:
+def _parse_error_message(version_text: str) -> str:
     """Return the upstream semver library's error message, for the simple cases."""
-    parts = text.split(".", 2)
-    if not text:
+    version_parts = version_text.split(".", 2)
+    if not version_text:
         return "Version string empty"
-    if len(parts) != 3:
+    if len(version_parts) != 3:
         return "No Major.Minor.Patch elements found"
-    core = (*parts[:2], re.split(r"[+-]", parts[2], maxsplit=1)[0])
-    for name, part in zip(("major", "minor", "patch"), core, strict=True):
-        label = name.capitalize()
-        if not part or not re.fullmatch(r"[0-9]+", part, re.ASCII):
-            return f'Invalid character(s) found in {name} number "{part}"'
-        if len(part) > 1 and part[0] == "0":
-            return f'{label} number must not contain leading zeroes "{part}"'
-    return f'Invalid character(s) found in version "{text}"'
+    version_core = (*version_parts[:2], re.split(r"[+-]", version_parts[2], maxsplit=1)[0])
+    for name, version_part in zip(("major", "minor", "patch"), version_core, strict=True):
+        part_label = name.capitalize()
+        if not version_part or not re.fullmatch(r"[0-9]+", version_part, re.ASCII):
+            return f'Invalid character(s) found in {name} number "{version_part}"'
+        if len(version_part) > 1 and version_part[0] == "0":
+            return f'{part_label} number must not contain leading zeroes "{version_part}"'
+    return f'Invalid character(s) found in version "{version_text}"'

@@ -74,11 +74,11 @@ class RequestTrace(Struct, frozen=True):
         return self._by_reason(placed=True)
 
     def _by_reason(self, *, placed: bool) -> tuple[RejectedDevices, ...]:
-        by_reason: dict[str, list[DeviceId]] = {}
+        devices_by_reason: dict[str, list[DeviceId]] = {}
         for device, reason in self.rejected:
             if (device in self.placed) is placed:
-                by_reason.setdefault(reason, []).append(device)
-        return tuple(RejectedDevices(reason, tuple(devices)) for reason, devices in by_reason.items())
+                devices_by_reason.setdefault(reason, []).append(device)
+        return tuple(RejectedDevices(reason, tuple(devices)) for reason, devices in devices_by_reason.items())
 
 
 class _TriedDevices(Struct):
@@ -90,50 +90,53 @@ class _TriedDevices(Struct):
 class SearchTrace(Struct):
     """The devices that each request tried, in search order. Valid for all equivalent nodes."""
 
-    _tried: dict[ExactRequest, _TriedDevices] = field(default_factory=dict)
+    _tried_by_request: dict[ExactRequest, _TriedDevices] = field(default_factory=dict)
 
     def record_rejected(
         self, request: ExactRequest, location: DeviceLocation, reason: RejectionReason
     ) -> None:
         """Record why a device was rejected."""
-        self._tried.setdefault(request, _TriedDevices()).rejected.setdefault(location, reason)
+        self._tried_by_request.setdefault(request, _TriedDevices()).rejected.setdefault(location, reason)
 
     def record_required(self, request: ExactRequest, locations: Sequence[DeviceLocation]) -> None:
         """Record the devices of a request with `allocationMode: All`."""
-        self._tried.setdefault(request, _TriedDevices()).required = locations
+        self._tried_by_request.setdefault(request, _TriedDevices()).required = locations
 
     def record_placed(self, request: ExactRequest, location: DeviceLocation) -> None:
         """Record that a device was placed."""
-        self._tried.setdefault(request, _TriedDevices()).placed[location] = None
+        self._tried_by_request.setdefault(request, _TriedDevices()).placed[location] = None
 
     def resolve(self, pools: Sequence[PoolView]) -> Iterator[RequestTrace]:
         """Resolve the trace to the devices of a node with these pools."""
-        for request, tried in self._tried.items():
-            placed = tuple(device_at(pools, location) for location in tried.placed)
-            rejected = tuple(
+        for request, tried_devices in self._tried_by_request.items():
+            placed_devices = tuple(device_at(pools, location) for location in tried_devices.placed)
+            rejected_devices = tuple(
                 (device_at(pools, location), _reason_text(pools, location, reason))
-                for location, reason in tried.rejected.items()
+                for location, reason in tried_devices.rejected.items()
             )
             # The other reasons are selector mismatches and pool problems, which prove no match.
-            matched = bool(placed) or any(
-                isinstance(cause, str | Contention) for cause in tried.rejected.values()
+            any_device_matched = bool(placed_devices) or any(
+                isinstance(rejection_reason, str | Contention)
+                for rejection_reason in tried_devices.rejected.values()
             )
-            unselected = (
-                p for p, cause in tried.rejected.items() if matched and isinstance(cause, SelectorMismatch)
+            unselected_locations = (
+                device_location
+                for device_location, rejection_reason in tried_devices.rejected.items()
+                if any_device_matched and isinstance(rejection_reason, SelectorMismatch)
             )
             blocked_by = tuple(
                 (device_at(pools, location), device_at(pools, (location[0], blocker)))
-                for location, cause in tried.rejected.items()
-                for blocker in _blocker_indexes(location, cause)
+                for location, rejection_reason in tried_devices.rejected.items()
+                for blocker in _blocker_indexes(location, rejection_reason)
             )
-            required = tuple(device_at(pools, location) for location in tried.required)
+            required_devices = tuple(device_at(pools, location) for location in tried_devices.required)
             yield RequestTrace(
                 request,
-                placed,
-                rejected,
-                frozenset(device_at(pools, p) for p in unselected),
+                placed_devices,
+                rejected_devices,
+                frozenset(device_at(pools, device_location) for device_location in unselected_locations),
                 blocked_by,
-                required,
+                required_devices,
             )
 
 

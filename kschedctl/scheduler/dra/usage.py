@@ -31,25 +31,25 @@ class PoolUsage(Struct, frozen=True, eq=False):
         """Return whether a claim has the device or a share of it."""
         return device in self.exclusive or device in self.shared or device in self.consumed
 
-    def with_result(self, result: DeviceAllocationResult, sign: int, features: Features) -> PoolUsage:
+    def with_result(self, device_result: DeviceAllocationResult, sign: int, features: Features) -> PoolUsage:
         """Return the usage with one result added (+1) or taken away (-1)."""
-        name = result.device
-        if not (features.consumable_capacity and result.share_id is not None):
-            exclusive = self.exclusive | {name} if sign > 0 else self.exclusive - {name}
-            return PoolUsage(exclusive, self.shared, self.consumed)
-        shared = _adjusted_counts(self.shared, name, sign)
-        if result.consumed_capacity is None:
-            return PoolUsage(self.exclusive, shared, self.consumed)
-        totals = dict(self.consumed.get(name, {}))
-        amounts = result.consumed_capacity
+        name = device_result.device
+        if not (features.consumable_capacity and device_result.share_id is not None):
+            exclusive_devices = self.exclusive | {name} if sign > 0 else self.exclusive - {name}
+            return PoolUsage(exclusive_devices, self.shared, self.consumed)
+        share_counts = _adjusted_counts(self.shared, name, sign)
+        if device_result.consumed_capacity is None:
+            return PoolUsage(self.exclusive, share_counts, self.consumed)
+        consumed_totals = dict(self.consumed.get(name, {}))
+        consumed_amounts = device_result.consumed_capacity
         if features.allocator_rules.driver_domain_is_implied:
-            amounts = without_domain(amounts, result.driver)
-        for capacity, amount in amounts.items():
-            totals[capacity] = totals.get(capacity, 0) + sign * parse_quantity(amount).nano
-        consumed = {**self.consumed, name: totals}
-        if name not in shared and not any(totals.values()):
-            del consumed[name]
-        return PoolUsage(self.exclusive, shared, consumed)
+            consumed_amounts = without_domain(consumed_amounts, device_result.driver)
+        for capacity, amount in consumed_amounts.items():
+            consumed_totals[capacity] = consumed_totals.get(capacity, 0) + sign * parse_quantity(amount).nano
+        consumed_by_device = {**self.consumed, name: consumed_totals}
+        if name not in share_counts and not any(consumed_totals.values()):
+            del consumed_by_device[name]
+        return PoolUsage(self.exclusive, share_counts, consumed_by_device)
 
 
 EMPTY_USAGE = PoolUsage()
@@ -67,7 +67,7 @@ class DeviceUsage(Struct):
     features: Features
     changes: ChangeLog[PoolId] = field(default_factory=lambda: ChangeLog(_MAX_CHANGES))
     """A log of changed pools, including by undo, for cache invalidation."""
-    _pools: dict[PoolId, PoolUsage] = field(default_factory=dict)
+    _usage_by_pool: dict[PoolId, PoolUsage] = field(default_factory=dict)
 
     @classmethod
     def from_claims(cls, features: Features, claims: Iterable[ResourceClaim]) -> DeviceUsage:
@@ -84,43 +84,43 @@ class DeviceUsage(Struct):
 
     def pool_usage(self, pool: PoolId) -> PoolUsage:
         """Return the usage of one pool."""
-        return self._pools.get(pool, EMPTY_USAGE)
+        return self._usage_by_pool.get(pool, EMPTY_USAGE)
 
-    def apply_results(self, results: Iterable[DeviceAllocationResult], sign: int) -> UsageSnapshot:
+    def apply_results(self, device_results: Iterable[DeviceAllocationResult], sign: int) -> UsageSnapshot:
         """Add (+1) or remove (-1) allocation results. Return a mark for `undo`, which is last in, first out."""
         previous_usage: dict[PoolId, PoolUsage] = {}
-        for result in results:
-            if result.admin_access:
+        for device_result in device_results:
+            if device_result.admin_access:
                 continue
-            pool = PoolId(result.driver, result.pool)
-            old = self.pool_usage(pool)
-            previous_usage.setdefault(pool, old)
-            self._pools[pool] = old.with_result(result, sign, self.features)
+            pool = PoolId(device_result.driver, device_result.pool)
+            old_usage = self.pool_usage(pool)
+            previous_usage.setdefault(pool, old_usage)
+            self._usage_by_pool[pool] = old_usage.with_result(device_result, sign, self.features)
         self.changes.extend(previous_usage)
         return UsageSnapshot(tuple(previous_usage.items()))
 
     def undo(self, snapshot: UsageSnapshot) -> None:
         """Undo the change that returned `snapshot`."""
         for pool, usage in snapshot.previous_usage:
-            self._pools[pool] = usage
+            self._usage_by_pool[pool] = usage
             self.changes.append(pool)
 
 
 def negative_consumption_error(claim: ResourceClaim) -> str:
     """Return kube-scheduler's error for a claim's first negative `consumedCapacity`, or ""."""
-    for result in claim.status.allocation.devices.results if claim.status.allocation else ():
-        if result.admin_access or result.share_id is None:
+    for device_result in claim.status.allocation.devices.results if claim.status.allocation else ():
+        if device_result.admin_access or device_result.share_id is None:
             continue
-        for name, amount in (result.consumed_capacity or {}).items():
+        for name, amount in (device_result.consumed_capacity or {}).items():
             if parse_quantity(amount).nano < 0:
-                text = f'consumed capacity "{name}" must not be negative, got {parse_quantity(amount)}'
-                return f"claim {claim.full_name}, device {result.device}: {text}"
+                error_text = f'consumed capacity "{name}" must not be negative, got {parse_quantity(amount)}'
+                return f"claim {claim.full_name}, device {device_result.device}: {error_text}"
     return ""
 
 
 def _adjusted_counts(counts: Mapping[str, int], name: str, sign: int) -> Mapping[str, int]:
-    new = dict(counts)
-    new[name] = new.get(name, 0) + sign
-    if not new[name]:
-        del new[name]
-    return new
+    updated_counts = dict(counts)
+    updated_counts[name] = updated_counts.get(name, 0) + sign
+    if not updated_counts[name]:
+        del updated_counts[name]
+    return updated_counts

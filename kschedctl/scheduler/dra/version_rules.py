@@ -181,5 +181,8 @@ class DeviceRules(Struct, frozen=True, kw_only=True):
     def with_allocator_rules(self, **rules: Any) -> DeviceRules:
         """Return a copy with some `AllocatorRules` changed in every implementation."""
         return replace(
-            self, allocators=tuple(replace(a, rules=replace(a.rules, **rules)) for a in self.allocators)
+            self,
+            allocators=tuple(
+                replace(allocator, rules=replace(allocator.rules, **rules)) for allocator in self.allocators
+            ),
         )

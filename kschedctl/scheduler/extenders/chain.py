@@ -88,7 +88,11 @@ class Extenders:
         """Call `filter` on each extender for the rows that passed the plugins, int64 (F,)."""
         if not self._clients:
             return ExtenderFilterResult(feasible)
-        statuses, dropped, unknown = dict[str, Status](), dict[str, str](), dict[str, str]()
+        status_by_node, silently_dropped, unknown_nodes = (
+            dict[str, Status](),
+            dict[str, str](),
+            dict[str, str](),
+        )
         row_of = cluster.nodes.row_of
         nodes = tuple(cluster.nodes.objects[row] for row in feasible.tolist())
         has_node_objects, was_called = False, False
@@ -99,64 +103,93 @@ class Extenders:
                 break
             was_called = True
             try:
-                reply = client.filter(pod.pod, nodes)
-                accepted, by_object = _accepted_nodes(client.extender, reply, nodes)
+                filter_reply = client.filter(pod.pod, nodes)
+                accepted_nodes, returned_objects = _accepted_nodes(client.extender, filter_reply, nodes)
             except ExtenderCallError as error:
                 if client.extender.ignorable:
                     continue
-                return ExtenderFilterResult(feasible, statuses, dropped, error=str(error))
-            url = client.extender.url_prefix
-            statuses |= _failure_statuses(reply, url)
-            accepted_names = {node.name for node in accepted}
-            dropped |= {node.name: url for node in nodes if node.name not in accepted_names | statuses.keys()}
-            unknown = {node.name: unknown.get(node.name, url) for node in accepted if node.name not in row_of}
-            nodes = accepted
-            has_node_objects = has_node_objects or by_object
+                return ExtenderFilterResult(feasible, status_by_node, silently_dropped, error=str(error))
+            extender_url = client.extender.url_prefix
+            status_by_node |= _failure_statuses(filter_reply, extender_url)
+            accepted_names = {node.name for node in accepted_nodes}
+            silently_dropped |= {
+                node.name: extender_url
+                for node in nodes
+                if node.name not in accepted_names | status_by_node.keys()
+            }
+            unknown_nodes = {
+                node.name: unknown_nodes.get(node.name, extender_url)
+                for node in accepted_nodes
+                if node.name not in row_of
+            }
+            nodes = accepted_nodes
+            has_node_objects = has_node_objects or returned_objects
         if not was_called:
             return ExtenderFilterResult(feasible)
-        unknown_rows = {name: len(row_of) + i for i, name in enumerate(unknown)}
-        rows = np.array([row_of.get(n.name, unknown_rows.get(n.name)) for n in nodes], np.int64)
-        changed = len(rows) != len(feasible)
+        unknown_rows = {node_name: len(row_of) + i for i, node_name in enumerate(unknown_nodes)}
+        rows = np.array(
+            [row_of.get(accepted_node.name, unknown_rows.get(accepted_node.name)) for accepted_node in nodes],
+            np.int64,
+        )
+        node_count_changed = len(rows) != len(feasible)
         return ExtenderFilterResult(
-            rows, statuses, dropped, nodes if has_node_objects else None, unknown, changed
+            rows,
+            status_by_node,
+            silently_dropped,
+            nodes if has_node_objects else None,
+            unknown_nodes,
+            node_count_changed,
         )
 
     def prioritize(self, pod: PodRecord, nodes: Sequence[Node]) -> list[ScoreColumn]:
         """Call `prioritize` and return one score column per extender. Failed calls are ignored."""
-        names = [node.name for node in nodes]
-        columns = []
+        node_names = [node.name for node in nodes]
+        score_columns = []
         for client in self.interested_clients(pod.pod):
             try:
                 host_scores = client.prioritize(pod.pod, nodes)
             except ExtenderCallError:
                 continue
-            sums: dict[str, int] = {}
+            score_by_node: dict[str, int] = {}
             for host, score in host_scores:
-                sums[host] = sums.get(host, 0) + score
-            raw = np.array([wrap_int64(sums.get(name, 0)) for name in names], np.int64)
-            scored = np.array([name in sums for name in names], bool)
+                score_by_node[host] = score_by_node.get(host, 0) + score
+            raw_scores = np.array(
+                [wrap_int64(score_by_node.get(node_name, 0)) for node_name in node_names], np.int64
+            )
+            was_scored = np.array([node_name in score_by_node for node_name in node_names], bool)
             extender = client.extender
-            columns.append(ScoreColumn(extender.url_prefix, extender.weight, raw, raw * _SCORE_SCALE, scored))
-        return columns
+            score_columns.append(
+                ScoreColumn(
+                    extender.url_prefix, extender.weight, raw_scores, raw_scores * _SCORE_SCALE, was_scored
+                )
+            )
+        return score_columns
 
 
 def _accepted_nodes(
-    extender: Extender, reply: FilterReply, nodes: Sequence[Node]
+    extender: Extender, filter_reply: FilterReply, nodes: Sequence[Node]
 ) -> tuple[tuple[Node, ...], bool]:
     """Return the nodes that a response accepts, and whether they came back as full objects."""
-    if extender.node_cache_capable and reply.node_names is not None:
-        by_name = {node.name: node for node in nodes}
-        for name in reply.node_names:
-            if name not in by_name:
-                url = extender.url_prefix
-                text = f'extender "{url}" claims a filtered node "{name}" which is not found in the input node list'
-                raise ExtenderCallError(text)
-        return tuple(by_name[name] for name in reply.node_names), False
-    return reply.nodes or (), True
+    if extender.node_cache_capable and filter_reply.node_names is not None:
+        node_by_name = {node.name: node for node in nodes}
+        for node_name in filter_reply.node_names:
+            if node_name not in node_by_name:
+                extender_url = extender.url_prefix
+                message_text = (
+                    f'extender "{extender_url}" claims a filtered node "{node_name}" '
+                    "which is not found in the input node list"
+                )
+                raise ExtenderCallError(message_text)
+        return tuple(node_by_name[node_name] for node_name in filter_reply.node_names), False
+    return filter_reply.nodes or (), True
 
 
-def _failure_statuses(reply: FilterReply, url: str) -> dict[str, Status]:
-    resolvable = {node: Status(Code.UNSCHEDULABLE, (text,), url) for node, text in reply.failed.items()}
-    return resolvable | {
-        node: Status(Code.UNRESOLVABLE, (text,), url) for node, text in reply.unresolvable.items()
+def _failure_statuses(filter_reply: FilterReply, extender_url: str) -> dict[str, Status]:
+    resolvable_statuses = {
+        node: Status(Code.UNSCHEDULABLE, (message_text,), extender_url)
+        for node, message_text in filter_reply.failed.items()
+    }
+    return resolvable_statuses | {
+        node: Status(Code.UNRESOLVABLE, (message_text,), extender_url)
+        for node, message_text in filter_reply.unresolvable.items()
     }

@@ -35,13 +35,13 @@ class ExtenderClient(Struct, frozen=True):
 
     def is_interested(self, pod: AdmittedPod) -> bool:
         """Return whether the pod uses one of the extender's `managedResources`, or it lists none."""
-        managed = {resource.name for resource in self.extender.managed_resources}
-        if not managed:
+        managed_resources = {resource.name for resource in self.extender.managed_resources}
+        if not managed_resources:
             return True
         spec = pod.spec
         return any(
-            not managed.isdisjoint(container.resources.requests)
-            or not managed.isdisjoint(container.resources.limits)
+            not managed_resources.isdisjoint(container.resources.requests)
+            or not managed_resources.isdisjoint(container.resources.limits)
             for container in (*spec.init_containers, *spec.containers)
         )
 
@@ -70,10 +70,10 @@ class ExtenderClient(Struct, frozen=True):
         return nodes_request(pod_json(pod), nodes, by_name=self.extender.node_cache_capable)
 
     def _send(self, verb: ExtenderVerb, request: Json) -> bytes:
-        call = ExtenderCall(self.extender, verb, request)
-        reply = self.transport.send(call)
-        if reply.code != _HTTP_OK:
+        extender_call = ExtenderCall(self.extender, verb, request)
+        http_reply = self.transport.send(extender_call)
+        if http_reply.code != _HTTP_OK:
             raise ExtenderCallError(
-                f"failed {call.url_suffix} with extender at URL {call.url}, code {reply.code}"
+                f"failed {extender_call.url_suffix} with extender at URL {extender_call.url}, code {http_reply.code}"
             )
-        return reply.body
+        return http_reply.body

@@ -53,15 +53,17 @@ class HttpTransport:
         connection = self._connections.get(call.extender)
         if connection is None:
             connection = self._connections[call.extender] = _Connection(call.extender)
-        body = json.dumps(call.request, separators=(",", ":")).encode()
+        request_body = json.dumps(call.request, separators=(",", ":")).encode()
         try:
-            return connection.post(urlsplit(call.url), body)
+            return connection.post(urlsplit(call.url), request_body)
         except TimeoutError as error:
-            message = (
+            timeout_message = (
                 _BODY_TIMEOUT_MESSAGE if str(error) == _BODY_TIMEOUT_MESSAGE else _HEADER_TIMEOUT_MESSAGE
             )
             raise ExtenderCallError(
-                message if message is _BODY_TIMEOUT_MESSAGE else f'Post "{call.url}": {message}'
+                timeout_message
+                if timeout_message is _BODY_TIMEOUT_MESSAGE
+                else f'Post "{call.url}": {timeout_message}'
             ) from None
         except (OSError, http.client.HTTPException, ValueError) as error:
             raise ExtenderCallError(f'Post "{call.url}": {_go_error_message(error)}') from error
@@ -86,119 +88,128 @@ class _Connection(Struct):
     """The connection to one extender, opened when it is first used."""
 
     extender: Extender
-    _client: http.client.HTTPConnection | None = None
+    _http_connection: http.client.HTTPConnection | None = None
 
-    def post(self, url: SplitResult, body: bytes) -> HttpReply:
+    def post(self, url: SplitResult, request_body: bytes) -> HttpReply:
         """POST a request, retrying once if the server had closed the reused connection."""
         deadline = time.monotonic() + int(self.extender.http_timeout) / _NANOSECONDS_PER_SECOND
-        reused = self._client is not None
+        is_reused_connection = self._http_connection is not None
         try:
-            return self._exchange(url, body, deadline)
+            return self._send_and_read(url, request_body, deadline)
         except (http.client.RemoteDisconnected, ConnectionResetError, BrokenPipeError):
             self.close()
-            if not reused:
+            if not is_reused_connection:
                 raise
-            return self._exchange(url, body, deadline)
+            return self._send_and_read(url, request_body, deadline)
         except BaseException:
             self.close()
             raise
 
-    def _exchange(self, url: SplitResult, body: bytes, deadline: float) -> HttpReply:
-        client = self._client or self._connect(url, deadline)
+    def _send_and_read(self, url: SplitResult, request_body: bytes, deadline: float) -> HttpReply:
+        http_connection = self._http_connection or self._connect(url, deadline)
         path = f"{url.path}?{url.query}" if url.query else url.path
-        assert client.sock is not None
-        sock: socket.socket = client.sock
+        assert http_connection.sock is not None
+        sock: socket.socket = http_connection.sock
         sock.settimeout(_seconds_left(deadline))
-        client.request("POST", path, body, _HEADERS)
+        http_connection.request("POST", path, request_body, _HEADERS)
         sock.settimeout(_seconds_left(deadline))
-        response = client.getresponse()
-        chunks = []
+        response = http_connection.getresponse()
+        body_chunks = []
         try:
             while True:
                 sock.settimeout(_seconds_left(deadline))
-                chunk = response.read1(_CHUNK_BYTES)
-                if not chunk:
+                body_chunk = response.read1(_CHUNK_BYTES)
+                if not body_chunk:
                     break
-                chunks.append(chunk)
+                body_chunks.append(body_chunk)
         except TimeoutError:
             raise TimeoutError(_BODY_TIMEOUT_MESSAGE) from None
         response.close()  # fully read, so the connection can be reused
         if response.will_close:
             self.close()
-        return HttpReply(response.status, b"".join(chunks))
+        return HttpReply(response.status, b"".join(body_chunks))
 
     def _connect(self, url: SplitResult, deadline: float) -> http.client.HTTPConnection:
         if url.scheme not in ("http", "https") or not url.hostname:
             raise ValueError(f'unsupported protocol scheme "{url.scheme}"')
         timeout = _seconds_left(deadline)
         if url.scheme == "https":
-            tls = self.extender.tls_config or TlsConfig()
-            context = _tls_context(tls, insecure=tls.insecure or self._skips_verification(tls))
-            self._client = _ServerNameHttpsConnection(
-                url.hostname, url.port, tls.server_name, context, timeout
+            tls_config = self.extender.tls_config or TlsConfig()
+            ssl_context = _tls_context(
+                tls_config, insecure=tls_config.insecure or self._skips_verification(tls_config)
+            )
+            self._http_connection = _ServerNameHttpsConnection(
+                url.hostname, url.port, tls_config.server_name, ssl_context, timeout
             )
         else:
-            self._client = http.client.HTTPConnection(url.hostname, url.port, timeout=timeout)
-        self._client.connect()
-        return self._client
+            self._http_connection = http.client.HTTPConnection(url.hostname, url.port, timeout=timeout)
+        self._http_connection.connect()
+        return self._http_connection
 
-    def _skips_verification(self, tls: TlsConfig) -> bool:
+    def _skips_verification(self, tls_config: TlsConfig) -> bool:
         """Return whether to skip verification, as kube-scheduler does with enableHTTPS and no CA."""
-        return self.extender.enable_https and not (tls.ca_file or tls.ca_data)
+        return self.extender.enable_https and not (tls_config.ca_file or tls_config.ca_data)
 
     def close(self) -> None:
-        if self._client is not None:
-            self._client.close()
-            self._client = None
+        if self._http_connection is not None:
+            self._http_connection.close()
+            self._http_connection = None
 
 
 def _seconds_left(deadline: float) -> float:
-    remaining = deadline - time.monotonic()
-    if remaining <= 0:
+    remaining_seconds = deadline - time.monotonic()
+    if remaining_seconds <= 0:
         raise TimeoutError
-    return remaining
+    return remaining_seconds
 
 
 class _ServerNameHttpsConnection(http.client.HTTPSConnection):
     """An HTTPS connection that can verify the certificate against a name other than the host name."""
 
     def __init__(
-        self, host: str, port: int | None, server_name: str, context: ssl.SSLContext, timeout: float
+        self, host: str, port: int | None, server_name: str, ssl_context: ssl.SSLContext, timeout: float
     ) -> None:
-        super().__init__(host, port, context=context, timeout=timeout)
-        self._server_name, self._tls = server_name or host, context
+        super().__init__(host, port, context=ssl_context, timeout=timeout)
+        self._server_name, self._ssl_context = server_name or host, ssl_context
 
     def connect(self) -> None:
         """Connect, and verify the certificate against the configured server name."""
         http.client.HTTPConnection.connect(self)
-        self.sock = self._tls.wrap_socket(self.sock, server_hostname=self._server_name)
+        self.sock = self._ssl_context.wrap_socket(self.sock, server_hostname=self._server_name)
 
 
-def _tls_context(tls: TlsConfig, *, insecure: bool) -> ssl.SSLContext:
-    context = ssl.create_default_context()
+def _tls_context(tls_config: TlsConfig, *, insecure: bool) -> ssl.SSLContext:
+    ssl_context = ssl.create_default_context()
     if insecure:
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    elif tls.ca_data or tls.ca_file:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        authorities = _decode_base64(tls.ca_data) if tls.ca_data else Path(tls.ca_file).read_bytes()
-        context.load_verify_locations(cadata=authorities.decode())
-    if tls.cert_data or tls.cert_file:
-        with _as_file(tls.cert_data, tls.cert_file) as cert, _as_file(tls.key_data, tls.key_file) as key:
-            context.load_cert_chain(cert, key)
-    return context
+        ssl_context.check_hostname, ssl_context.verify_mode = False, ssl.CERT_NONE
+    elif tls_config.ca_data or tls_config.ca_file:
+        ssl_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        ca_certificates = (
+            _decode_base64(tls_config.ca_data)
+            if tls_config.ca_data
+            else Path(tls_config.ca_file).read_bytes()
+        )
+        ssl_context.load_verify_locations(cadata=ca_certificates.decode())
+    if tls_config.cert_data or tls_config.cert_file:
+        with (
+            _as_file(tls_config.cert_data, tls_config.cert_file) as cert_path,
+            _as_file(tls_config.key_data, tls_config.key_file) as key_path,
+        ):
+            ssl_context.load_cert_chain(cert_path, key_path)
+    return ssl_context
 
 
 @contextmanager
-def _as_file(data: str, path: str) -> Iterator[str]:
+def _as_file(base64_data: str, path: str) -> Iterator[str]:
     """Yield `path`, or a temporary file for inline data. OpenSSL loads certificates only from files."""
-    if not data:
+    if not base64_data:
         yield path
         return
-    with tempfile.NamedTemporaryFile() as file:  # readable only by its owner
-        file.write(_decode_base64(data))
-        file.flush()
-        yield file.name
+    with tempfile.NamedTemporaryFile() as temp_file:  # readable only by its owner
+        temp_file.write(_decode_base64(base64_data))
+        temp_file.flush()
+        yield temp_file.name
 
 
-def _decode_base64(data: str) -> bytes:
-    return base64.b64decode(data, validate=True)
+def _decode_base64(base64_data: str) -> bytes:
+    return base64.b64decode(base64_data, validate=True)

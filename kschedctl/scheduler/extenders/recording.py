@@ -22,9 +22,9 @@ class RecordingTransport:
     The file is JSON Lines: a header, then one line per exchange. The first call overwrites it.
     """
 
-    def __init__(self, inner: Transport, path: Path) -> None:
-        self._inner, self._path = inner, path
-        self._outcomes: dict[str, CallOutcome] = {}
+    def __init__(self, wrapped_transport: Transport, path: Path) -> None:
+        self._wrapped_transport, self._recording_path = wrapped_transport, path
+        self._outcome_by_request: dict[str, CallOutcome] = {}
 
     def send(self, call: ExtenderCall) -> HttpReply:
         """Send a request and record the response.
@@ -33,36 +33,41 @@ class RecordingTransport:
             CallError: The call failed.
             InputError: The recording cannot be written.
         """
-        key = _request_hash(call)
-        if key not in self._outcomes:
-            outcome: CallOutcome
+        request_hash = _request_hash(call)
+        if request_hash not in self._outcome_by_request:
+            call_outcome: CallOutcome
             try:
-                outcome = self._inner.send(call)
+                call_outcome = self._wrapped_transport.send(call)
             except ExtenderCallError as error:
-                outcome = error
-            self._write(call, key, outcome)
-            self._outcomes[key] = outcome
-        return _reply_or_raise(self._outcomes[key])
+                call_outcome = error
+            self._write_call(call, request_hash, call_outcome)
+            self._outcome_by_request[request_hash] = call_outcome
+        return _reply_or_raise(self._outcome_by_request[request_hash])
 
-    def _write(self, call: ExtenderCall, key: str, outcome: CallOutcome) -> None:
-        pod = call.request["Pod"]["metadata"]
-        line: dict[str, Any] = {
+    def _write_call(self, call: ExtenderCall, request_hash: str, call_outcome: CallOutcome) -> None:
+        pod_metadata = call.request["Pod"]["metadata"]
+        recorded_call: dict[str, Any] = {
             "url": call.url,
             "verb": str(call.verb),
-            "pod": f"{pod['namespace']}/{pod['name']}",
-            "request": key,
+            "pod": f"{pod_metadata['namespace']}/{pod_metadata['name']}",
+            "request": request_hash,
         }
-        if isinstance(outcome, ExtenderCallError):
-            line["error"] = str(outcome)
+        if isinstance(call_outcome, ExtenderCallError):
+            recorded_call["error"] = str(call_outcome)
         else:
-            line |= {"code": outcome.code, "body": outcome.body.decode("utf-8", "surrogateescape")}
-        lines = [line] if self._outcomes else [_HEADER, line]
+            recorded_call |= {
+                "code": call_outcome.code,
+                "body": call_outcome.body.decode("utf-8", "surrogateescape"),
+            }
+        lines = [recorded_call] if self._outcome_by_request else [_HEADER, recorded_call]
         try:
-            with self._path.open("a" if self._outcomes else "w", encoding="utf-8") as file:
-                file.writelines(json.dumps(entry) + "\n" for entry in lines)
+            with self._recording_path.open(
+                "a" if self._outcome_by_request else "w", encoding="utf-8"
+            ) as recording_file:
+                recording_file.writelines(json.dumps(json_line) + "\n" for json_line in lines)
         except OSError as error:
-            text = f"cannot write the extender recording: {error.strerror}"
-            raise InputError(text, place=Place(file=str(self._path))) from error
+            error_message = f"cannot write the extender recording: {error.strerror}"
+            raise InputError(error_message, place=Place(file=str(self._recording_path))) from error
 
 
 class ReplayTransport:
@@ -73,8 +78,8 @@ class ReplayTransport:
     """
 
     def __init__(self, path: Path) -> None:
-        self._path = path
-        self._outcomes = _read_recording(path)
+        self._recording_path = path
+        self._outcome_by_request = _read_recording(path)
 
     def send(self, call: ExtenderCall) -> HttpReply:
         """Return the recorded response.
@@ -83,53 +88,60 @@ class ReplayTransport:
             CallError: The recorded call failed.
             InputError: The request is not in the recording.
         """
-        outcome = self._outcomes.get(_request_hash(call))
-        if outcome is None:
-            pod = call.request["Pod"]["metadata"]
-            text = f"no recorded response from {call.url} for pod {pod['namespace']}/{pod['name']} on these nodes"
+        call_outcome = self._outcome_by_request.get(_request_hash(call))
+        if call_outcome is None:
+            pod_metadata = call.request["Pod"]["metadata"]
+            error_message = (
+                f"no recorded response from {call.url} for pod "
+                f"{pod_metadata['namespace']}/{pod_metadata['name']} on these nodes"
+            )
             hint = "Use --allow-extenders to call the extenders and overwrite the recording."
-            raise InputError(text, place=Place(file=str(self._path)), hint=hint)
-        return _reply_or_raise(outcome)
+            raise InputError(error_message, place=Place(file=str(self._recording_path)), hint=hint)
+        return _reply_or_raise(call_outcome)
 
 
-def _reply_or_raise(outcome: CallOutcome) -> HttpReply:
-    if isinstance(outcome, ExtenderCallError):
-        raise ExtenderCallError(str(outcome))
-    return outcome
+def _reply_or_raise(call_outcome: CallOutcome) -> HttpReply:
+    if isinstance(call_outcome, ExtenderCallError):
+        raise ExtenderCallError(str(call_outcome))
+    return call_outcome
 
 
 def _request_hash(call: ExtenderCall) -> str:
     """Hash a request's URL and body."""
-    text = json.dumps([call.url, call.request], sort_keys=True, separators=(",", ":"))
-    return hashlib.sha256(text.encode()).hexdigest()
+    request_json = json.dumps([call.url, call.request], sort_keys=True, separators=(",", ":"))
+    return hashlib.sha256(request_json.encode()).hexdigest()
 
 
 def _read_recording(path: Path) -> dict[str, CallOutcome]:
     try:
-        lines = path.read_text(encoding="utf-8").splitlines()
+        recording_lines = path.read_text(encoding="utf-8").splitlines()
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "it is not UTF-8 text"
         raise InputError(f"cannot be read: {reason}", place=Place(file=str(path))) from error
-    outcomes: dict[str, CallOutcome] = {}
-    for line_number, text in enumerate(lines, 1):
+    outcome_by_request: dict[str, CallOutcome] = {}
+    for line_number, line_text in enumerate(recording_lines, 1):
         try:
-            line = parse_json(text)
+            recorded_call = parse_json(line_text)
             if line_number == 1:
-                _check_header(line)
-            elif "error" in line:
-                outcomes[line["request"]] = ExtenderCallError(line["error"])
+                _check_header(recorded_call)
+            elif "error" in recorded_call:
+                outcome_by_request[recorded_call["request"]] = ExtenderCallError(recorded_call["error"])
             else:
-                body = line["body"].encode("utf-8", "surrogateescape")
-                outcomes[line["request"]] = HttpReply(int(line["code"]), body)
+                reply_body = recorded_call["body"].encode("utf-8", "surrogateescape")
+                outcome_by_request[recorded_call["request"]] = HttpReply(
+                    int(recorded_call["code"]), reply_body
+                )
         except (ValueError, KeyError, TypeError, AttributeError, OverflowError) as error:
-            place = Place(file=str(path), line=line_number)
-            raise InputError("not an extender recording", place=place, hint=_RECORDING_HINT) from error
-    return outcomes
+            source_location = Place(file=str(path), line=line_number)
+            raise InputError(
+                "not an extender recording", place=source_location, hint=_RECORDING_HINT
+            ) from error
+    return outcome_by_request
 
 
 _RECORDING_HINT: Final = "Create one with --allow-extenders --extender-recording FILE."
 
 
-def _check_header(line: Any) -> None:
-    if line != _HEADER:
+def _check_header(header_line: Any) -> None:
+    if header_line != _HEADER:
         raise ValueError("another kind of file")

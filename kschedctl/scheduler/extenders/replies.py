@@ -25,48 +25,52 @@ _JSON_TYPE_NAMES: Final[Mapping[type, str]] = {
 }
 
 
-def decode_first_value(body: bytes) -> Any:
+def decode_first_value(reply_body: bytes) -> Any:
     """Decode the first JSON value and ignore the rest. Raise CallError if it is missing or malformed."""
-    text = body.decode(errors="replace").lstrip(_WHITESPACE)
-    if not text:
+    reply_text = reply_body.decode(errors="replace").lstrip(_WHITESPACE)
+    if not reply_text:
         raise ExtenderCallError("EOF")
     try:
-        return _JSON.raw_decode(text)[0]
+        return _JSON.raw_decode(reply_text)[0]
     except json.JSONDecodeError as error:
-        position = error.pos + len(text[error.pos :]) - len(text[error.pos :].lstrip(_WHITESPACE))
-        if position >= len(text) or error.msg.startswith("Unterminated"):
+        position = error.pos + len(reply_text[error.pos :]) - len(reply_text[error.pos :].lstrip(_WHITESPACE))
+        if position >= len(reply_text) or error.msg.startswith("Unterminated"):
             raise ExtenderCallError("unexpected EOF") from None
-        raise ExtenderCallError(f"invalid character {text[position]!r} in the reply: {error.msg}") from None
+        raise ExtenderCallError(
+            f"invalid character {reply_text[position]!r} in the reply: {error.msg}"
+        ) from None
     except RecursionError:
         raise ExtenderCallError("exceeded max depth") from None
 
 
-def expect_type(value: Any, expected_type: type, go_type: str) -> Any:
-    """Return `value` if it is None or of type `expected_type`. Otherwise raise CallError."""
-    if value is None or type(value) is expected_type:
-        return value
+def expect_type(json_value: Any, expected_type: type, go_type: str) -> Any:
+    """Return `json_value` if it is None or of type `expected_type`. Otherwise raise CallError."""
+    if json_value is None or type(json_value) is expected_type:
+        return json_value
     raise ExtenderCallError(
-        f"json: cannot unmarshal {_JSON_TYPE_NAMES[type(value)]} into Go value of type {go_type}"
+        f"json: cannot unmarshal {_JSON_TYPE_NAMES[type(json_value)]} into Go value of type {go_type}"
     )
 
 
 def get_field(
-    value: Mapping[str, Any], name: str, expected_type: type, struct_name: str, go_type: str
+    json_value: Mapping[str, Any], field_name: str, expected_type: type, struct_name: str, go_type: str
 ) -> Any:
     """Look up a field case-insensitively. The last non-null match wins, and None means absent.
 
     Raises:
         CallError: The value has the wrong type.
     """
-    lower_name, match = name.lower(), None
-    for key, item in value.items():
-        if key.lower() == lower_name and item is not None:
-            match = item
-    fits_int64 = type(match) is not int or INT64_MIN <= match <= INT64_MAX
-    if match is None or (type(match) is expected_type and fits_int64):
-        return match
-    target = f"Go struct field {struct_name}.{name} of type {go_type}"
-    raise ExtenderCallError(f"json: cannot unmarshal {_JSON_TYPE_NAMES[type(match)]} into {target}")
+    lower_name, field_value = field_name.lower(), None
+    for json_key, json_element in json_value.items():
+        if json_key.lower() == lower_name and json_element is not None:
+            field_value = json_element
+    fits_int64 = type(field_value) is not int or INT64_MIN <= field_value <= INT64_MAX
+    if field_value is None or (type(field_value) is expected_type and fits_int64):
+        return field_value
+    go_field_text = f"Go struct field {struct_name}.{field_name} of type {go_type}"
+    raise ExtenderCallError(
+        f"json: cannot unmarshal {_JSON_TYPE_NAMES[type(field_value)]} into {go_field_text}"
+    )
 
 
 class FilterReply(Struct, frozen=True):
@@ -92,69 +96,78 @@ class MetaVictims(Struct, frozen=True):
     violations: int
 
 
-def decode_filter_reply(body: bytes) -> FilterReply:
+def decode_filter_reply(reply_body: bytes) -> FilterReply:
     """Decode a `filter` response. Raise CallError if it is malformed or reports an error."""
     struct_name = "ExtenderFilterResult"
-    value = expect_type(decode_first_value(body), dict, f"v1.{struct_name}") or {}
-    node_list = get_field(value, "Nodes", dict, struct_name, "v1.NodeList")
-    names = get_field(value, "NodeNames", list, struct_name, "[]string")
-    failed = _decode_failed_nodes(value, "FailedNodes", struct_name)
-    unresolvable = _decode_failed_nodes(value, "FailedAndUnresolvableNodes", struct_name)
+    json_value = expect_type(decode_first_value(reply_body), dict, f"v1.{struct_name}") or {}
+    node_list = get_field(json_value, "Nodes", dict, struct_name, "v1.NodeList")
+    node_names = get_field(json_value, "NodeNames", list, struct_name, "[]string")
+    failed_nodes = _decode_failed_nodes(json_value, "FailedNodes", struct_name)
+    unresolvable_nodes = _decode_failed_nodes(json_value, "FailedAndUnresolvableNodes", struct_name)
     nodes = (
         None
         if node_list is None
         else _decode_nodes(get_field(node_list, "items", list, "NodeList", "[]v1.Node") or ())
     )
-    if error := get_field(value, "Error", str, struct_name, "string"):
+    if error := get_field(json_value, "Error", str, struct_name, "string"):
         raise ExtenderCallError(error)
-    if names is not None:
-        names = tuple(expect_type(name, str, "string") or "" for name in names)
-    return FilterReply(nodes, names, failed, unresolvable)
+    if node_names is not None:
+        node_names = tuple(expect_type(node_name, str, "string") or "" for node_name in node_names)
+    return FilterReply(nodes, node_names, failed_nodes, unresolvable_nodes)
 
 
-def decode_priorities(body: bytes) -> list[tuple[str, int]]:
+def decode_priorities(reply_body: bytes) -> list[tuple[str, int]]:
     """Decode a `prioritize` response into `(host, score)` pairs. Raise CallError if it is malformed."""
     host_scores = []
-    for entry in expect_type(decode_first_value(body), list, "v1.HostPriorityList") or ():
-        entry = expect_type(entry, dict, "v1.HostPriority") or {}
-        host = get_field(entry, "Host", str, "HostPriority", "string") or ""
-        host_scores.append((host, get_field(entry, "Score", int, "HostPriority", "int64") or 0))
+    for host_priority in expect_type(decode_first_value(reply_body), list, "v1.HostPriorityList") or ():
+        host_priority = expect_type(host_priority, dict, "v1.HostPriority") or {}
+        host = get_field(host_priority, "Host", str, "HostPriority", "string") or ""
+        host_scores.append((host, get_field(host_priority, "Score", int, "HostPriority", "int64") or 0))
     return host_scores
 
 
-def decode_preemption_reply(body: bytes) -> dict[str, MetaVictims]:
+def decode_preemption_reply(reply_body: bytes) -> dict[str, MetaVictims]:
     """Decode a `preempt` response into victims by node name. Raise CallError if it is malformed."""
     struct_name = "ExtenderPreemptionResult"
-    value = expect_type(decode_first_value(body), dict, f"v1.{struct_name}") or {}
-    victims = get_field(value, "NodeNameToMetaVictims", dict, struct_name, "map[string]*v1.MetaVictims") or {}
+    json_value = expect_type(decode_first_value(reply_body), dict, f"v1.{struct_name}") or {}
+    victims = (
+        get_field(json_value, "NodeNameToMetaVictims", dict, struct_name, "map[string]*v1.MetaVictims") or {}
+    )
     return {node: _decode_victims(node_victims) for node, node_victims in victims.items()}
 
 
-def _decode_victims(value: Any) -> MetaVictims:
-    value = expect_type(value, dict, "v1.MetaVictims") or {}
-    pods = get_field(value, "Pods", list, "MetaVictims", "[]*v1.MetaPod") or ()
-    entries = [expect_type(pod, dict, "v1.MetaPod") or {} for pod in pods]
-    uids = tuple(get_field(pod, "UID", str, "MetaPod", "string") or "" for pod in entries)
-    return MetaVictims(uids, get_field(value, "NumPDBViolations", int, "MetaVictims", "int64") or 0)
+def _decode_victims(json_value: Any) -> MetaVictims:
+    json_value = expect_type(json_value, dict, "v1.MetaVictims") or {}
+    pods = get_field(json_value, "Pods", list, "MetaVictims", "[]*v1.MetaPod") or ()
+    meta_pods = [expect_type(pod, dict, "v1.MetaPod") or {} for pod in pods]
+    uids = tuple(get_field(pod, "UID", str, "MetaPod", "string") or "" for pod in meta_pods)
+    return MetaVictims(uids, get_field(json_value, "NumPDBViolations", int, "MetaVictims", "int64") or 0)
 
 
-def _decode_failed_nodes(value: Mapping[str, Any], name: str, struct_name: str) -> dict[str, str]:
-    reasons = get_field(value, name, dict, struct_name, "map[string]string") or {}
-    return {node: expect_type(text, str, "string") or "" for node, text in reasons.items()}
+def _decode_failed_nodes(json_value: Mapping[str, Any], field_name: str, struct_name: str) -> dict[str, str]:
+    reason_by_node = get_field(json_value, field_name, dict, struct_name, "map[string]string") or {}
+    return {
+        node: expect_type(failure_reason, str, "string") or ""
+        for node, failure_reason in reason_by_node.items()
+    }
 
 
-def _decode_nodes(items: Any) -> tuple[Node, ...]:
+def _decode_nodes(raw_nodes: Any) -> tuple[Node, ...]:
     try:
-        return tuple(msgspec.convert(_without_nulls(item), Node) for item in items)
+        return tuple(msgspec.convert(_without_nulls(json_element), Node) for json_element in raw_nodes)
     except msgspec.ValidationError as error:
         raise ExtenderCallError(f"json: cannot unmarshal a node of the reply: {error}") from None
 
 
-def _without_nulls(value: Any) -> Any:
-    match value:
+def _without_nulls(json_value: Any) -> Any:
+    match json_value:
         case dict():
-            return {key: _without_nulls(item) for key, item in value.items() if item is not None}
+            return {
+                json_key: _without_nulls(json_element)
+                for json_key, json_element in json_value.items()
+                if json_element is not None
+            }
         case list():
-            return [_without_nulls(item) for item in value]
+            return [_without_nulls(json_element) for json_element in json_value]
         case _:
-            return value
+            return json_value

@@ -16,38 +16,54 @@ Json = dict[str, Any]
 
 def pod_json(pod: AdmittedPod) -> Json:
     """Encode an admitted pod. Fields that scheduling ignores come from its manifest, if that was kept."""
-    source = pod.source
-    manifest = source.spec.written if source is not None and isinstance(source.spec, ManifestPodSpec) else {}
+    source_pod = pod.source
+    manifest = (
+        source_pod.spec.written
+        if source_pod is not None and isinstance(source_pod.spec, ManifestPodSpec)
+        else {}
+    )
     spec = msgspec.to_builtins(without_manifest(pod.spec))
     if pod.node_name:
         spec["nodeName"] = pod.node_name
     metadata = msgspec.to_builtins(pod.metadata) | {"namespace": pod.namespace, "uid": pod.uid}
-    parts = {"metadata": metadata, "spec": spec, "status": msgspec.to_builtins(pod.status)}
-    return {name: _overlay(manifest.get(name), part) for name, part in parts.items()}
+    pod_sections = {"metadata": metadata, "spec": spec, "status": msgspec.to_builtins(pod.status)}
+    return {
+        section_name: _overlay(manifest.get(section_name), decoded_part)
+        for section_name, decoded_part in pod_sections.items()
+    }
 
 
-def _overlay(manifest: Any, decoded: Any) -> Any:
+def _overlay(manifest: Any, decoded_value: Any) -> Any:
     """Recursively overlay the manifest's values with the typed and defaulted ones."""
-    if isinstance(manifest, dict) and isinstance(decoded, dict):
-        return {**manifest, **{key: _overlay(manifest.get(key), part) for key, part in decoded.items()}}
-    if isinstance(manifest, list) and isinstance(decoded, list) and len(manifest) == len(decoded):
-        return [_overlay(old, new) for old, new in zip(manifest, decoded, strict=True)]
-    return decoded
+    if isinstance(manifest, dict) and isinstance(decoded_value, dict):
+        return {
+            **manifest,
+            **{
+                field_name: _overlay(manifest.get(field_name), decoded_part)
+                for field_name, decoded_part in decoded_value.items()
+            },
+        }
+    if isinstance(manifest, list) and isinstance(decoded_value, list) and len(manifest) == len(decoded_value):
+        return [
+            _overlay(manifest_element, decoded_element)
+            for manifest_element, decoded_element in zip(manifest, decoded_value, strict=True)
+        ]
+    return decoded_value
 
 
 def node_json(node: Node) -> Json:
     """Encode a node without `apiVersion` and `kind`, as in an API server list."""
-    encoded: Json = msgspec.to_builtins(node)
-    encoded.pop("apiVersion", None)
-    encoded.pop("kind", None)
-    return encoded
+    node_fields: Json = msgspec.to_builtins(node)
+    node_fields.pop("apiVersion", None)
+    node_fields.pop("kind", None)
+    return node_fields
 
 
 def nodes_request(pod: Json, nodes: Sequence[Node], *, by_name: bool) -> Json:
     """Build a `filter` or `prioritize` request. Set `by_name` for nodeCacheCapable extenders."""
-    names = [node.name for node in nodes] if by_name else None
+    node_names = [node.name for node in nodes] if by_name else None
     node_list = None if by_name else {"metadata": {}, "items": [node_json(node) for node in nodes]}
-    return {"Pod": pod, "Nodes": node_list, "NodeNames": names}
+    return {"Pod": pod, "Nodes": node_list, "NodeNames": node_names}
 
 
 def preemption_request(
@@ -55,9 +71,9 @@ def preemption_request(
 ) -> Json:
     """Build a `preempt` request from each node's victims and PDB violation count."""
     victims_by_node = {}
-    for node, (pods, violations) in victims.items():
+    for node, (pods, pdb_violations) in victims.items():
         pod_list = [{"UID": pod.uid} if by_uid else pod_json(pod) for pod in pods]
-        victims_by_node[node] = {"Pods": pod_list, "NumPDBViolations": violations}
+        victims_by_node[node] = {"Pods": pod_list, "NumPDBViolations": pdb_violations}
     return {
         "Pod": pod,
         "NodeNameToVictims": None if by_uid else victims_by_node,

@@ -38,14 +38,14 @@ class FilterPhase:
         self._has_errors: bool | None = None
         self._rejecting_plugins: set[str] | None = None
 
-    def merge(self, plugin: AnyPlugin, verdicts: Verdicts, undecided: Mask) -> None:
-        """Add the next plugin's verdicts, and clear the rows that it rejects from `undecided`."""
+    def merge(self, plugin: AnyPlugin, verdicts: Verdicts, undecided_rows: Mask) -> None:
+        """Add the next plugin's verdicts, and clear the rows that it rejects from `undecided_rows`."""
         assert verdicts.codes is not None
-        rejected = undecided & (verdicts.codes != 0)
-        self._first_failing_plugin[rejected] = len(self.verdicts)
-        np.putmask(self.codes, rejected, verdicts.codes)
+        rejected_rows = undecided_rows & (verdicts.codes != 0)
+        self._first_failing_plugin[rejected_rows] = len(self.verdicts)
+        np.putmask(self.codes, rejected_rows, verdicts.codes)
         self.verdicts.append((plugin, verdicts))
-        undecided ^= rejected
+        undecided_rows ^= rejected_rows
         self._has_errors = self._rejecting_plugins = None
 
     def apply_nominated_rejections(self, rejections: NominatedPodRejections) -> None:
@@ -64,9 +64,9 @@ class FilterPhase:
     def first_rejections(self) -> Iterator[tuple[AnyPlugin, Mask]]:
         """Yield each plugin with the rows that it rejects first, bool (R,), ignoring nominated pods."""
         for position, (plugin, _) in enumerate(self.verdicts):
-            rejected = self._first_failing_plugin == position
-            if rejected.any():
-                yield plugin, rejected
+            rejected_rows = self._first_failing_plugin == position
+            if rejected_rows.any():
+                yield plugin, rejected_rows
 
     @property
     def nbytes(self) -> int:
@@ -90,52 +90,61 @@ class FilterPhase:
             return self._nominated_rejections.filters.row_status(
                 self._nominated_rejections.position_by_row[row]
             )
-        first = int(self._first_failing_plugin[row])
-        if first < 0:
+        first_plugin_position = int(self._first_failing_plugin[row])
+        if first_plugin_position < 0:
             return None
-        plugin, verdicts = self.verdicts[first]
+        plugin, verdicts = self.verdicts[first_plugin_position]
         return Status(Code(int(self.codes[row])), verdicts.reasons_of(row), plugin.name)
 
     def row_failures(self, row: int) -> tuple[Status, ...]:
         """Return all rejections of a row, in profile order. Complete only if filters ran with `every`."""
-        failures = tuple(
-            Status(Code(v.codes.item(row)), v.reasons_of(row), plugin.name)
-            for plugin, v in self.verdicts
-            if v.codes is not None and v.codes.item(row)
+        failure_statuses = tuple(
+            Status(Code(plugin_verdicts.codes.item(row)), plugin_verdicts.reasons_of(row), plugin.name)
+            for plugin, plugin_verdicts in self.verdicts
+            if plugin_verdicts.codes is not None and plugin_verdicts.codes.item(row)
         )
         if (
-            failures
+            failure_statuses
             or self._nominated_rejections is None
             or row not in self._nominated_rejections.position_by_row
         ):
-            return failures
+            return failure_statuses
         status = self.row_status(row)
         return () if status is None else (status,)
 
-    def row_details(self, row: int, states: Mapping[str, Any]) -> tuple[Detail, ...]:
+    def row_details(self, row: int, plugin_states: Mapping[str, Any]) -> tuple[Detail, ...]:
         """Return the objects and numbers behind every rejection of one row, from the states of PreFilter by plugin."""
         details = tuple(
             detail
             for plugin, verdicts in self.verdicts
             if verdicts.codes is not None and verdicts.codes[row]
-            for detail in self._plugin_details(plugin, verdicts, states, np.array([row]))[0]
+            for detail in self._plugin_details(plugin, verdicts, plugin_states, np.array([row]))[0]
         )
         return details or (
-            () if self._nominated_rejections is None else self._nominated_rejections.row_details(row, states)
+            ()
+            if self._nominated_rejections is None
+            else self._nominated_rejections.row_details(row, plugin_states)
         )
 
     def _plugin_details(
-        self, plugin: AnyPlugin, verdicts: Verdicts, states: Mapping[str, Any], index: npt.NDArray[np.int64]
+        self,
+        plugin: AnyPlugin,
+        verdicts: Verdicts,
+        plugin_states: Mapping[str, Any],
+        row_indexes: npt.NDArray[np.int64],
     ) -> list[tuple[Detail, ...]]:
-        """Return details for the rows at `index`, int64 (k,). A plugin without state has only its error text."""
-        if plugin.name in states:
-            return plugin.details_of(states[plugin.name], self.rows, index)
-        reasons = [verdicts.reasons_of(row) for row in index.tolist()]
-        return [tuple(Detail(plugin.name, text, text, text) for text in texts) for texts in reasons]
+        """Return details for the rows at `row_indexes`, int64 (k,). A plugin without state has only its error text."""
+        if plugin.name in plugin_states:
+            return plugin.details_of(plugin_states[plugin.name], self.rows, row_indexes)
+        reasons = [verdicts.reasons_of(row) for row in row_indexes.tolist()]
+        return [
+            tuple(Detail(plugin.name, reason_text, reason_text, reason_text) for reason_text in row_reasons)
+            for row_reasons in reasons
+        ]
 
     def equivalence_keys(self) -> list[bytes]:
         """Return a key for each row. Rows with equal keys have equal statuses and failures."""
-        columns: list[npt.NDArray[np.generic]] = [
+        key_columns: list[npt.NDArray[np.generic]] = [
             self._first_failing_plugin.astype("<i2").view(np.uint8).reshape(-1, 2)
         ]
         has_own_text = np.zeros(len(self.rows), np.int64)  # rows with their own text
@@ -143,31 +152,33 @@ class FilterPhase:
             has_own_text[self._nominated_rejections.rows] = 1
         for _, verdicts in self.verdicts:
             if verdicts.codes is not None:
-                columns.append(verdicts.codes)
-            for mask, reason in verdicts.reasons:
-                columns.append(mask)
+                key_columns.append(verdicts.codes)
+            for reason_mask, reason in verdicts.reasons:
+                key_columns.append(reason_mask)
                 if not isinstance(reason, str):
-                    has_own_text[mask] = 1
+                    has_own_text[reason_mask] = 1
         unique_ids = np.where(has_own_text, np.arange(1, len(has_own_text) + 1), 0)
-        table = np.column_stack([*columns, unique_ids.astype("<i8").view(np.uint8).reshape(-1, 8)]).astype(
-            np.uint8
+        key_bytes_by_row = np.column_stack(
+            [*key_columns, unique_ids.astype("<i8").view(np.uint8).reshape(-1, 8)]
+        ).astype(np.uint8)
+        return list(
+            np.ascontiguousarray(key_bytes_by_row).view(f"V{key_bytes_by_row.shape[1]}").ravel().tolist()
         )
-        return list(np.ascontiguousarray(table).view(f"V{table.shape[1]}").ravel().tolist())
 
     def details_by_plugin(
-        self, rows: Mask, states: Mapping[str, Any]
+        self, rows: Mask, plugin_states: Mapping[str, Any]
     ) -> dict[str, dict[int, tuple[Detail, ...]]]:
         """Return rejection details by plugin name and row, for `rows`, bool (R,).
 
         Rows with equal details share one tuple. Rows rejected only because of nominated pods are omitted.
         """
-        by_plugin = {}
+        row_details_by_plugin = {}
         for plugin, verdicts in self.verdicts:
             if verdicts.codes is not None:
-                index = np.flatnonzero((verdicts.codes != 0) & rows)
-                details = self._plugin_details(plugin, verdicts, states, index)
-                by_plugin[plugin.name] = dict(zip(index.tolist(), details, strict=True))
-        return by_plugin
+                row_indexes = np.flatnonzero((verdicts.codes != 0) & rows)
+                details = self._plugin_details(plugin, verdicts, plugin_states, row_indexes)
+                row_details_by_plugin[plugin.name] = dict(zip(row_indexes.tolist(), details, strict=True))
+        return row_details_by_plugin
 
     def rejecting_plugins(self, rows: Mask) -> set[str]:
         """Return the plugins that are the first to reject any of `rows`, bool (R,)."""
@@ -176,7 +187,9 @@ class FilterPhase:
             return self._rejecting_plugins
         plain_rows, nominated_rows = self._split_by_nominated_pass(rows)
         plugin_positions = set(self._first_failing_plugin[plain_rows].tolist()) - {-1}
-        plugin_names = {self.verdicts[first][0].name for first in plugin_positions}
+        plugin_names = {
+            self.verdicts[first_plugin_position][0].name for first_plugin_position in plugin_positions
+        }
         if self._nominated_rejections is not None:
             plugin_names |= self._nominated_rejections.filters.rejecting_plugins(nominated_rows)
         if is_all_rows:
@@ -186,23 +199,23 @@ class FilterPhase:
     def reason_counts(self, rows: Mask) -> dict[str, int]:
         """Count the failed `rows`, bool (R,), by reason, using only the first failing plugin."""
         plain_rows, nominated_rows = self._split_by_nominated_pass(rows)
-        counts = (
+        count_by_reason = (
             {}
             if self._nominated_rejections is None
             else self._nominated_rejections.filters.reason_counts(nominated_rows)
         )
         for position, (_, verdicts) in enumerate(self.verdicts):
             plugin_rows = plain_rows & (self._first_failing_plugin == position)
-            for mask, reason in verdicts.reasons:
-                reason_rows = mask & plugin_rows
+            for reason_mask, reason in verdicts.reasons:
+                reason_rows = reason_mask & plugin_rows
                 if isinstance(reason, str):
                     if row_count := int(np.count_nonzero(reason_rows)):
-                        counts[reason] = counts.get(reason, 0) + row_count
+                        count_by_reason[reason] = count_by_reason.get(reason, 0) + row_count
                     continue
                 for row in np.flatnonzero(reason_rows).tolist():
                     message = reason(row)
-                    counts[message] = counts.get(message, 0) + 1
-        return counts
+                    count_by_reason[message] = count_by_reason.get(message, 0) + 1
+        return count_by_reason
 
     def _split_by_nominated_pass(self, rows: Mask) -> tuple[Mask, Mask]:
         """Split `rows` into a mask of those with their own status and a mask into the nominated-pod pass."""
@@ -245,16 +258,16 @@ class NominatedPodRejections(Struct, frozen=True, dict=True):
         """Each rejected row's index in `filters`."""
         return dict(zip(self.rows.tolist(), self.positions.tolist(), strict=True))
 
-    def row_details(self, row: int, states: Mapping[str, Any]) -> tuple[Detail, ...]:
+    def row_details(self, row: int, plugin_states: Mapping[str, Any]) -> tuple[Detail, ...]:
         """Return a row's details, naming the nominated pods because the figures include them."""
         position = self.position_by_row.get(row)
         if position is None:
             return ()
         records = self.filters.rows.cluster.pods.records
         pods = [records[pod] for pod in self.nominated_pods[:, position].tolist() if pod >= 0]
-        names, noun = " and ".join(pod.full_name for pod in pods), "pods" if pods[1:] else "pod"
+        pod_names_text, pod_noun = " and ".join(pod.full_name for pod in pods), "pods" if pods[1:] else "pod"
         return tuple(
-            Detail(detail.plugin, detail.reason, text, text, cause=detail.cause)
-            for detail in self.filters.row_details(position, states)
-            for text in [f"{detail.text} (counting nominated {noun} {names})"]
+            Detail(detail.plugin, detail.reason, reason_text, reason_text, cause=detail.cause)
+            for detail in self.filters.row_details(position, plugin_states)
+            for reason_text in [f"{detail.text} (counting nominated {pod_noun} {pod_names_text})"]
         )

@@ -18,14 +18,17 @@ def fit_error_message(
         pre_filter: The PreFilter rejection message, which replaces the reasons.
         post_filter: The PostFilter message.
     """
-    text = f"0/{nodes} nodes are available:"
+    message = f"0/{nodes} nodes are available:"
     if pre_filter:
-        text += f" {pre_filter}."
+        message += f" {pre_filter}."
     elif reasons:
         # kube-scheduler sorts the formatted strings bytewise, so "10 x" comes before "2 y".
-        lines = sorted((f"{count} {reason}" for reason, count in reasons.items()), key=str.encode)
-        text += f" {', '.join(lines)}."
-    return f"{text} {post_filter}" if post_filter else text
+        counted_reasons = sorted(
+            (f"{rejected_node_count} {reason}" for reason, rejected_node_count in reasons.items()),
+            key=str.encode,
+        )
+        message += f" {', '.join(counted_reasons)}."
+    return f"{message} {post_filter}" if post_filter else message
 
 
 def without_post_filter(event: str) -> str:

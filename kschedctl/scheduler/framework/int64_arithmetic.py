@@ -18,11 +18,11 @@ def saturating_add(left: Ints, right: Ints | int) -> Ints:
 def truncated_divide(dividend: Ints, divisor: Ints | int) -> Ints:
     """Divide like Go's int64, toward zero. Shapes broadcast, and no divisor may be 0."""
     quotient: Ints = dividend // divisor
-    signs = dividend if isinstance(divisor, int) and divisor > 0 else dividend ^ divisor
-    if not signs.size or signs.item(signs.argmin()) >= 0:
+    quotient_signs = dividend if isinstance(divisor, int) and divisor > 0 else dividend ^ divisor
+    if not quotient_signs.size or quotient_signs.item(quotient_signs.argmin()) >= 0:
         return quotient
-    inexact = quotient * divisor != dividend
-    return np.asarray(quotient + (inexact & (signs < 0)))
+    has_remainder = quotient * divisor != dividend
+    return np.asarray(quotient + (has_remainder & (quotient_signs < 0)))
 
 
 def min_and_max(values: Ints) -> tuple[int, int]:

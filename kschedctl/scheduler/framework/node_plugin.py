@@ -45,28 +45,28 @@ class NodeInfo:
     @property
     def pods(self) -> list[AdmittedPod]:
         """The pods on the node, in the scheduler's list order."""
-        records = self._rows.cluster.pods.records
-        return [records[pod].pod for pod in self._rows.pods(self._row)]
+        pod_records = self._rows.cluster.pods.records
+        return [pod_records[pod].pod for pod in self._rows.pods(self._row)]
 
     def allocatable(self, resource: str) -> int:
         """Return the allocatable amount (millicores for cpu, whole units otherwise), or 0 if there is none."""
         if resource == "pods":
             return int(self._rows.allowed_pods[self._row])
-        return self._amount(self._rows.allocatable, resource)
+        return self._resource_amount(self._rows.allocatable, resource)
 
     def requested(self, resource: str) -> int:
         """Return the total requests of the node's pods, in the same units as `allocatable`."""
         if resource == "pods":
             return int(self._rows.pod_count[self._row])
-        return self._amount(self._rows.requested, resource)
+        return self._resource_amount(self._rows.requested, resource)
 
     def free(self, resource: str) -> int:
         """Return allocatable minus requested."""
         return self.allocatable(resource) - self.requested(resource)
 
-    def _amount(self, column: npt.NDArray[np.int64], resource: str) -> int:
-        index: ResourceIndex = self._rows.cluster.resources
-        resource_column = index.find(resource)
+    def _resource_amount(self, column: npt.NDArray[np.int64], resource: str) -> int:
+        resource_index: ResourceIndex = self._rows.cluster.resources
+        resource_column = resource_index.find(resource)
         return (
             int(column[self._row, resource_column])
             if resource_column is not None and resource_column < column.shape[1]
@@ -111,11 +111,11 @@ class NodePlugin(Plugin[PodRecord, PodRecord]):
         if not reason_by_row:
             return Verdicts(None)
         codes = np.zeros(len(rows), np.uint8)
-        masks: dict[str, Mask] = {}
+        mask_by_reason: dict[str, Mask] = {}
         for row, reason in reason_by_row.items():
             codes[row] = Code.UNRESOLVABLE if isinstance(reason, Never) else Code.UNSCHEDULABLE
-            masks.setdefault(str(reason), np.zeros(len(rows), bool))[row] = True
-        return Verdicts(codes, tuple((mask, reason) for reason, mask in masks.items()))
+            mask_by_reason.setdefault(str(reason), np.zeros(len(rows), bool))[row] = True
+        return Verdicts(codes, tuple((reason_mask, reason) for reason, reason_mask in mask_by_reason.items()))
 
     def score(self, state: PodRecord, rows: Rows) -> Scores:
         """Call `score_node` for each row."""

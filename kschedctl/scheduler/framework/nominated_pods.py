@@ -43,45 +43,52 @@ def find_nominated_pods(pod: PodRecord, rows: Rows, row_mask: Mask | None = None
     )
     starts_node = np.diff(nodes, prepend=-1) != 0
     nominated_nodes, node_position = nodes[starts_node], np.cumsum(starts_node) - 1
-    column = np.full(cluster.nodes.count, -1, np.int64)
-    column[nominated_nodes] = np.arange(len(nominated_nodes))
-    row_columns = column[rows.index]
+    column_by_node = np.full(cluster.nodes.count, -1, np.int64)
+    column_by_node[nominated_nodes] = np.arange(len(nominated_nodes))
+    row_columns = column_by_node[rows.index]
     positions = np.flatnonzero(row_columns >= 0 if row_mask is None else (row_columns >= 0) & row_mask)
     selected_columns = row_columns[positions]
-    table = _stack_by_column(node_position[counts_in_full], pods[counts_in_full], len(nominated_nodes))
+    stacked_pod_ids = _stack_by_column(
+        node_position[counts_in_full], pods[counts_in_full], len(nominated_nodes)
+    )
     return NominatedPods(
         positions,
-        table[:, selected_columns],
+        stacked_pod_ids[:, selected_columns],
         np.bincount(node_position[counts_as_empty], minlength=len(nominated_nodes))[selected_columns],
     )
 
 
-def _classify_nominated(pod: PodRecord, nominated: Ints, cluster: ClusterState) -> tuple[Mask, Mask]:
+def _classify_nominated(pod: PodRecord, nominated_pod_ids: Ints, cluster: ClusterState) -> tuple[Mask, Mask]:
     """Return which nominated pods count in full and which count only toward the pod limit, bool (K,)."""
-    table = cluster.pods
-    counts_in_full = table.classes.priority[table.pod_class[nominated]] >= pod.priority
+    pod_table = cluster.pods
+    counts_in_full = pod_table.classes.priority[pod_table.pod_class[nominated_pod_ids]] >= pod.priority
     if cluster.nominations.nodes_for_uid(pod.pod.uid):
-        counts_in_full &= ~_is_same_pod(pod, nominated, cluster)
+        counts_in_full &= ~_is_same_pod(pod, nominated_pod_ids, cluster)
     if not cluster.in_flight:
-        return counts_in_full, np.zeros(len(nominated), bool)
-    is_in_flight = np.isin(nominated, list(cluster.in_flight))
-    counts_as_empty = is_in_flight & ~_is_same_pod(pod, nominated, cluster) & (pod.priority <= 0)
+        return counts_in_full, np.zeros(len(nominated_pod_ids), bool)
+    is_in_flight = np.isin(nominated_pod_ids, list(cluster.in_flight))
+    counts_as_empty = is_in_flight & ~_is_same_pod(pod, nominated_pod_ids, cluster) & (pod.priority <= 0)
     return counts_in_full & ~is_in_flight, counts_as_empty
 
 
-def _is_same_pod(pod: PodRecord, nominated: Ints, cluster: ClusterState) -> Mask:
+def _is_same_pod(pod: PodRecord, nominated_pod_ids: Ints, cluster: ClusterState) -> Mask:
     """Return which of the nominated pods are the candidate, perhaps as another record: bool (K,)."""
-    records = cluster.pods.records
+    pod_records = cluster.pods.records
     return np.array(
-        [other_id == pod.id or records[other_id].pod.uid == pod.pod.uid for other_id in nominated.tolist()],
+        [
+            other_id == pod.id or pod_records[other_id].pod.uid == pod.pod.uid
+            for other_id in nominated_pod_ids.tolist()
+        ],
         bool,
     )
 
 
-def _stack_by_column(columns: Ints, pods: Ints, count: int) -> Ints:
+def _stack_by_column(columns: Ints, pods: Ints, column_count: int) -> Ints:
     """Stack pods into their columns, int64 (depth, count). `columns`, int64 (K,), must be ascending."""
-    starts = np.flatnonzero(np.diff(columns, prepend=-1))
-    depths = np.arange(len(columns)) - np.repeat(starts, np.diff(starts, append=len(columns)))
-    table = np.full((int(depths.max(initial=-1)) + 1, count), -1, np.int64)
-    table[depths, columns] = pods
-    return table
+    column_starts = np.flatnonzero(np.diff(columns, prepend=-1))
+    depth_in_column = np.arange(len(columns)) - np.repeat(
+        column_starts, np.diff(column_starts, append=len(columns))
+    )
+    stacked_pod_ids = np.full((int(depth_in_column.max(initial=-1)) + 1, column_count), -1, np.int64)
+    stacked_pod_ids[depth_in_column, columns] = pods
+    return stacked_pod_ids

@@ -308,9 +308,9 @@ class Plugin(Generic[FilterState, ScoreState]):
         self, state: FilterState, rows: Rows, index: npt.NDArray[np.int64]
     ) -> list[tuple[Detail, ...]]:
         """Return `details` for the rows at `index`, int64 (k,). Equal details share one tuple."""
-        interned: dict[tuple[Detail, ...], tuple[Detail, ...]] = {}
+        interned_details: dict[tuple[Detail, ...], tuple[Detail, ...]] = {}
         row_details = [self.details(state, rows, row) for row in index.tolist()]
-        return [interned.setdefault(details, details) for details in row_details]
+        return [interned_details.setdefault(details, details) for details in row_details]
 
     def background(
         self,
@@ -358,5 +358,5 @@ AnyPlugin = Plugin[Any, Any]
 
 def wanted_rows(mask: Mask, wanted_mask: Mask | None) -> npt.NDArray[np.int64]:
     """Return the rows of `mask` that are wanted, int64, for filters that search row by row."""
-    chosen = mask if wanted_mask is None else mask & wanted_mask
-    return np.flatnonzero(chosen).astype(np.int64)
+    selected_mask = mask if wanted_mask is None else mask & wanted_mask
+    return np.flatnonzero(selected_mask).astype(np.int64)

@@ -29,89 +29,92 @@ def guarded_plugin_class(plugin: type[AnyPlugin]) -> type[AnyPlugin]:
 
 
 def _build_guarded_class(plugin: type[AnyPlugin]) -> type[AnyPlugin]:
-    members: dict[str, Any] = {"__module__": plugin.__module__, "__init__": _guard_method(plugin, "__init__")}
-    for method, base_method in vars(Plugin).items():
-        if method.startswith("_") or method in _UNGUARDED_METHODS or not callable(base_method):
+    class_members: dict[str, Any] = {
+        "__module__": plugin.__module__,
+        "__init__": _guard_method(plugin, "__init__"),
+    }
+    for method_name, base_method in vars(Plugin).items():
+        if method_name.startswith("_") or method_name in _UNGUARDED_METHODS or not callable(base_method):
             continue
-        if getattr(plugin, method) is not base_method:
-            members[method] = _guard_method(plugin, method)
-    return type(plugin.__name__, (plugin,), members)
+        if getattr(plugin, method_name) is not base_method:
+            class_members[method_name] = _guard_method(plugin, method_name)
+    return type(plugin.__name__, (plugin,), class_members)
 
 
-def _guard_method(plugin: type[AnyPlugin], method: str) -> Callable[..., Any]:
-    call, check = getattr(plugin, method), _RESULT_CHECKS.get(method)
-    name = plugin.spec.name
+def _guard_method(plugin: type[AnyPlugin], method_name: str) -> Callable[..., Any]:
+    plugin_method, check_result = getattr(plugin, method_name), _RESULT_CHECKS.get(method_name)
+    plugin_name = plugin.spec.name
 
-    @functools.wraps(call)
-    def watched(self: AnyPlugin, *args: Any) -> Any:
+    @functools.wraps(plugin_method)
+    def guarded_method(self: AnyPlugin, *args: Any) -> Any:
         try:
-            result = call(self, *args)
+            return_value = plugin_method(self, *args)
         except KschedError:
             raise
         except Exception as error:
-            text = f"plugin {name} failed in {method}: {type(error).__name__}: {error}"
+            error_message = f"plugin {plugin_name} failed in {method_name}: {type(error).__name__}: {error}"
             raise PluginError(
-                text, place=_error_location(error), hint="--debug shows the traceback"
+                error_message, place=_error_location(error), hint="--debug shows the traceback"
             ) from error
-        if check is not None and (problem := check(result, args)):
-            raise PluginError(f"{method} of plugin {name} {problem}")
-        return result
+        if check_result is not None and (problem := check_result(return_value, args)):
+            raise PluginError(f"{method_name} of plugin {plugin_name} {problem}")
+        return return_value
 
-    return watched
+    return guarded_method
 
 
 def _error_location(error: Exception) -> Place | None:
     """Locate the error in the plugin's own source files."""
-    frames = traceback.extract_tb(error.__traceback__)
+    traceback_frames = traceback.extract_tb(error.__traceback__)
     plugin_frames = [
         frame
-        for frame in frames[1:]
+        for frame in traceback_frames[1:]
         if "/kschedctl/scheduler/framework/" not in frame.filename.replace("\\", "/")
     ]
     return Place(plugin_frames[0].filename, line=plugin_frames[0].lineno) if plugin_frames else None
 
 
-def _check_verdicts(result: object, args: tuple[Any, ...]) -> str:
+def _check_verdicts(return_value: object, args: tuple[Any, ...]) -> str:
     row_count = len(args[1])
-    if not isinstance(result, Verdicts):
-        return f"returned {_type_name(result)}, expected Verdicts"
-    if result.codes is not None and result.codes.shape != (row_count,):
-        return f"returned codes of shape {result.codes.shape} for {row_count} rows"
-    for mask, _ in result.reasons:
+    if not isinstance(return_value, Verdicts):
+        return f"returned {_type_name(return_value)}, expected Verdicts"
+    if return_value.codes is not None and return_value.codes.shape != (row_count,):
+        return f"returned codes of shape {return_value.codes.shape} for {row_count} rows"
+    for mask, _ in return_value.reasons:
         if mask.shape != (row_count,):
             return f"returned a reason mask of shape {mask.shape} for {row_count} rows"
     return ""
 
 
-def _check_scores(result: object, args: tuple[Any, ...]) -> str:
-    return "" if isinstance(result, Status) else _check_score_array(result, len(args[1]))
+def _check_scores(return_value: object, args: tuple[Any, ...]) -> str:
+    return "" if isinstance(return_value, Status) else _check_score_array(return_value, len(args[1]))
 
 
-def _check_normalized_scores(result: object, args: tuple[Any, ...]) -> str:
-    return _check_score_array(result, len(args[1]))
+def _check_normalized_scores(return_value: object, args: tuple[Any, ...]) -> str:
+    return _check_score_array(return_value, len(args[1]))
 
 
-def _check_score_array(result: object, row_count: int) -> str:
-    if not isinstance(result, np.ndarray):
-        return f"returned {_type_name(result)}, expected an array"
-    if result.dtype != np.int64 or result.shape != (row_count,):
-        return f"returned {result.dtype} of shape {result.shape}, expected int64 of shape ({row_count},)"
+def _check_score_array(return_value: object, row_count: int) -> str:
+    if not isinstance(return_value, np.ndarray):
+        return f"returned {_type_name(return_value)}, expected an array"
+    if return_value.dtype != np.int64 or return_value.shape != (row_count,):
+        return f"returned {return_value.dtype} of shape {return_value.shape}, expected int64 of shape ({row_count},)"
     return ""
 
 
 def _type_checker(expected_type: type) -> Callable[[object, tuple[Any, ...]], str]:
-    def check(result: object, args: tuple[Any, ...]) -> str:
+    def check_result(return_value: object, args: tuple[Any, ...]) -> str:
         return (
             ""
-            if isinstance(result, expected_type)
-            else f"returned {_type_name(result)}, expected {expected_type.__name__}"
+            if isinstance(return_value, expected_type)
+            else f"returned {_type_name(return_value)}, expected {expected_type.__name__}"
         )
 
-    return check
+    return check_result
 
 
-def _type_name(result: object) -> str:
-    return "None" if result is None else type(result).__name__
+def _type_name(return_value: object) -> str:
+    return "None" if return_value is None else type(return_value).__name__
 
 
 _RESULT_CHECKS: Final[dict[str, Callable[[object, tuple[Any, ...]], str]]] = {

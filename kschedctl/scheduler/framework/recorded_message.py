@@ -28,7 +28,10 @@ class ParsedMessage(Struct, frozen=True):
 
 def recorded_scheduler_message(pod: Pod) -> str | None:
     """Return kube-scheduler's last message for an unschedulable pod, if any."""
-    condition = next((c for c in pod.status.conditions if c.type == "PodScheduled"), None)
+    condition = next(
+        (pod_condition for pod_condition in pod.status.conditions if pod_condition.type == "PodScheduled"),
+        None,
+    )
     if condition is None or condition.status != "False" or condition.reason != "Unschedulable":
         return None
     return condition.message or None
@@ -36,14 +39,18 @@ def recorded_scheduler_message(pod: Pod) -> str | None:
 
 def filter_reasons(message: str) -> list[str]:
     """Return the reasons for which a message rejects nodes, except one that is cut off."""
-    parsed = parse_message(message)
-    return [reason for reason in parsed.reasons if not reason.endswith("..")] if parsed.nodes else []
+    parsed_message = parse_message(message)
+    return (
+        [reason for reason in parsed_message.reasons if not reason.endswith("..")]
+        if parsed_message.nodes
+        else []
+    )
 
 
-def has_same_reasons(recorded: str, simulated: str) -> bool:
+def has_same_reasons(recorded_message: str, simulated_message: str) -> bool:
     """Compare two messages, ignoring node counts, preemption and the taint names that older versions include."""
 
-    def reasons(message: str) -> set[str]:
+    def normalized_reasons(message: str) -> set[str]:
         message_reasons = filter_reasons(message) or [
             without_post_filter(_MESSAGE_PREFIX.sub("", message, 1))
         ]
@@ -52,20 +59,22 @@ def has_same_reasons(recorded: str, simulated: str) -> bool:
             for reason in message_reasons
         }
 
-    return reasons(recorded) == reasons(simulated)
+    return normalized_reasons(recorded_message) == normalized_reasons(simulated_message)
 
 
-def parse_message(text: str) -> ParsedMessage:
+def parse_message(message_text: str) -> ParsedMessage:
     """Split a message into its node count, its reasons with their counts, and the preemption result."""
-    head = _MESSAGE_PREFIX.match(text)
-    if head is None:
-        return ParsedMessage(0, {text: 1} if text else {}, "")
-    filters, _, preemption = text[head.end() :].partition(_PREEMPTION_SEPARATOR)
-    if filters.endswith(","):  # other PostFilter plugins add their messages before preemption's
-        filters = filters.rpartition(". ")[0]
-    reasons = {}
-    for part in _REASON_SEPARATOR.split(filters.strip().removesuffix(".")):
-        counted = _COUNTED_REASON.fullmatch(part)
-        if counted:
-            reasons[counted["reason"]] = int(counted["count"])
-    return ParsedMessage(int(head["nodes"]), reasons, preemption)
+    prefix_match = _MESSAGE_PREFIX.match(message_text)
+    if prefix_match is None:
+        return ParsedMessage(0, {message_text: 1} if message_text else {}, "")
+    filter_reasons_text, _, preemption_text = message_text[prefix_match.end() :].partition(
+        _PREEMPTION_SEPARATOR
+    )
+    if filter_reasons_text.endswith(","):  # other PostFilter plugins add their messages before preemption's
+        filter_reasons_text = filter_reasons_text.rpartition(". ")[0]
+    count_by_reason = {}
+    for reason_text in _REASON_SEPARATOR.split(filter_reasons_text.strip().removesuffix(".")):
+        counted_reason = _COUNTED_REASON.fullmatch(reason_text)
+        if counted_reason:
+            count_by_reason[counted_reason["reason"]] = int(counted_reason["count"])
+    return ParsedMessage(int(prefix_match["nodes"]), count_by_reason, preemption_text)

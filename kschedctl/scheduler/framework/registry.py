@@ -17,11 +17,11 @@ class Registry(Mapping[str, type[AnyPlugin]]):
     """Plugin classes by name. Duplicate names raise ValueError."""
 
     def __init__(self, plugins: Iterable[type[AnyPlugin]]) -> None:
-        by_name: dict[str, type[AnyPlugin]] = {}
+        plugins_by_name: dict[str, type[AnyPlugin]] = {}
         for plugin in plugins:
-            if by_name.setdefault(plugin.spec.name, plugin) is not plugin:
+            if plugins_by_name.setdefault(plugin.spec.name, plugin) is not plugin:
                 raise ValueError(f"two plugins have the name {plugin.spec.name}")
-        self._plugins = by_name
+        self._plugins = plugins_by_name
 
     def __getitem__(self, name: str) -> type[AnyPlugin]:
         return self._plugins[name]
@@ -44,8 +44,8 @@ class Registry(Mapping[str, type[AnyPlugin]]):
     @property
     def args_types(self) -> Mapping[str, type[PluginArgs]]:
         """The arguments type of each plugin that takes arguments."""
-        specs = (plugin.spec for plugin in self._plugins.values())
-        return MappingProxyType({spec.name: spec.args for spec in specs if spec.args is not None})
+        plugin_specs = (plugin.spec for plugin in self._plugins.values())
+        return MappingProxyType({spec.name: spec.args for spec in plugin_specs if spec.args is not None})
 
     def score_title(self, name: str) -> str:
         """Return the heading of a plugin's score column, which defaults to its name."""

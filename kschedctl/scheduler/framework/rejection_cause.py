@@ -84,5 +84,5 @@ class HeldDevice(Struct, frozen=True):
 def is_redundant_cordon_taint(cause: Cause, node_causes: Iterable[Cause]) -> bool:
     """Check whether a cause is the cordon taint on a node that is already reported as cordoned."""
     return (cause.code, cause.key) == (CauseCode.UNTOLERATED_TAINT, CORDON_TAINT) and any(
-        other.code == CauseCode.CORDONED for other in node_causes
+        other_cause.code == CauseCode.CORDONED for other_cause in node_causes
     )

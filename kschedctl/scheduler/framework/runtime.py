@@ -73,13 +73,17 @@ class Framework:
         self.version = version
         self.preempts_pod_groups = gates.group_cycle is GroupCycle.OF_GROUPS
         self._resize_preemption_enabled = gates.enabled("InPlacePodVerticalScalingSchedulerPreemption")
-        names = dict.fromkeys(name for point in ExtensionPoint for name in profile.plugins(point))
+        plugin_names = dict.fromkeys(
+            plugin_name for point in ExtensionPoint for plugin_name in profile.plugins(point)
+        )
         self._plugins = {
-            name: _class_to_instantiate(registry[name])(
-                PluginContext(version.facts, gates, profile.args(name), profile.enabled_points(name))
+            plugin_name: _class_to_instantiate(registry[plugin_name])(
+                PluginContext(
+                    version.facts, gates, profile.args(plugin_name), profile.enabled_points(plugin_name)
+                )
             )
-            for name in names
-            if name in registry
+            for plugin_name in plugin_names
+            if plugin_name in registry
         }
         self.can_reuse_failures = not any(
             plugin.spec.reads is Reads.ANYTHING and _is_out_of_tree(type(plugin)) for plugin in self.plugins
@@ -91,8 +95,8 @@ class Framework:
         )
         self._pre_filter_plugin_names = {plugin.name for plugin in self.plugins_at(ExtensionPoint.PRE_FILTER)}
         self._evaluates_resizes = self._resize_preemption_enabled and version.facts.resizes_are_queued
-        points = profile.enabled_points("DeferredPodScheduling")
-        self.queues_resizes = self._evaluates_resizes and points >= {
+        resize_plugin_points = profile.enabled_points("DeferredPodScheduling")
+        self.queues_resizes = self._evaluates_resizes and resize_plugin_points >= {
             ExtensionPoint.FILTER,
             ExtensionPoint.BIND,
         }
@@ -102,7 +106,11 @@ class Framework:
         return self._evaluates_resizes and pod.pod.is_resize_deferred
 
     def _collect_plugins(self, point: ExtensionPoint) -> tuple[AnyPlugin, ...]:
-        return tuple(self._plugins[n] for n in self.profile.plugins(point) if n in self._plugins)
+        return tuple(
+            self._plugins[plugin_name]
+            for plugin_name in self.profile.plugins(point)
+            if plugin_name in self._plugins
+        )
 
     def plugins_at(self, point: ExtensionPoint) -> tuple[AnyPlugin, ...]:
         """Return the plugins of an extension point, in order."""
@@ -113,64 +121,72 @@ class Framework:
         """All plugins of the profile."""
         return self._plugins.values()
 
-    def plugin(self, name: str) -> AnyPlugin:
+    def plugin(self, plugin_name: str) -> AnyPlugin:
         """Return a plugin of the profile by name."""
-        return self._plugins[name]
+        return self._plugins[plugin_name]
 
-    def has_plugin(self, name: str) -> bool:
+    def has_plugin(self, plugin_name: str) -> bool:
         """Return whether the profile has a plugin at any of its points."""
-        return name in self._plugins
+        return plugin_name in self._plugins
 
-    def runs_plugin_at(self, name: str, point: ExtensionPoint) -> bool:
+    def runs_plugin_at(self, plugin_name: str, point: ExtensionPoint) -> bool:
         """Return whether the profile has a plugin at an extension point."""
-        return name in self.profile.plugins(point)
+        return plugin_name in self.profile.plugins(point)
 
     def pre_enqueue(self, pod: PodRecord, cluster: ClusterState) -> str | None:
         """Return the text of the first plugin that keeps the pod out of the queue."""
         for plugin in self.plugins_at(ExtensionPoint.PRE_ENQUEUE):
-            if text := plugin.pre_enqueue(pod, cluster):
-                return text
+            if status_message := plugin.pre_enqueue(pod, cluster):
+                return status_message
         return None
 
     def run_pre_filter_plugins(self, pod: PodRecord, cluster: ClusterState) -> PreFilterPhase:
         """Run every plugin's PreFilter and merge the results (upstream `RunPreFilterPlugins`)."""
-        phase = PreFilterPhase()
+        pre_filter_phase = PreFilterPhase()
         is_deferred_resize = self._resize_preemption_enabled and pod.pod.is_resize_deferred
         if is_deferred_resize and self._evaluates_resizes:
-            phase.skipped = {plugin.name for plugin in self.plugins if not plugin.spec.judges_deferred_pods}
+            pre_filter_phase.skipped = {
+                plugin.name for plugin in self.plugins if not plugin.spec.judges_deferred_pods
+            }
         for plugin in self.plugins_at(ExtensionPoint.PRE_FILTER):
             if is_deferred_resize and not plugin.spec.judges_deferred_pods:
-                phase.states[plugin.name] = None
-                phase.skipped.add(plugin.name)
+                pre_filter_phase.states[plugin.name] = None
+                pre_filter_phase.skipped.add(plugin.name)
                 continue
-            result = plugin.pre_filter(pod, cluster)
-            phase.states[plugin.name] = result.state
-            if result.status is not None:
-                status = Status(result.status.code, result.status.reasons, plugin.name)
+            pre_filter_result = plugin.pre_filter(pod, cluster)
+            pre_filter_phase.states[plugin.name] = pre_filter_result.state
+            if pre_filter_result.status is not None:
+                status = Status(pre_filter_result.status.code, pre_filter_result.status.reasons, plugin.name)
                 if status.code is Code.ERROR:
-                    text = f'running PreFilter plugin "{plugin.name}": {status.message}'
-                    phase.status = Status(Code.ERROR, (text,), plugin.name)
-                    return phase
-                phase.status = status
+                    status_message = f'running PreFilter plugin "{plugin.name}": {status.message}'
+                    pre_filter_phase.status = Status(Code.ERROR, (status_message,), plugin.name)
+                    return pre_filter_phase
+                pre_filter_phase.status = status
                 # After plain Unschedulable, upstream goes on: preemption needs every plugin's state.
                 if status.code is Code.UNRESOLVABLE:
-                    return phase
+                    return pre_filter_phase
                 continue
-            if result.skip:
-                phase.skipped.add(plugin.name)
+            if pre_filter_result.skip:
+                pre_filter_phase.skipped.add(plugin.name)
                 continue
-            if result.nodes is not None:
-                phase.narrowed_by.add(plugin.name)
-                phase.nodes = result.nodes if phase.nodes is None else phase.nodes & result.nodes
-                if not phase.nodes:
-                    phase.status = Status(Code.UNRESOLVABLE, (_no_nodes_left_message(phase.narrowed_by),))
-                    return phase
-        return phase
+            if pre_filter_result.nodes is not None:
+                pre_filter_phase.narrowed_by.add(plugin.name)
+                pre_filter_phase.nodes = (
+                    pre_filter_result.nodes
+                    if pre_filter_phase.nodes is None
+                    else pre_filter_phase.nodes & pre_filter_result.nodes
+                )
+                if not pre_filter_phase.nodes:
+                    pre_filter_phase.status = Status(
+                        Code.UNRESOLVABLE, (_no_nodes_left_message(pre_filter_phase.narrowed_by),)
+                    )
+                    return pre_filter_phase
+        return pre_filter_phase
 
     def run_filter_plugins(
         self,
         pod: PodRecord,
-        phase: PreFilterPhase,
+        pre_filter_phase: PreFilterPhase,
         rows: Rows,
         *,
         row_mask: Mask | None = None,
@@ -181,32 +197,38 @@ class Framework:
 
         Args:
             pod: The pod being scheduled.
-            phase: The PreFilter result.
+            pre_filter_phase: The PreFilter result.
             rows: Real or hypothetical rows.
             row_mask: bool (R,), the rows to evaluate, or None for all.
             run_all: Run every plugin on every row, for reports, instead of stopping at a row's first failure.
             skip_node_filters: Skip node-only filters, because the rows passed them before pods were added or removed.
         """
-        undecided = np.ones(len(rows), bool) if row_mask is None else row_mask.copy()
-        result = FilterPhase(rows, undecided.copy())
+        undecided_rows = np.ones(len(rows), bool) if row_mask is None else row_mask.copy()
+        filter_phase = FilterPhase(rows, undecided_rows.copy())
         for plugin in self.plugins_at(ExtensionPoint.FILTER):
-            if plugin.name in phase.skipped or (skip_node_filters and plugin.spec.reads is Reads.NODES):
+            if plugin.name in pre_filter_phase.skipped or (
+                skip_node_filters and plugin.spec.reads is Reads.NODES
+            ):
                 continue
-            rows.wanted = row_mask if run_all else undecided
-            rows.undecided = undecided
+            rows.wanted = row_mask if run_all else undecided_rows
+            rows.undecided = undecided_rows
             if self.can_run_filter(plugin):
-                verdicts = plugin.filter(self.filter_state(plugin, pod, phase, rows.cluster), rows)
+                verdicts = plugin.filter(self.filter_state(plugin, pod, pre_filter_phase, rows.cluster), rows)
             else:  # enabling Filter does not enable PreFilter
-                text = plugin.spec.filter_state_missing or ""
-                verdicts = Verdicts.reject(np.ones(len(rows), bool), Code.ERROR, text)
+                status_message = plugin.spec.filter_state_missing or ""
+                verdicts = Verdicts.reject(np.ones(len(rows), bool), Code.ERROR, status_message)
             if verdicts.codes is not None:
-                result.merge(plugin, verdicts, undecided)
-                if not run_all and not np.count_nonzero(undecided):
+                filter_phase.merge(plugin, verdicts, undecided_rows)
+                if not run_all and not np.count_nonzero(undecided_rows):
                     break
-        return result
+        return filter_phase
 
     def filter_cache_key(
-        self, pod: PodRecord, phase: PreFilterPhase, cluster: ClusterState, reads: Collection[Reads]
+        self,
+        pod: PodRecord,
+        pre_filter_phase: PreFilterPhase,
+        cluster: ClusterState,
+        reads: Collection[Reads],
     ) -> Hashable | None:
         """Return a key of the pod's active filters and states. Pods with equal keys get equal verdicts.
 
@@ -219,72 +241,78 @@ class Framework:
         key_parts: list[Hashable] = [self, pod.priority]
         for plugin in self.plugins_at(ExtensionPoint.FILTER):
             plugin_reads = plugin.spec.reads
-            if plugin.name in phase.skipped or (plugin_reads is Reads.NODES and plugin_reads not in reads):
+            if plugin.name in pre_filter_phase.skipped or (
+                plugin_reads is Reads.NODES and plugin_reads not in reads
+            ):
                 continue
             if plugin_reads not in reads or not self.can_run_filter(plugin):
                 return None
-            key_parts += (plugin, self.filter_state(plugin, pod, phase, cluster))
-        key = tuple(key_parts)
+            key_parts += (plugin, self.filter_state(plugin, pod, pre_filter_phase, cluster))
+        cache_key = tuple(key_parts)
         try:
-            hash(key)
+            hash(cache_key)
         except TypeError:
             return None
-        return key
+        return cache_key
 
     def can_run_filter(self, plugin: AnyPlugin) -> bool:
         """Return whether Filter can work: its PreFilter is in the profile, or not needed."""
         return plugin.name in self._pre_filter_plugin_names or plugin.spec.filter_state_missing is None
 
     def filter_state(
-        self, plugin: AnyPlugin, pod: PodRecord, phase: PreFilterPhase, cluster: ClusterState
+        self, plugin: AnyPlugin, pod: PodRecord, pre_filter_phase: PreFilterPhase, cluster: ClusterState
     ) -> Any:
         """Return the state for Filter; made here for a plugin that has no PreFilter in the profile."""
-        if plugin.name not in phase.states:
-            phase.states[plugin.name] = plugin.pre_filter(pod, cluster).state
-        return phase.states[plugin.name]
+        if plugin.name not in pre_filter_phase.states:
+            pre_filter_phase.states[plugin.name] = plugin.pre_filter(pod, cluster).state
+        return pre_filter_phase.states[plugin.name]
 
     def hypothetical_rows(
-        self, phase: PreFilterPhase, cluster: ClusterState, index: Ints
+        self, pre_filter_phase: PreFilterPhase, cluster: ClusterState, node_rows: Ints
     ) -> HypotheticalRows:
         """Return the rows for what-ifs, with the row states of the plugins that have hooks and were not skipped."""
-        rows = HypotheticalRows(cluster, index)
-        for plugin in self._plugins_with_row_state(phase):
-            rows.row_states[plugin.name] = plugin.row_state(phase.states[plugin.name], rows)
+        rows = HypotheticalRows(cluster, node_rows)
+        for plugin in self._plugins_with_row_state(pre_filter_phase):
+            rows.row_states[plugin.name] = plugin.row_state(pre_filter_phase.states[plugin.name], rows)
         return rows
 
     def add_or_remove_pods(
-        self, phase: PreFilterPhase, rows: HypotheticalRows, pods: Ints, sign: int
+        self, pre_filter_phase: PreFilterPhase, rows: HypotheticalRows, pods: Ints, sign: int
     ) -> None:
         """Add (+1) or remove (-1) one pod per row, int64 (R,), -1 for none: columns first, then the hooks.
 
         If `has_additive_row_states` is true, a `sign` above 1 adds that many copies.
         """
         rows.change(pods, sign)
-        for plugin in self._plugins_with_row_state(phase):
-            plugin.change(phase.states[plugin.name], rows.row_states[plugin.name], rows, pods, sign)
+        for plugin in self._plugins_with_row_state(pre_filter_phase):
+            plugin.change(
+                pre_filter_phase.states[plugin.name], rows.row_states[plugin.name], rows, pods, sign
+            )
 
-    def has_additive_row_states(self, phase: PreFilterPhase) -> bool:
+    def has_additive_row_states(self, pre_filter_phase: PreFilterPhase) -> bool:
         """Return whether all row states are sums over pods, so that n copies can be added in one step."""
         return all(
             plugin.spec.reads is Reads.PODS and not _is_out_of_tree(type(plugin))
-            for plugin in self._plugins_with_row_state(phase)
+            for plugin in self._plugins_with_row_state(pre_filter_phase)
         )
 
-    def tracks_pod_changes(self, plugin: AnyPlugin, phase: PreFilterPhase) -> bool:
+    def tracks_pod_changes(self, plugin: AnyPlugin, pre_filter_phase: PreFilterPhase) -> bool:
         """Return whether a plugin tracks the pods added to and removed from hypothetical rows."""
-        return plugin in self._plugins_with_row_state(phase)
+        return plugin in self._plugins_with_row_state(pre_filter_phase)
 
-    def _plugins_with_row_state(self, phase: PreFilterPhase) -> list[AnyPlugin]:
+    def _plugins_with_row_state(self, pre_filter_phase: PreFilterPhase) -> list[AnyPlugin]:
         return [
             plugin
             for plugin in self.plugins_at(ExtensionPoint.PRE_FILTER)
-            if plugin.spec.has_row_state and plugin.name in phase.states and plugin.name not in phase.skipped
+            if plugin.spec.has_row_state
+            and plugin.name in pre_filter_phase.states
+            and plugin.name not in pre_filter_phase.skipped
         ]
 
     def run_filter_plugins_with_nominated_pods(
         self,
         pod: PodRecord,
-        phase: PreFilterPhase,
+        pre_filter_phase: PreFilterPhase,
         rows: Rows,
         *,
         row_mask: Mask | None = None,
@@ -295,36 +323,47 @@ class Framework:
         A row with nominated pods of equal or higher priority must pass both. Other rows need only the plain
         pass.
         """
-        result = self.run_filter_plugins(pod, phase, rows, row_mask=row_mask, run_all=run_all)
-        rejections = self.nominated_pod_rejections(pod, phase, rows, row_mask=row_mask)
+        filter_phase = self.run_filter_plugins(
+            pod, pre_filter_phase, rows, row_mask=row_mask, run_all=run_all
+        )
+        rejections = self.nominated_pod_rejections(pod, pre_filter_phase, rows, row_mask=row_mask)
         if rejections is not None:
-            result.apply_nominated_rejections(rejections)
-        return result
+            filter_phase.apply_nominated_rejections(rejections)
+        return filter_phase
 
     def nominated_pod_rejections(
-        self, pod: PodRecord, phase: PreFilterPhase, rows: Rows, *, row_mask: Mask | None = None
+        self, pod: PodRecord, pre_filter_phase: PreFilterPhase, rows: Rows, *, row_mask: Mask | None = None
     ) -> NominatedPodRejections | None:
         """Return the rows that reject the pod once their nominated pods are added, or None if there are none.
 
         `row_mask`, bool (R,), restricts the rows to evaluate.
         """
-        if not rows.cluster.nominations or not len(nominated := find_nominated_pods(pod, rows, row_mask)):
+        if not rows.cluster.nominations or not len(
+            nominated_pods := find_nominated_pods(pod, rows, row_mask)
+        ):
             return None
         if isinstance(rows, HypotheticalRows):
-            nominated_rows = rows.take(nominated.positions)
+            nominated_rows = rows.take(nominated_pods.positions)
         else:
-            nominated_rows = self.hypothetical_rows(phase, rows.cluster, rows.index[nominated.positions])
-        self._add_nominated_pods(phase, nominated_rows, nominated)
-        filters = self.run_filter_plugins(pod, phase, nominated_rows)
-        rejected = np.flatnonzero(filters.codes)
+            nominated_rows = self.hypothetical_rows(
+                pre_filter_phase, rows.cluster, rows.index[nominated_pods.positions]
+            )
+        self._add_nominated_pods(pre_filter_phase, nominated_rows, nominated_pods)
+        nominated_filters = self.run_filter_plugins(pod, pre_filter_phase, nominated_rows)
+        rejected_positions = np.flatnonzero(nominated_filters.codes)
         return (
-            NominatedPodRejections(nominated.positions[rejected], filters, rejected, nominated.pods)
-            if len(rejected)
+            NominatedPodRejections(
+                nominated_pods.positions[rejected_positions],
+                nominated_filters,
+                rejected_positions,
+                nominated_pods.pods,
+            )
+            if len(rejected_positions)
             else None
         )
 
     def append_rows_with_nominated_pods(
-        self, pod: PodRecord, phase: PreFilterPhase, rows: HypotheticalRows
+        self, pod: PodRecord, pre_filter_phase: PreFilterPhase, rows: HypotheticalRows
     ) -> tuple[HypotheticalRows, Ints]:
         """Append a copy of each row that has rivals, with the rivals added.
 
@@ -333,19 +372,19 @@ class Framework:
         Returns:
             The extended rows, and the position of each copy's original, int64 (k,).
         """
-        nominated = find_nominated_pods(pod, rows)
-        extended_rows = rows.take(np.append(np.arange(len(rows)), nominated.positions))
-        self._add_nominated_pods(phase, extended_rows, nominated)
-        return extended_rows, nominated.positions
+        nominated_pods = find_nominated_pods(pod, rows)
+        extended_rows = rows.take(np.append(np.arange(len(rows)), nominated_pods.positions))
+        self._add_nominated_pods(pre_filter_phase, extended_rows, nominated_pods)
+        return extended_rows, nominated_pods.positions
 
     def _add_nominated_pods(
-        self, phase: PreFilterPhase, rows: HypotheticalRows, nominated: NominatedPods
+        self, pre_filter_phase: PreFilterPhase, rows: HypotheticalRows, nominated_pods: NominatedPods
     ) -> None:
         """Add the nominated pods to the last `len(nominated)` rows."""
-        no_pods = np.full(len(rows) - len(nominated), -1, np.int64)
-        for pods in nominated.pods:
-            self.add_or_remove_pods(phase, rows, np.append(no_pods, pods), 1)
-        rows.pod_count[len(no_pods) :] += nominated.in_flight_counts
+        no_pods = np.full(len(rows) - len(nominated_pods), -1, np.int64)
+        for pods in nominated_pods.pods:
+            self.add_or_remove_pods(pre_filter_phase, rows, np.append(no_pods, pods), 1)
+        rows.pod_count[len(no_pods) :] += nominated_pods.in_flight_counts
 
 
 def _class_to_instantiate(plugin: type[AnyPlugin]) -> type[AnyPlugin]:
@@ -367,6 +406,6 @@ def _no_nodes_left_message(narrowed_by: set[str]) -> str:
     return f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(narrowed_by))}] simultaneously"
 
 
-def state_or_missing(phase: PreFilterPhase, name: str) -> Any:
+def state_or_missing(pre_filter_phase: PreFilterPhase, plugin_name: str) -> Any:
     """Return the PreFilter state of a plugin, or MISSING if its PreFilter was not run."""
-    return phase.states.get(name, MISSING_STATE)
+    return pre_filter_phase.states.get(plugin_name, MISSING_STATE)

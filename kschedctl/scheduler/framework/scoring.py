@@ -73,10 +73,12 @@ class ScorePhase(Struct, frozen=True, dict=True):
         is_best: npt.NDArray[np.bool_] = self.totals == self.totals[self.totals.argmax()]
         return is_best.nonzero()[0]
 
-    def with_columns(self, columns: Sequence[ScoreColumn]) -> ScorePhase:
+    def with_columns(self, score_columns: Sequence[ScoreColumn]) -> ScorePhase:
         """Return the table with more columns, which count in the totals."""
-        extra_totals = sum((column.weighted for column in columns), np.zeros(len(self.feasible), np.int64))
-        return replace(self, columns=(*self.columns, *columns), totals=self.totals + extra_totals)
+        extra_totals = sum(
+            (score_column.weighted for score_column in score_columns), np.zeros(len(self.feasible), np.int64)
+        )
+        return replace(self, columns=(*self.columns, *score_columns), totals=self.totals + extra_totals)
 
 
 def run_score_plugins(
@@ -99,60 +101,68 @@ def run_score_plugins(
             scores 0.
         make_rows: Builds the node view that plugins receive.
     """
-    states: dict[str, Any] = {}
-    skipped: set[str] = set()
+    score_states: dict[str, Any] = {}
+    skipped_plugins: set[str] = set()
     for plugin in framework.plugins_at(ExtensionPoint.PRE_SCORE):
-        result = plugin.pre_score(pod, cluster, feasible)
-        if result.status is not None:
+        pre_score_result = plugin.pre_score(pod, cluster, feasible)
+        if pre_score_result.status is not None:
             return _failed_phase(
-                feasible, f'running PreScore plugin "{plugin.name}": {result.status.message}'
+                feasible, f'running PreScore plugin "{plugin.name}": {pre_score_result.status.message}'
             )
-        states[plugin.name] = result.state
-        if result.skip:
-            skipped.add(plugin.name)
-    columns: list[ScoreColumn] = []
-    totals = np.zeros(len(feasible), np.int64)
+        score_states[plugin.name] = pre_score_result.state
+        if pre_score_result.skip:
+            skipped_plugins.add(plugin.name)
+    score_columns: list[ScoreColumn] = []
+    total_scores = np.zeros(len(feasible), np.int64)
     rows = make_rows(cluster, feasible)
     for plugin in framework.plugins_at(ExtensionPoint.SCORE):
-        if plugin.name in skipped:
+        if plugin.name in skipped_plugins:
             continue
-        if plugin.name not in states:
+        if plugin.name not in score_states:
             if plugin.score_state_missing is not None:
-                text = f'plugin "{plugin.name}" failed with: {plugin.score_state_missing}'
-                return _failed_phase(feasible, f"running Score plugins: {text}")
-            states[plugin.name] = plugin.pre_score(pod, cluster, feasible).state
-        state = states[plugin.name]
-        raw = plugin.score(state, rows)
-        if isinstance(raw, Status):
-            text = f'plugin "{plugin.name}" failed with: {raw.message}'
-            return replace(_failed_phase(feasible, f"running Score plugins: {text}"), fault=raw.fault)
+                error_message = f'plugin "{plugin.name}" failed with: {plugin.score_state_missing}'
+                return _failed_phase(feasible, f"running Score plugins: {error_message}")
+            score_states[plugin.name] = plugin.pre_score(pod, cluster, feasible).state
+        state = score_states[plugin.name]
+        raw_scores = plugin.score(state, rows)
+        if isinstance(raw_scores, Status):
+            error_message = f'plugin "{plugin.name}" failed with: {raw_scores.message}'
+            return replace(
+                _failed_phase(feasible, f"running Score plugins: {error_message}"), fault=raw_scores.fault
+            )
         if cached_scores is not None:
-            raw = np.append(cached_scores.get(plugin.name, np.zeros(len(raw) - 1, np.int64)), raw[-1:])
+            raw_scores = np.append(
+                cached_scores.get(plugin.name, np.zeros(len(raw_scores) - 1, np.int64)), raw_scores[-1:]
+            )
         weight = framework.profile.weight(plugin.name)
-        column = ScoreColumn(plugin.name, weight, raw, plugin.normalize(state, raw, rows.index))
-        if (range_error := _out_of_range_error(column)) is not None:
+        score_column = ScoreColumn(
+            plugin.name, weight, raw_scores, plugin.normalize(state, raw_scores, rows.index)
+        )
+        if (range_error := _out_of_range_error(score_column)) is not None:
             return _failed_phase(feasible, range_error)
-        columns.append(column)
-        totals += column.weighted
-    return ScorePhase(feasible, tuple(columns), totals)
+        score_columns.append(score_column)
+        total_scores += score_column.weighted
+    return ScorePhase(feasible, tuple(score_columns), total_scores)
 
 
 def score_without_error(plugin: AnyPlugin, state: Any, rows: Rows) -> Ints:
     """Return the raw scores, int64 (R,), of a plugin that cannot fail for this pod."""
-    raw = plugin.score(state, rows)
-    assert not isinstance(raw, Status), f"{plugin.name} failed: {raw}"
-    return raw
+    raw_scores = plugin.score(state, rows)
+    assert not isinstance(raw_scores, Status), f"{plugin.name} failed: {raw_scores}"
+    return raw_scores
 
 
-def _out_of_range_error(column: ScoreColumn) -> str | None:
-    invalid_positions = np.flatnonzero((column.normalized < 0) | (column.normalized > MAX_NODE_SCORE))
+def _out_of_range_error(score_column: ScoreColumn) -> str | None:
+    invalid_positions = np.flatnonzero(
+        (score_column.normalized < 0) | (score_column.normalized > MAX_NODE_SCORE)
+    )
     if not len(invalid_positions):
         return None
     return (
-        f'applying score defaultWeights on Score plugins: plugin "{column.plugin}" returns an invalid score '
-        f"{int(column.normalized[invalid_positions[0]])}, it should in the range of [0, 100] after normalizing"
+        f'applying score defaultWeights on Score plugins: plugin "{score_column.plugin}" returns an invalid score '
+        f"{int(score_column.normalized[invalid_positions[0]])}, it should in the range of [0, 100] after normalizing"
     )
 
 
-def _failed_phase(feasible: Ints, text: str) -> ScorePhase:
-    return ScorePhase(feasible, (), np.zeros(len(feasible), np.int64), text)
+def _failed_phase(feasible: Ints, error_message: str) -> ScorePhase:
+    return ScorePhase(feasible, (), np.zeros(len(feasible), np.int64), error_message)

@@ -54,8 +54,8 @@ class DurationHistogram(Struct):
         """Record one duration."""
         self.count += 1
         self.total += seconds
-        for i, bound in enumerate(BUCKET_BOUNDS):
-            if seconds <= bound:
+        for i, bucket_bound in enumerate(BUCKET_BOUNDS):
+            if seconds <= bucket_bound:
                 self.buckets[i] += 1
                 break
 
@@ -80,29 +80,31 @@ class Timings:
         self._nested_seconds = 0.0
         self._attempt_seconds: dict[str, float] = {}
 
-    def wrap(self, point: str, plugin: str, call: Callable[P, R]) -> Callable[P, R]:
-        """Wrap `call` to record its duration."""
+    def wrap(self, extension_point: str, plugin: str, plugin_method: Callable[P, R]) -> Callable[P, R]:
+        """Wrap `plugin_method` to record its duration."""
 
-        @functools.wraps(call)
-        def measured(*args: P.args, **kwargs: P.kwargs) -> R:
+        @functools.wraps(plugin_method)
+        def timed_call(*args: P.args, **kwargs: P.kwargs) -> R:
             outer_seconds, self._nested_seconds = self._nested_seconds, 0.0
-            start = self._clock()
+            start_time = self._clock()
             try:
-                return call(*args, **kwargs)
+                return plugin_method(*args, **kwargs)
             finally:
-                elapsed = self._clock() - start
-                own_seconds = elapsed - self._nested_seconds
-                self._nested_seconds = outer_seconds + elapsed
-                _get_histogram(self.plugins, (point, plugin)).observe(own_seconds)
-                self._attempt_seconds[point] = self._attempt_seconds.get(point, 0.0) + own_seconds
+                elapsed_seconds = self._clock() - start_time
+                own_seconds = elapsed_seconds - self._nested_seconds
+                self._nested_seconds = outer_seconds + elapsed_seconds
+                _get_histogram(self.plugins, (extension_point, plugin)).observe(own_seconds)
+                self._attempt_seconds[extension_point] = (
+                    self._attempt_seconds.get(extension_point, 0.0) + own_seconds
+                )
 
-        return measured
+        return timed_call
 
     def record_attempt(self, profile: str, result: str, seconds: float) -> None:
         """Record a finished attempt, attributing to it all plugin calls since the previous one."""
         _get_histogram(self.attempts, (profile, result)).observe(seconds)
-        for point, elapsed in self._attempt_seconds.items():
-            _get_histogram(self.points, (profile, point)).observe(elapsed)
+        for extension_point, elapsed_seconds in self._attempt_seconds.items():
+            _get_histogram(self.points, (profile, extension_point)).observe(elapsed_seconds)
         self._attempt_seconds.clear()
 
     def now(self) -> float:
@@ -111,9 +113,9 @@ class Timings:
 
 
 def _get_histogram(
-    histograms: dict[tuple[str, str], DurationHistogram], key: tuple[str, str]
+    histograms: dict[tuple[str, str], DurationHistogram], histogram_key: tuple[str, str]
 ) -> DurationHistogram:
-    return histograms.setdefault(key, DurationHistogram())
+    return histograms.setdefault(histogram_key, DurationHistogram())
 
 
 def timed_registry(registry: Registry, timings: Timings) -> Registry:
@@ -122,17 +124,17 @@ def timed_registry(registry: Registry, timings: Timings) -> Registry:
 
 
 def _timed_plugin_class(plugin: type[AnyPlugin], timings: Timings) -> type[AnyPlugin]:
-    name, members = plugin.spec.name, dict[str, Any](__module__=plugin.__module__)
-    for method, point in _EXTENSION_POINT_BY_METHOD.items():
-        implementation = getattr(plugin, method)
-        if implementation is not getattr(Plugin, method):
-            members[method] = timings.wrap(point, name, implementation)
+    plugin_name, class_members = plugin.spec.name, dict[str, Any](__module__=plugin.__module__)
+    for method_name, extension_point in _EXTENSION_POINT_BY_METHOD.items():
+        implementation = getattr(plugin, method_name)
+        if implementation is not getattr(Plugin, method_name):
+            class_members[method_name] = timings.wrap(extension_point, plugin_name, implementation)
     if plugin.change is not Plugin.change:
-        timed_add = timings.wrap(_ADD_POD, name, plugin.change)
-        timed_remove = timings.wrap(_REMOVE_POD, name, plugin.change)
+        timed_add = timings.wrap(_ADD_POD, plugin_name, plugin.change)
+        timed_remove = timings.wrap(_REMOVE_POD, plugin_name, plugin.change)
 
         def change(self: AnyPlugin, state: Any, row_state: Any, rows: Any, pods: Any, sign: int) -> None:
             (timed_add if sign > 0 else timed_remove)(self, state, row_state, rows, pods, sign)
 
-        members["change"] = change
-    return type(plugin.__name__, (plugin,), members)
+        class_members["change"] = change
+    return type(plugin.__name__, (plugin,), class_members)

@@ -50,12 +50,12 @@ PASS = Verdicts(None)
 
 def first_failures(*checks: Verdicts) -> Verdicts:
     """Combine a filter's checks over the same rows, so that each row reports the first that fails."""
-    failing = [check for check in checks if check.codes is not None]
-    if len(failing) < 2:
-        return failing[0] if failing else PASS
-    codes, reasons = np.asarray(failing[0].codes), list(failing[0].reasons)
-    for check in failing[1:]:
+    failing_verdicts = [check_verdicts for check_verdicts in checks if check_verdicts.codes is not None]
+    if len(failing_verdicts) < 2:
+        return failing_verdicts[0] if failing_verdicts else PASS
+    codes, reasons = np.asarray(failing_verdicts[0].codes), list(failing_verdicts[0].reasons)
+    for check_verdicts in failing_verdicts[1:]:
         still_passing = codes == 0
-        codes = codes | np.asarray(check.codes) * still_passing
-        reasons.extend((mask & still_passing, reason) for mask, reason in check.reasons)
+        codes = codes | np.asarray(check_verdicts.codes) * still_passing
+        reasons.extend((mask & still_passing, reason) for mask, reason in check_verdicts.reasons)
     return Verdicts(codes, tuple(reasons))

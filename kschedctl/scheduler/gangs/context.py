@@ -51,14 +51,21 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
 
     def condition(self, group: PodGroup) -> GroupCondition | None:
         """Return a group's current scheduling condition, from an earlier cycle or from its status."""
-        from_cycle = self.conditions.get((group.namespace, group.name))
-        if from_cycle is not None:
-            return from_cycle
-        from_status = next((c for c in group.status.conditions if c.type == self.facts.group_condition), None)
+        cycle_condition = self.conditions.get((group.namespace, group.name))
+        if cycle_condition is not None:
+            return cycle_condition
+        stored_condition = next(
+            (
+                status_condition
+                for status_condition in group.status.conditions
+                if status_condition.type == self.facts.group_condition
+            ),
+            None,
+        )
         return (
             None
-            if from_status is None
-            else GroupCondition(from_status.status, from_status.reason, from_status.message)
+            if stored_condition is None
+            else GroupCondition(stored_condition.status, stored_condition.reason, stored_condition.message)
         )
 
     @property
@@ -103,32 +110,38 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
 
     def pod_group_info(self, group: QueuedGroup) -> PodGroupInfo:
         """Return the view of a group that plugins receive."""
-        records, members = self.cluster.pods.records, GroupMembers.for_cluster(self.cluster)
-        scheduled = [records[pod] for leaf in group.leaves() for pod in members.scheduled_pod_ids(leaf.key)]
+        pod_records, group_members = self.cluster.pods.records, GroupMembers.for_cluster(self.cluster)
+        scheduled_pods = [
+            pod_records[pod] for leaf in group.leaves() for pod in group_members.scheduled_pod_ids(leaf.key)
+        ]
         claims = group.api_object.spec.resource_claims if isinstance(group.api_object, PodGroup) else ()
-        return PodGroupInfo(group.key, group.topology_key, scheduled, group.is_composite, claims)
+        return PodGroupInfo(group.key, group.topology_key, scheduled_pods, group.is_composite, claims)
 
     def node_name(self, row: int) -> str:
         """Return the name of a node."""
         return self.cluster.nodes.names[row]
 
-    def undo_keeping_search_start(self, mark: Mark) -> None:
-        """Undo all changes since `mark`, except the start index of the next node search."""
-        start = self.cluster.next_start
-        self.cluster.undo_to(mark)
-        self.cluster.advance_start(start - self.cluster.next_start)
+    def undo_keeping_search_start(self, undo_mark: Mark) -> None:
+        """Undo all changes since `undo_mark`, except the start index of the next node search."""
+        search_start = self.cluster.next_start
+        self.cluster.undo_to(undo_mark)
+        self.cluster.advance_start(search_start - self.cluster.next_start)
 
     def hide_affinity_terms(self, pod: PodRecord) -> None:
         """Hide a newly placed member's affinity terms if its node is not in `known_rows`, as 1.36 does."""
-        terms, hidden = pod.pod_class.terms, self.cluster.unlisted
+        affinity_terms, unlisted_pods = pod.pod_class.terms, self.cluster.unlisted
         row = int(self.cluster.pods.node[pod.id])
-        for has_terms, known_rows, overlooked in (
-            (terms.has_affinity, self.affinity_rows[0], hidden.with_affinity),
-            (bool(terms.required_anti), self.affinity_rows[1], hidden.with_required_anti_affinity),
+        for has_terms, known_rows, hidden_pod_ids in (
+            (affinity_terms.has_affinity, self.affinity_rows[0], unlisted_pods.with_affinity),
+            (
+                bool(affinity_terms.required_anti),
+                self.affinity_rows[1],
+                unlisted_pods.with_required_anti_affinity,
+            ),
         ):
             if has_terms and row not in known_rows:
-                overlooked.add(pod.id)
-                self.cluster.journal.record(partial(overlooked.discard, pod.id))
+                hidden_pod_ids.add(pod.id)
+                self.cluster.journal.record(partial(hidden_pod_ids.discard, pod.id))
 
     def capture_affinity_rows(self) -> None:
         """Capture `affinity_rows` before any member is placed."""
@@ -137,17 +150,18 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def affinity_rows(self) -> tuple[frozenset[int], frozenset[int]]:
         """The rows with affinity pods and the rows with required anti-affinity pods, at the start of the cycle."""
-        table = self.cluster.pods
+        pod_table = self.cluster.pods
         rows: tuple[set[int], set[int]] = (set(), set())
         has_anti_by_class = {
-            pod_class.index: bool(pod_class.terms.required_anti) for pod_class in table.classes.with_affinity
+            pod_class.index: bool(pod_class.terms.required_anti)
+            for pod_class in pod_table.classes.with_affinity
         }
         for pod in np.flatnonzero(
-            (table.node >= 0) & np.isin(table.pod_class, list(has_anti_by_class))
+            (pod_table.node >= 0) & np.isin(pod_table.pod_class, list(has_anti_by_class))
         ).tolist():
-            row = int(table.node[pod])
+            row = int(pod_table.node[pod])
             rows[0].add(row)
-            if has_anti_by_class[int(table.pod_class[pod])]:
+            if has_anti_by_class[int(pod_table.pod_class[pod])]:
                 rows[1].add(row)
         return frozenset(rows[0]), frozenset(rows[1])
 
@@ -163,11 +177,11 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
     @contextmanager
     def trial(self, *, keep_search_start: bool = True) -> Iterator[None]:
         """Undo all changes on exit. With `keep_search_start`, keep the advanced start index of the node search."""
-        mark = self.cluster.mark()
+        undo_mark = self.cluster.mark()
         try:
             yield
         finally:
             if keep_search_start:
-                self.undo_keeping_search_start(mark)
+                self.undo_keeping_search_start(undo_mark)
             else:
-                self.cluster.undo_to(mark)
+                self.cluster.undo_to(undo_mark)

@@ -110,10 +110,10 @@ class GroupDecision(Struct, frozen=True, eq=False):
     def waits_on_permit(self, group: QueuedGroup) -> bool:
         """Return whether a newly placed member must wait at Permit because minCount is not yet reached."""
         has_gang_plugin = self.framework is not None and self.framework.has_plugin(GangScheduling.spec.name)
-        minimum = group.min_count if has_gang_plugin else None
+        min_member_count = group.min_count if has_gang_plugin else None
         return (
-            minimum is not None
-            and len(GroupMembers.for_cluster(self.cluster).scheduled_pod_ids(group.key)) < minimum
+            min_member_count is not None
+            and len(GroupMembers.for_cluster(self.cluster).scheduled_pod_ids(group.key)) < min_member_count
         )
 
     def lower_priority_nominated_pods(self) -> list[PodRecord]:
@@ -125,9 +125,11 @@ class GroupDecision(Struct, frozen=True, eq=False):
         ):
             return []
         nodes = sorted({member.nomination for member in self.members() if member.nomination})
-        records = self.cluster.pods.records
-        nominees = (records[pod] for node in nodes for pod in self.cluster.nominations.get(node, ()))
-        return [pod for pod in nominees if pod.priority < self.root.priority]
+        pod_records = self.cluster.pods.records
+        nominated_pods = (
+            pod_records[pod] for node in nodes for pod in self.cluster.nominations.get(node, ())
+        )
+        return [pod for pod in nominated_pods if pod.priority < self.root.priority]
 
     def members(self) -> Iterator[MemberDecision]:
         """Yield all members, group by group."""

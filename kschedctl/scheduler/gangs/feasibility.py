@@ -8,20 +8,31 @@ from kschedctl.scheduler.gangs.status import GroupStatus, unschedulable_status
 
 
 def check_feasibility(
-    context: GroupContext, group: QueuedGroup, scheduled: int, remaining: int, rejected: int = 0
+    context: GroupContext,
+    group: QueuedGroup,
+    scheduled_count: int,
+    remaining_count: int,
+    rejected_count: int = 0,
 ) -> tuple[GroupStatus, bool]:
     """Return a group's status so far, and whether it can still succeed.
 
-    `scheduled` counts the members or child groups already placed, `remaining` those still to be tried, and
-    `rejected` those that did not fit.
+    `scheduled_count` counts the members or child groups already placed, `remaining_count` those still to be tried, and
+    `rejected_count` those that did not fit.
     """
     if not context.enforces_min_count:
         return GroupStatus(), True
-    minimum = group.min_count or 1
-    if scheduled >= minimum:
+    min_count = group.min_count or 1
+    if scheduled_count >= min_count:
         return GroupStatus(), True
-    text = f"minCount ({minimum}) cannot be satisfied: {scheduled} scheduled, {remaining} remaining"
+    failure_text = (
+        f"minCount ({min_count}) cannot be satisfied: {scheduled_count} "
+        f"scheduled, {remaining_count} remaining"
+    )
     if context.facts.groups.failure_messages_name_parent:
-        counts = f"{scheduled} scheduled, {rejected} unschedulable, {remaining} not-evaluated"
-        text = f"scheduling policy's minimum threshold ({minimum}) cannot be satisfied: {counts}"
-    return unschedulable_status(text), scheduled + remaining >= minimum
+        counts_text = (
+            f"{scheduled_count} scheduled, {rejected_count} unschedulable, {remaining_count} not-evaluated"
+        )
+        failure_text = (
+            f"scheduling policy's minimum threshold ({min_count}) cannot be satisfied: {counts_text}"
+        )
+    return unschedulable_status(failure_text), scheduled_count + remaining_count >= min_count

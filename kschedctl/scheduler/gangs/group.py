@@ -63,14 +63,14 @@ class QueuedGroup(Struct, frozen=True, eq=False):
     def sorted_by_age(self) -> QueuedGroup:
         """Return the hierarchy with each group's children ordered by creation time, name and kind."""
 
-        def order(child: QueuedGroup) -> tuple[str, GroupKey, bool]:
-            created = child.api_object.metadata.creation_timestamp if child.api_object else None
-            return created or "", child.key, not child.is_composite
+        def age_sort_key(child: QueuedGroup) -> tuple[str, GroupKey, bool]:
+            creation_time = child.api_object.metadata.creation_timestamp if child.api_object else None
+            return creation_time or "", child.key, not child.is_composite
 
         if self.children is None:
             return self
         return replace(
-            self, children=tuple(child.sorted_by_age() for child in sorted(self.children, key=order))
+            self, children=tuple(child.sorted_by_age() for child in sorted(self.children, key=age_sort_key))
         )
 
     def walk(self) -> Iterator[QueuedGroup]:
@@ -98,10 +98,10 @@ def build_group_hierarchy(
     api_group: AnyGroup, pods: Sequence[PodRecord], cluster: ClusterState
 ) -> QueuedGroup:
     """Build a group hierarchy and assign `pods` to their leaf groups, keeping their order."""
-    key = (api_group.namespace, api_group.name)
+    group_key = (api_group.namespace, api_group.name)
     if isinstance(api_group, CompositePodGroup):
         subgroups = tuple(
             build_group_hierarchy(child, pods, cluster) for child in child_groups(cluster, api_group)
         )
-        return QueuedGroup(key, api_group, children=subgroups)
-    return QueuedGroup(key, api_group, tuple(pod for pod in pods if pod_group_key(pod) == key))
+        return QueuedGroup(group_key, api_group, children=subgroups)
+    return QueuedGroup(group_key, api_group, tuple(pod for pod in pods if pod_group_key(pod) == group_key))

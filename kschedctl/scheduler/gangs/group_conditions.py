@@ -36,9 +36,9 @@ def condition_to_write(
     condition = (
         replace(_condition_from_status(status), reason=reason) if reason else _condition_from_status(status)
     )
-    current = context.condition(group.api_object)
-    if current is not None and (
-        current == condition or (current.status == "True" and condition.status != "True")
+    current_condition = context.condition(group.api_object)
+    if current_condition is not None and (
+        current_condition == condition or (current_condition.status == "True" and condition.status != "True")
     ):
         return None
     return condition
@@ -52,21 +52,25 @@ def _condition_from_status(status: GroupStatus) -> GroupCondition:
 
 
 def validation_failure(
-    context: GroupContext, root: QueuedGroup, text: str, *, write_conditions: bool
+    context: GroupContext, root: QueuedGroup, error_text: str, *, write_conditions: bool
 ) -> GroupDecision:
     """End the cycle with an error before any member is evaluated.
 
     Write group conditions only if `write_conditions`.
     """
-    status, reason = error_status(text), "PodGroupError" if context.facts.groups.validates_hierarchy else ""
+    status, reason = (
+        error_status(error_text),
+        "PodGroupError" if context.facts.groups.validates_hierarchy else "",
+    )
     verdicts = tuple(
         GroupVerdict(
             group,
             GroupOutcome.ERROR,
-            text,
+            error_text,
             condition_to_write(context, group, status, reason) if write_conditions else None,
             members=tuple(
-                MemberDecision(p, None, message=text, error=True, nomination="") for p in group.members
+                MemberDecision(member_pod, None, message=error_text, error=True, nomination="")
+                for member_pod in group.members
             ),
         )
         for group in root.in_verdict_order()

@@ -36,35 +36,40 @@ def schedule_pod_group(context: GroupContext, root: QueuedGroup) -> GroupDecisio
     """Run the cycle. Only the cluster's search start index changes."""
     if context.facts.groups.children_by_age:
         root = root.sorted_by_age()
-    if (text := validate_pod_group(context, root)) is not None:
-        return validation_failure(context, root, text, write_conditions=True)
+    if (error_text := validate_pod_group(context, root)) is not None:
+        return validation_failure(context, root, error_text, write_conditions=True)
     with context.in_flight(root.pods()):
         return _run_cycle(context, root)
 
 
 def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
-    tree = try_place_hierarchy(context, root)
-    root_status = tree.results[root].status
-    code = root_status.code
+    hierarchy_result = try_place_hierarchy(context, root)
+    root_status = hierarchy_result.results[root].status
+    root_code = root_status.code
     if context.facts.groups.failure_messages_name_parent:
-        tree.propagate_ancestor_failure(root)
+        hierarchy_result.propagate_ancestor_failure(root)
     else:
-        tree.propagate_statuses()
-    original_statuses = {group: result.status.copy() for group, result in tree.results.items()}
-    runs_post_filter = code is Code.UNSCHEDULABLE and context.may_preempt
-    preemption = _run_group_post_filter_plugins(context, root, tree) if runs_post_filter else None
+        hierarchy_result.propagate_statuses()
+    original_statuses = {
+        group: group_result.status.copy() for group, group_result in hierarchy_result.results.items()
+    }
+    runs_post_filter = root_code is Code.UNSCHEDULABLE and context.may_preempt
+    preemption = _run_group_post_filter_plugins(context, root, hierarchy_result) if runs_post_filter else None
     if preemption is not None and (preemption.status.message or context.failure_prefix):
-        _append_preemption_message(tree, preemption.status)
-    preempts = preemption is not None and preemption.status.succeeded
+        _append_preemption_message(hierarchy_result, preemption.status)
+    will_preempt = preemption is not None and preemption.status.succeeded
     verdicts = tuple(
         _group_verdict(
-            context, tree.results[group], original_statuses[group], preemption if preempts else None
+            context,
+            hierarchy_result.results[group],
+            original_statuses[group],
+            preemption if will_preempt else None,
         )
         for group in root.in_verdict_order()
     )
     if context.facts.groups.failures_clear_nominations:
         verdicts = tuple(
-            _with_nominations(verdict, root_failed=code is not Code.SUCCESS) for verdict in verdicts
+            _with_nominations(verdict, root_failed=root_code is not Code.SUCCESS) for verdict in verdicts
         )
     return GroupDecision(
         root,
@@ -79,40 +84,45 @@ def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
 
 def _with_nominations(verdict: GroupVerdict, *, root_failed: bool) -> GroupVerdict:
     """Clear the nominations that preemption did not renew if the root group failed, and keep all otherwise."""
-    members = (replace(m, nomination=(m.nomination or "") if root_failed else None) for m in verdict.members)
+    members = (
+        replace(member, nomination=(member.nomination or "") if root_failed else None)
+        for member in verdict.members
+    )
     return replace(verdict, members=tuple(members))
 
 
-def _append_preemption_message(tree: HierarchyResult, preemption_status: GroupStatus) -> None:
+def _append_preemption_message(hierarchy_result: HierarchyResult, preemption_status: GroupStatus) -> None:
     """Append the preemption message to every group's status. A shared status gets it once per group."""
-    for result in tree.results.values():
+    for group_result in hierarchy_result.results.values():
         if preemption_status.code is Code.ERROR:
-            result.status = preemption_status
+            group_result.status = preemption_status
         else:
-            result.status.reasons.append(preemption_status.message)
+            group_result.status.reasons.append(preemption_status.message)
 
 
 def _run_group_post_filter_plugins(
-    context: GroupContext, root: QueuedGroup, tree: HierarchyResult
+    context: GroupContext, root: QueuedGroup, hierarchy_result: HierarchyResult
 ) -> GroupPreemption:
     """Run the PodGroupPostFilter plugins in order."""
     reasons: list[str] = []
     side_effects: list[Callable[[], None]] = []
-    for name in context.framework.profile.plugins(ExtensionPoint.POD_GROUP_POST_FILTER):
-        if name == DefaultPreemption.spec.name:
-            result = preempt_for_assignments(
+    for plugin_name in context.framework.profile.plugins(ExtensionPoint.POD_GROUP_POST_FILTER):
+        if plugin_name == DefaultPreemption.spec.name:
+            plugin_result = preempt_for_assignments(
                 context, root, partial(_retry_placement, with_node_ranks(context, root), root)
             )
         else:
-            result = _run_post_filter_plugin(context, root, tree, name)
-        if result.apply_side_effects is not None:
-            side_effects.append(result.apply_side_effects)
-        if result.status.code in (Code.SUCCESS, Code.UNRESOLVABLE):
-            return replace(result, apply_side_effects=_chain_callbacks(side_effects))
-        if result.status.code is Code.ERROR:
-            text = f'error in "{name}" PodGroupPostFilter plugins: {result.status.message}'
-            return GroupPreemption(error_status(text))
-        reasons += result.status.reasons
+            plugin_result = _run_post_filter_plugin(context, root, hierarchy_result, plugin_name)
+        if plugin_result.apply_side_effects is not None:
+            side_effects.append(plugin_result.apply_side_effects)
+        if plugin_result.status.code in (Code.SUCCESS, Code.UNRESOLVABLE):
+            return replace(plugin_result, apply_side_effects=_chain_callbacks(side_effects))
+        if plugin_result.status.code is Code.ERROR:
+            error_text = (
+                f'error in "{plugin_name}" PodGroupPostFilter plugins: {plugin_result.status.message}'
+            )
+            return GroupPreemption(error_status(error_text))
+        reasons += plugin_result.status.reasons
     return GroupPreemption(unschedulable_status(*reasons), apply_side_effects=_chain_callbacks(side_effects))
 
 
@@ -125,53 +135,61 @@ def _chain_callbacks(callbacks: Sequence[Callable[[], None]]) -> Callable[[], No
 
 
 def _run_post_filter_plugin(
-    context: GroupContext, root: QueuedGroup, tree: HierarchyResult, name: str
+    context: GroupContext, root: QueuedGroup, hierarchy_result: HierarchyResult, plugin_name: str
 ) -> GroupPreemption:
-    plugin = context.framework.plugin(name)
-    result = plugin.group_post_filter(context.pod_group_info(root), tree.plugin_states(name), context.cluster)
-    if result is None:
+    plugin = context.framework.plugin(plugin_name)
+    plugin_result = plugin.group_post_filter(
+        context.pod_group_info(root), hierarchy_result.plugin_states(plugin_name), context.cluster
+    )
+    if plugin_result is None:
         return GroupPreemption(unschedulable_status())
     return GroupPreemption(
-        GroupStatus(result.status.code, list(result.status.reasons)), apply_side_effects=result.apply
+        GroupStatus(plugin_result.status.code, list(plugin_result.status.reasons)),
+        apply_side_effects=plugin_result.apply,
     )
 
 
 def _retry_placement(context: GroupContext, root: QueuedGroup) -> tuple[GroupStatus, Sequence[MemberAttempt]]:
-    tree = try_place_hierarchy(context, root)
-    return tree.results[
-        root
-    ].status, tree.assigned_members() if context.node_ranks is None else tree.placed_members()
+    hierarchy_result = try_place_hierarchy(context, root)
+    return (
+        hierarchy_result.results[root].status,
+        hierarchy_result.assigned_members()
+        if context.node_ranks is None
+        else hierarchy_result.placed_members(),
+    )
 
 
 def _group_verdict(
     context: GroupContext,
-    result: GroupResult,
+    group_result: GroupResult,
     original_status: GroupStatus,
     preemption: GroupPreemption | None,
 ) -> GroupVerdict:
-    group, status = result.group, result.status
+    group, status = group_result.group, group_result.status
     members = tuple(
         _member_decision(
             context,
-            result,
+            group_result,
             original_status,
             preemption,
             pod,
-            result.attempts[index] if index < len(result.attempts) else None,
+            group_result.attempts[index] if index < len(group_result.attempts) else None,
         )
         for index, pod in enumerate(group.members)
     )
-    preempts = preemption is not None
+    will_preempt = preemption is not None
     return GroupVerdict(
         group=group,
-        outcome=outcome_from_status(status, waits_for_preemption=preempts),
+        outcome=outcome_from_status(status, waits_for_preemption=will_preempt),
         message=status.message,
         condition=condition_to_write(context, group, status),
-        placement=result.chosen_placement.name
-        if result.chosen_placement is not None and status.succeeded
+        placement=group_result.chosen_placement.name
+        if group_result.chosen_placement is not None and status.succeeded
         else "",
         placements=[
-            placement_result for placement_result in result.placements if placement_result.placement.name
+            placement_result
+            for placement_result in group_result.placements
+            if placement_result.placement.name
         ],
         members=members,
     )
@@ -179,25 +197,25 @@ def _group_verdict(
 
 def _member_decision(
     context: GroupContext,
-    result: GroupResult,
+    group_result: GroupResult,
     original_status: GroupStatus,
     preemption: GroupPreemption | None,
     pod: PodRecord,
     attempt: MemberAttempt | None,
 ) -> MemberDecision:
-    status, parent = result.status, f'parent pod group "{result.group.key[1]}"'
+    status, parent_text = group_result.status, f'parent pod group "{group_result.group.key[1]}"'
     names_parent = context.facts.groups.failure_messages_name_parent
     if status.code is Code.ERROR:
-        group_message = f"{parent} encountered an error" if names_parent else status.message
+        group_message = f"{parent_text} encountered an error" if names_parent else status.message
         is_own_error = attempt is not None and attempt.code is Code.ERROR
-        text = attempt.message if attempt is not None and is_own_error else group_message
+        error_text = attempt.message if attempt is not None and is_own_error else group_message
         return MemberDecision(
-            pod, attempt, message=text, is_own_failure=is_own_error, error=True, nomination=""
+            pod, attempt, message=error_text, is_own_failure=is_own_error, error=True, nomination=""
         )
     nomination = _nominated_node(context, preemption, pod)
     fits_alone = attempt.fits if attempt is not None else original_status.message != NO_PLACEMENTS
     if names_parent and fits_alone and not status.succeeded:
-        return MemberDecision(pod, attempt, message=f"{parent} is unschedulable", nomination=nomination)
+        return MemberDecision(pod, attempt, message=f"{parent_text} is unschedulable", nomination=nomination)
     if attempt is None:
         return MemberDecision(pod, None, message=original_status.message, nomination=nomination)
     if not attempt.fits:

@@ -59,9 +59,9 @@ class GroupQueue:
     def __init__(self, scheduler: Scheduler, cluster: ClusterState) -> None:
         self._scheduler = scheduler
         self._cluster = cluster
-        self._entries: dict[_EntryKey, _QueueEntry] = {}
+        self._queue_entries: dict[_EntryKey, _QueueEntry] = {}
         self._members: dict[int, _Member] = {}
-        self._in_flight: _QueueEntry | None = None
+        self._in_flight_entry: _QueueEntry | None = None
         self._failed_members: list[_Member] = []
         self._clock = 0
 
@@ -74,26 +74,26 @@ class GroupQueue:
         if node := pod.pod.nominated_node_name:
             self._cluster.nominate(pod.id, node)
         member = self._members[pod.id] = _Member(pod, self._tick())
-        key = pod_group_key(pod)
-        if key is not None and missing_ancestor(self._cluster, key) is not None:
+        group_key = pod_group_key(pod)
+        if group_key is not None and missing_ancestor(self._cluster, group_key) is not None:
             return
-        entry = self._get_or_create_entry(member, key)
-        entry.members.append(member)
-        self._run_pre_enqueue(entry)
+        queue_entry = self._get_or_create_entry(member, group_key)
+        queue_entry.members.append(member)
+        self._run_pre_enqueue(queue_entry)
 
-    def _get_or_create_entry(self, member: _Member, key: GroupKey | None) -> _QueueEntry:
-        if key is None:
-            entry = self._entries[("", str(member.pod.id))] = _QueueEntry(None, member.timestamp)
-            return entry
-        root = group_and_ancestors(self._cluster, key)[-1]
-        return self._entries.setdefault(
+    def _get_or_create_entry(self, member: _Member, group_key: GroupKey | None) -> _QueueEntry:
+        if group_key is None:
+            queue_entry = self._queue_entries[("", str(member.pod.id))] = _QueueEntry(None, member.timestamp)
+            return queue_entry
+        root = group_and_ancestors(self._cluster, group_key)[-1]
+        return self._queue_entries.setdefault(
             (type(root).__name__, root.namespace, root.name), _QueueEntry(root, member.timestamp)
         )
 
-    def _run_pre_enqueue(self, entry: _QueueEntry) -> None:
+    def _run_pre_enqueue(self, queue_entry: _QueueEntry) -> None:
         """Run PreEnqueue for all members. One gated member gates the whole entry."""
-        gated = any(self._is_gated(member.pod) for member in entry.members)
-        entry.state = MemberState.GATED if gated else MemberState.ACTIVE
+        has_gated_member = any(self._is_gated(member.pod) for member in queue_entry.members)
+        queue_entry.state = MemberState.GATED if has_gated_member else MemberState.ACTIVE
 
     def _is_gated(self, pod: PodRecord) -> bool:
         framework = self._scheduler.framework(pod.pod.spec.scheduler_name)
@@ -102,51 +102,69 @@ class GroupQueue:
 
     def pop(self) -> PodRecord | QueuedGroup | None:
         """Remove and return the next pod or group, or None if none is active."""
-        ready = [(key, entry) for key, entry in self._entries.items() if entry.state is MemberState.ACTIVE]
-        if not ready:
+        active_entries = [
+            (entry_key, queue_entry)
+            for entry_key, queue_entry in self._queue_entries.items()
+            if queue_entry.state is MemberState.ACTIVE
+        ]
+        if not active_entries:
             return None
-        key, first = min(ready, key=lambda item: (-item[1].priority, item[1].timestamp))
-        del self._entries[key]
-        for member in first.members:
+        entry_key, next_entry = min(
+            active_entries, key=lambda keyed_entry: (-keyed_entry[1].priority, keyed_entry[1].timestamp)
+        )
+        del self._queue_entries[entry_key]
+        for member in next_entry.members:
             member.attempts += 1
-        if first.root is None:
-            return first.members[0].pod
-        self._in_flight = first
-        ordered = sorted(first.members, key=lambda m: (-m.pod.priority, -m.attempts, m.timestamp, m.pod.name))
-        return build_group_hierarchy(first.root, [member.pod for member in ordered], self._cluster)
+        if next_entry.root is None:
+            return next_entry.members[0].pod
+        self._in_flight_entry = next_entry
+        ordered_members = sorted(
+            next_entry.members,
+            key=lambda queued_member: (
+                -queued_member.pod.priority,
+                -queued_member.attempts,
+                queued_member.timestamp,
+                queued_member.pod.name,
+            ),
+        )
+        return build_group_hierarchy(
+            next_entry.root, [member.pod for member in ordered_members], self._cluster
+        )
 
     def requeue_failed(self, pod: PodRecord) -> None:
         """Requeue a failed pod. Group members are requeued together when their cycle ends."""
         member = self._members[pod.id]
         member.timestamp = self._tick()
-        if self._in_flight is not None:
+        if self._in_flight_entry is not None:
             self._failed_members.append(member)
             return
-        entry = self._entries[("", str(pod.id))] = _QueueEntry(None, self._tick(), [member])
-        entry.state = MemberState.BACKING_OFF
+        queue_entry = self._queue_entries[("", str(pod.id))] = _QueueEntry(None, self._tick(), [member])
+        queue_entry.state = MemberState.BACKING_OFF
 
     def on_cycle_end(self, *, succeeded: bool) -> None:
         """Requeue the failed members: immediately if the group succeeded, and otherwise with backoff."""
-        finished, self._in_flight = self._in_flight, None
-        if finished is None or not self._failed_members:
+        finished_entry, self._in_flight_entry = self._in_flight_entry, None
+        if finished_entry is None or not self._failed_members:
             return
-        assert finished.root is not None
-        entry = _QueueEntry(
-            finished.root, finished.timestamp if succeeded else self._tick(), self._failed_members
+        assert finished_entry.root is not None
+        queue_entry = _QueueEntry(
+            finished_entry.root, finished_entry.timestamp if succeeded else self._tick(), self._failed_members
         )
         self._failed_members = []
-        self._entries[(type(finished.root).__name__, finished.root.namespace, finished.root.name)] = entry
-        entry.state = MemberState.BACKING_OFF
+        self._queue_entries[
+            (type(finished_entry.root).__name__, finished_entry.root.namespace, finished_entry.root.name)
+        ] = queue_entry
+        queue_entry.state = MemberState.BACKING_OFF
         if succeeded:
-            self._run_pre_enqueue(entry)
+            self._run_pre_enqueue(queue_entry)
 
     def activate(self, pods: Iterable[PodRecord]) -> None:
         """Activate every waiting entry that contains one of `pods`."""
         pod_ids = {pod.id for pod in pods}
-        for entry in self._entries.values():
-            has_pod = any(member.pod.id in pod_ids for member in entry.members)
-            if has_pod and entry.state is not MemberState.ACTIVE:
-                self._run_pre_enqueue(entry)
+        for queue_entry in self._queue_entries.values():
+            has_pod = any(member.pod.id in pod_ids for member in queue_entry.members)
+            if has_pod and queue_entry.state is not MemberState.ACTIVE:
+                self._run_pre_enqueue(queue_entry)
 
     def on_permit_wait(self, group: QueuedGroup) -> None:
         """Do nothing. Members are submitted together, so none has been requeued when one waits at Permit."""

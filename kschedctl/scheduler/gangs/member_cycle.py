@@ -38,48 +38,57 @@ REASON_PREEMPTION_NOT_REGISTERED = (
 
 def schedule_pod_group(context: GroupContext, root: QueuedGroup) -> GroupDecision:
     """Run the cycle. Only the cluster's search start index changes."""
-    if (text := scheduler_name_mismatch(root)) is not None:
-        return validation_failure(context, root, text, write_conditions=False)
+    if (error_text := scheduler_name_mismatch(root)) is not None:
+        return validation_failure(context, root, error_text, write_conditions=False)
     context.capture_affinity_rows()
     with context.in_flight(root.members):
         return _run_cycle(context, root)
 
 
 def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
-    result = _pod_group_scheduling_algorithm(
+    group_result = _pod_group_scheduling_algorithm(
         context, root, PostFilterMode(skip_preemption_message=_member_preemption_blocker(context, root))
     )
     preemption: GroupPreemption | None = None
     may_preempt = context.is_gate_enabled("WorkloadAwarePreemption") and context.may_preempt
-    if may_preempt and result.status.code is Code.UNSCHEDULABLE:
+    if may_preempt and group_result.status.code is Code.UNSCHEDULABLE:
         preemption = _run_workload_aware_preemption(context, root)
         if preemption.status.succeeded:
-            result.waits_for_preemption = True
+            group_result.waits_for_preemption = True
         elif preemption.status.code is Code.ERROR:
-            result.status = preemption.status
+            group_result.status = preemption.status
         else:
-            result.status.reasons.append(preemption.status.message)
+            group_result.status.reasons.append(preemption.status.message)
     members = tuple(
         _member_decision(
-            context, result, pod, result.attempts[index] if index < len(result.attempts) else None
+            context,
+            group_result,
+            pod,
+            group_result.attempts[index] if index < len(group_result.attempts) else None,
         )
         for index, pod in enumerate(root.members)
     )
     verdict = GroupVerdict(
         group=root,
-        outcome=outcome_from_status(result.status, waits_for_preemption=result.waits_for_preemption),
-        message=result.status.message,
-        condition=condition_to_write(context, root, result.status),
-        placement=result.chosen_placement.name
-        if result.chosen_placement is not None and result.feasible
+        outcome=outcome_from_status(
+            group_result.status, waits_for_preemption=group_result.waits_for_preemption
+        ),
+        message=group_result.status.message,
+        condition=condition_to_write(context, root, group_result.status),
+        placement=group_result.chosen_placement.name
+        if group_result.chosen_placement is not None and group_result.feasible
         else "",
         placements=[
-            placement_result for placement_result in result.placements if placement_result.placement.name
+            placement_result
+            for placement_result in group_result.placements
+            if placement_result.placement.name
         ],
         members=members,
     )
     victims = list(preemption.victims) if preemption is not None else []
-    victims += (pod for attempt in result.attempts if attempt.preempts for pod in _member_victims(attempt))
+    victims += (
+        pod for attempt in group_result.attempts if attempt.preempts for pod in _member_victims(attempt)
+    )
     preemption_message = None if preemption is None else preemption.status.message
     return GroupDecision(
         root,
@@ -104,7 +113,7 @@ def _pod_group_scheduling_algorithm(
         return place_members(placement.rows)
 
     rows = context.cluster.present.order
-    return find_best_placement(context, root, rows, try_placement, lambda result: result.assigned)
+    return find_best_placement(context, root, rows, try_placement, lambda group_result: group_result.assigned)
 
 
 def _member_preemption_blocker(context: GroupContext, root: QueuedGroup) -> str:
@@ -121,8 +130,8 @@ def _run_workload_aware_preemption(context: GroupContext, root: QueuedGroup) -> 
     if not context.framework.runs_plugin_at(DefaultPreemption.spec.name, ExtensionPoint.POST_FILTER):
         return GroupPreemption(unschedulable_status(REASON_PREEMPTION_NOT_REGISTERED))
     if root.api_object is None:
-        text = f"failed to get pod group object: {GROUP_NOT_FOUND_TEMPLATE.format(root.key[1])}"
-        return GroupPreemption(error_status(text))
+        error_text = f"failed to get pod group object: {GROUP_NOT_FOUND_TEMPLATE.format(root.key[1])}"
+        return GroupPreemption(error_status(error_text))
     if root.topology_key is not None:
         return GroupPreemption(unschedulable_status(REASON_CONSTRAINTS_UNSUPPORTED))
     return preempt_by_rescheduling(
@@ -138,25 +147,25 @@ def _member_victims(attempt: MemberAttempt) -> tuple[int, ...]:
 
 
 def _member_decision(
-    context: GroupContext, result: GroupResult, pod: PodRecord, attempt: MemberAttempt | None
+    context: GroupContext, group_result: GroupResult, pod: PodRecord, attempt: MemberAttempt | None
 ) -> MemberDecision:
-    status = result.status
+    status = group_result.status
     if status.code is Code.ERROR:
         is_own_error = attempt is not None and attempt.code is Code.ERROR
-        text = attempt.message if attempt is not None and is_own_error else status.message
+        error_text = attempt.message if attempt is not None and is_own_error else status.message
         return MemberDecision(
-            pod, attempt, message=text, is_own_failure=is_own_error, error=True, nomination=""
+            pod, attempt, message=error_text, is_own_failure=is_own_error, error=True, nomination=""
         )
     if attempt is None:
         return MemberDecision(pod, None, message=status.message)
     if attempt.fits:
         if status.succeeded:
             return MemberDecision(pod, attempt, selected_row=attempt.placed_row)
-        if result.waits_for_preemption:
+        if group_result.waits_for_preemption:
             assert attempt.placed_row is not None
             node = context.cluster.nodes.names[attempt.placed_row]
             return MemberDecision(pod, attempt, message=status.message, nomination=node)
-    elif not attempt.preempts or result.waits_for_preemption:
+    elif not attempt.preempts or group_result.waits_for_preemption:
         return MemberDecision(
             pod, attempt, message=attempt.message, is_own_failure=True, nomination=_own_nomination(attempt)
         )
@@ -169,5 +178,5 @@ def _own_nomination(attempt: MemberAttempt) -> str | None:
     """Return the nomination from the member's own PostFilter, in the form of `MemberDecision.nomination`."""
     if attempt.preempts:
         return attempt.decision.selected_node
-    cleared = attempt.reserve_rejection is not None or not attempt.decision.keeps_nomination
-    return "" if cleared else None
+    clears_nomination = attempt.reserve_rejection is not None or not attempt.decision.keeps_nomination
+    return "" if clears_nomination else None

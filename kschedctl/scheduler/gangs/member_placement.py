@@ -29,74 +29,80 @@ REASON_NO_QUORUM = "waiting for minCount pods from a gang to be scheduled"
 _WAITS_ON_PERMIT = "one or more plugins asked to wait and no plugin rejected pod"
 
 
-def place_members_while_feasible(context: GroupContext, leaf: QueuedGroup, scope: Ints | None) -> GroupResult:
+def place_members_while_feasible(
+    context: GroupContext, leaf_group: QueuedGroup, scope: Ints | None
+) -> GroupResult:
     """Evaluate members until minCount is unreachable (1.37). `scope` restricts the rows, unless None."""
-    scheduled, remaining = context.scheduled_count(leaf.key), len(leaf.members)
-    status, can_succeed = check_feasibility(context, leaf, scheduled, remaining)
+    scheduled_count, remaining_count = context.scheduled_count(leaf_group.key), len(leaf_group.members)
+    status, can_succeed = check_feasibility(context, leaf_group, scheduled_count, remaining_count)
     if not can_succeed:
-        return GroupResult(leaf, GroupStatus(Code.UNSCHEDULABLE, status.reasons, context.failure_prefix))
-    result, rejected = GroupResult(leaf, status), 0
-    for pod in leaf.members:
+        return GroupResult(
+            leaf_group, GroupStatus(Code.UNSCHEDULABLE, status.reasons, context.failure_prefix)
+        )
+    group_result, rejected_count = GroupResult(leaf_group, status), 0
+    for pod in leaf_group.members:
         attempt = _attempt_member(context, pod, scope, SKIP_POST_FILTER)
-        result.attempts.append(attempt)
+        group_result.attempts.append(attempt)
         if attempt.code is Code.ERROR:
-            result.status = _member_error_status(attempt)
+            group_result.status = _member_error_status(attempt)
             break
-        remaining -= 1
-        scheduled += attempt.fits
-        rejected += not attempt.fits
-        result.status, can_succeed = check_feasibility(context, leaf, scheduled, remaining, rejected)
+        remaining_count -= 1
+        scheduled_count += attempt.fits
+        rejected_count += not attempt.fits
+        group_result.status, can_succeed = check_feasibility(
+            context, leaf_group, scheduled_count, remaining_count, rejected_count
+        )
         if not can_succeed:
             break
-        result.any_placed = result.any_placed or attempt.fits
-    if not result.status.succeeded:
-        result.any_placed = False
-    return result
+        group_result.any_placed = group_result.any_placed or attempt.fits
+    if not group_result.status.succeeded:
+        group_result.any_placed = False
+    return group_result
 
 
 def place_all_members(
-    context: GroupContext, leaf: QueuedGroup, scope: Ints | None, post_filter: PostFilterMode
+    context: GroupContext, leaf_group: QueuedGroup, scope: Ints | None, post_filter: PostFilterMode
 ) -> GroupResult:
     """Evaluate every member, letting each preempt on its own. Permit enforces minCount (1.36).
 
     Args:
         context: The cycle.
-        leaf: The group.
+        leaf_group: The group.
         scope: int64 (n,), the only rows to consider, or None for all.
         post_filter: How to run PostFilter for unschedulable members.
     """
-    result = GroupResult(leaf, unschedulable_status(error=GROUP_UNSCHEDULABLE_MESSAGE))
-    preempting = False
-    for pod in leaf.members:
+    group_result = GroupResult(leaf_group, unschedulable_status(error=GROUP_UNSCHEDULABLE_MESSAGE))
+    any_member_preempts = False
+    for pod in leaf_group.members:
         attempt = _attempt_member(context, pod, scope, post_filter)
         if attempt.placed_row is not None:
             context.hide_affinity_terms(pod)
-        waits_on_permit = attempt.placed_row is not None and not _is_permitted(context, leaf)
+        waits_on_permit = attempt.placed_row is not None and not _is_permitted(context, leaf_group)
         attempt = structs.replace(
             attempt, permit_wait_reason=f"{REASON_NO_QUORUM}, {_WAITS_ON_PERMIT}" if waits_on_permit else ""
         )
-        result.attempts.append(attempt)
+        group_result.attempts.append(attempt)
         if attempt.placed_row is None:
             if attempt.code is Code.ERROR:
-                result.status, result.waits_for_preemption = _member_error_status(attempt), False
+                group_result.status, group_result.waits_for_preemption = _member_error_status(attempt), False
                 break
             continue
-        result.any_placed = True
-        preempting = preempting or attempt.preempts
+        group_result.any_placed = True
+        any_member_preempts = any_member_preempts or attempt.preempts
         if not waits_on_permit:
-            result.status = (
+            group_result.status = (
                 unschedulable_status(REASON_WAITING_FOR_PREEMPTION, error=GROUP_UNSCHEDULABLE_MESSAGE)
-                if preempting
+                if any_member_preempts
                 else GroupStatus()
             )
-            result.waits_for_preemption = preempting
-    return result
+            group_result.waits_for_preemption = any_member_preempts
+    return group_result
 
 
-def _is_permitted(context: GroupContext, leaf: QueuedGroup) -> bool:
+def _is_permitted(context: GroupContext, leaf_group: QueuedGroup) -> bool:
     """Return whether Permit allows the member that was just placed."""
-    minimum = leaf.min_count if context.enforces_min_count else None
-    return minimum is None or context.scheduled_count(leaf.key) >= minimum
+    min_count = leaf_group.min_count if context.enforces_min_count else None
+    return min_count is None or context.scheduled_count(leaf_group.key) >= min_count
 
 
 def _member_error_status(attempt: MemberAttempt) -> GroupStatus:
@@ -107,18 +113,18 @@ def _attempt_member(
     context: GroupContext, pod: PodRecord, scope: Ints | None, post_filter: PostFilterMode
 ) -> MemberAttempt:
     """Decide for one member, and assume it on its selected or nominated node."""
-    ranks = None if context.node_ranks is None else context.node_ranks()
+    node_ranks = None if context.node_ranks is None else context.node_ranks()
     decision = context.scheduler.schedule_group_member(
-        pod, context.cluster, scope=scope, post_filter=post_filter, ranks=ranks
+        pod, context.cluster, scope=scope, post_filter=post_filter, ranks=node_ranks
     )
     if decision.outcome is Outcome.SCHEDULED:
         return _assume_member(decision, preempts=False)
-    inspected = None if context.inspect is None else context.inspect(decision)
+    inspection_result = None if context.inspect is None else context.inspect(decision)
     nominated_row = decision.preemption.nominated if decision.preemption is not None else None
     if nominated_row is None:
-        return MemberAttempt(decision, inspected=inspected)
+        return MemberAttempt(decision, inspected=inspection_result)
     return structs.replace(
-        _assume_member(decision.updated(selected=nominated_row), preempts=True), inspected=inspected
+        _assume_member(decision.updated(selected=nominated_row), preempts=True), inspected=inspection_result
     )
 
 

@@ -37,8 +37,8 @@ class MemberQueue:
     def __init__(self, scheduler: Scheduler, cluster: ClusterState) -> None:
         self._scheduler = scheduler
         self._cluster = cluster
-        self._members = GroupMembers.for_cluster(cluster)
-        self._queued: dict[int, _QueuedMember] = {}
+        self._group_members = GroupMembers.for_cluster(cluster)
+        self._queued_members: dict[int, _QueuedMember] = {}
         self._clock = 0
 
     def _tick(self) -> int:
@@ -47,17 +47,24 @@ class MemberQueue:
 
     def add(self, pod: PodRecord) -> None:
         """Add a pod and rerun PreEnqueue for its gated siblings, since it may complete the gang."""
-        self._queued[pod.id] = queued = _QueuedMember(pod, self._tick())
-        self._run_pre_enqueue(queued)
-        key = pod_group_key(pod)
-        if key is not None:
-            for member in self._members_in_states(key, MemberState.GATED):
+        self._queued_members[pod.id] = queued_member = _QueuedMember(pod, self._tick())
+        self._run_pre_enqueue(queued_member)
+        group_key = pod_group_key(pod)
+        if group_key is not None:
+            for member in self._members_in_states(group_key, MemberState.GATED):
                 self._run_pre_enqueue(member)
 
-    def _members_in_states(self, key: tuple[str, str], *states: MemberState) -> list[_QueuedMember]:
+    def _members_in_states(self, group_key: tuple[str, str], *states: MemberState) -> list[_QueuedMember]:
         """Return a group's queued members in `states`, longest waiting first."""
-        members = map(self._queued.get, self._members.known_pod_ids(key))
-        return sorted((m for m in members if m is not None and m.state in states), key=lambda m: m.timestamp)
+        members = map(self._queued_members.get, self._group_members.known_pod_ids(group_key))
+        return sorted(
+            (
+                group_member
+                for group_member in members
+                if group_member is not None and group_member.state in states
+            ),
+            key=lambda group_member: group_member.timestamp,
+        )
 
     def _run_pre_enqueue(self, member: _QueuedMember) -> bool:
         framework = self._scheduler.framework(member.pod.pod.spec.scheduler_name)
@@ -74,35 +81,41 @@ class MemberQueue:
 
     def pop(self) -> PodRecord | QueuedGroup | None:
         """Remove and return the next pod or group, or None if none is active."""
-        ready = [member for member in self._queued.values() if member.state is MemberState.ACTIVE]
-        if not ready:
+        active_members = [
+            member for member in self._queued_members.values() if member.state is MemberState.ACTIVE
+        ]
+        if not active_members:
             return None
-        first = min(ready, key=lambda member: (-member.pod.priority, member.timestamp))
-        key = pod_group_key(first.pod)
-        if key is None:
-            first.state = MemberState.OUT
-            return first.pod
+        next_member = min(active_members, key=lambda member: (-member.pod.priority, member.timestamp))
+        group_key = pod_group_key(next_member.pod)
+        if group_key is None:
+            next_member.state = MemberState.OUT
+            return next_member.pod
         candidates = self._members_in_states(
-            key, MemberState.ACTIVE, MemberState.GATED, MemberState.BACKING_OFF
+            group_key, MemberState.ACTIVE, MemberState.GATED, MemberState.BACKING_OFF
         )
-        members = [m for m in candidates if m.state is MemberState.ACTIVE or self._run_pre_enqueue(m)]
+        members = [
+            group_member
+            for group_member in candidates
+            if group_member.state is MemberState.ACTIVE or self._run_pre_enqueue(group_member)
+        ]
         members.sort(key=lambda member: (-member.pod.priority, member.first_active_at or 0))
         for member in members:
             member.state = MemberState.OUT
-        pod_group = self._cluster.objects.find(PodGroup, key[1], key[0])
-        return QueuedGroup(key, pod_group, tuple(member.pod for member in members))
+        pod_group = self._cluster.objects.find(PodGroup, group_key[1], group_key[0])
+        return QueuedGroup(group_key, pod_group, tuple(member.pod for member in members))
 
     def requeue_failed(self, pod: PodRecord) -> None:
         """Requeue a failed pod with backoff."""
-        queued = self._queued[pod.id]
-        queued.timestamp, queued.state = self._tick(), MemberState.BACKING_OFF
+        queued_member = self._queued_members[pod.id]
+        queued_member.timestamp, queued_member.state = self._tick(), MemberState.BACKING_OFF
 
     def activate(self, pods: Iterable[PodRecord]) -> None:
         """Activate gated or backing-off pods that pass PreEnqueue."""
         for pod in pods:
-            queued = self._queued[pod.id]
-            if queued.state in (MemberState.GATED, MemberState.BACKING_OFF):
-                self._run_pre_enqueue(queued)
+            queued_member = self._queued_members[pod.id]
+            if queued_member.state in (MemberState.GATED, MemberState.BACKING_OFF):
+                self._run_pre_enqueue(queued_member)
 
     def on_permit_wait(self, group: QueuedGroup) -> None:
         """Activate the group's requeued members because a placed member is waiting at Permit."""

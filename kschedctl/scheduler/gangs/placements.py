@@ -42,51 +42,61 @@ def find_best_placement(
     placements = _generate_placements(context, group, rows)
     if isinstance(placements, Status):
         return GroupResult(group, GroupStatus(placements.code, list(placements.reasons)))
-    results: list[GroupResult] = []
-    tried: list[PlacementResult] = []
-    feasible: list[int] = []
-    nominated, target = (
+    group_results: list[GroupResult] = []
+    tried_placements: list[PlacementResult] = []
+    feasible_indexes: list[int] = []
+    nominated_placement, target_count = (
         _nominated_placement(context, group, placements),
         _num_feasible_placements_to_find(context, placements),
     )
-    for placement in sorted(placements, key=lambda placement: placement is not nominated):
+    for placement in sorted(placements, key=lambda placement: placement is not nominated_placement):
         with context.trial():
-            result = try_placement(placement)
-        result.chosen_placement = placement if result.feasible else None
-        results.append(result)
-        tried.append(PlacementResult(placement, result.feasible, result.status.message))
-        if result.status.code is Code.ERROR:
-            result.placements = tried
-            return result
-        if result.feasible and (placement is not nominated or result.any_placed):
-            feasible.append(len(results) - 1)
-            if placement is nominated or len(feasible) >= target:
+            group_result = try_placement(placement)
+        group_result.chosen_placement = placement if group_result.feasible else None
+        group_results.append(group_result)
+        tried_placements.append(
+            PlacementResult(placement, group_result.feasible, group_result.status.message)
+        )
+        if group_result.status.code is Code.ERROR:
+            group_result.placements = tried_placements
+            return group_result
+        if group_result.feasible and (placement is not nominated_placement or group_result.any_placed):
+            feasible_indexes.append(len(group_results) - 1)
+            if placement is nominated_placement or len(feasible_indexes) >= target_count:
                 break
-    if not feasible:
-        first = results[0]
-        if not first.feasible:
-            first.status = _no_placement_status(context, len(placements), first.status)
+    if not feasible_indexes:
+        first_result = group_results[0]
+        if not first_result.feasible:
+            first_result.status = _no_placement_status(context, len(placements), first_result.status)
         elif not group.is_composite and not (
             group.api_object and group.api_object.spec.parent_composite_pod_group_name
         ):
-            first.status = _no_placement_status(
+            first_result.status = _no_placement_status(
                 context, len(placements), unschedulable_status(_NOMINATED_UNUSED)
             )
-        first.placements = tried
-        return first
-    best = feasible[0]
-    if len(feasible) > 1:
-        trials = [_placement_trial(context, group, results[index], get_assigned) for index in feasible]
-        scored = placement_scores(context, trials)
-        if isinstance(scored, Status):
-            return GroupResult(group, error_status(scored.message), placements=tried)
-        totals = np.sum(list(scored.values()), axis=0) if scored else np.zeros(len(feasible), np.int64)
-        for position, index in enumerate(feasible):
-            plugin_scores = {plugin: int(scores[position]) for plugin, scores in scored.items()}
-            tried[index] = replace(tried[index], scores=plugin_scores, total=int(totals[position]))
-        best = feasible[int(np.argmax(totals))]
-    results[best].placements = tried
-    return results[best]
+        first_result.placements = tried_placements
+        return first_result
+    best_index = feasible_indexes[0]
+    if len(feasible_indexes) > 1:
+        placement_trials = [
+            _placement_trial(context, group, group_results[index], get_assigned) for index in feasible_indexes
+        ]
+        scores_by_plugin = placement_scores(context, placement_trials)
+        if isinstance(scores_by_plugin, Status):
+            return GroupResult(group, error_status(scores_by_plugin.message), placements=tried_placements)
+        total_scores = (
+            np.sum(list(scores_by_plugin.values()), axis=0)
+            if scores_by_plugin
+            else np.zeros(len(feasible_indexes), np.int64)
+        )
+        for position, index in enumerate(feasible_indexes):
+            plugin_scores = {plugin: int(scores[position]) for plugin, scores in scores_by_plugin.items()}
+            tried_placements[index] = replace(
+                tried_placements[index], scores=plugin_scores, total=int(total_scores[position])
+            )
+        best_index = feasible_indexes[int(np.argmax(total_scores))]
+    group_results[best_index].placements = tried_placements
+    return group_results[best_index]
 
 
 def _nominated_placement(
@@ -97,8 +107,8 @@ def _nominated_placement(
     rows = {cluster.row_of(node) for node in map(cluster.node_to_try_first, group.pods()) if node}
     if not rows or not context.facts.groups.stops_placement_search:
         return None
-    matching = [placement for placement in placements if rows.issubset(placement.rows.tolist())]
-    return matching[0] if len(matching) == 1 else None
+    matching_placements = [placement for placement in placements if rows.issubset(placement.rows.tolist())]
+    return matching_placements[0] if len(matching_placements) == 1 else None
 
 
 def _num_feasible_placements_to_find(context: GroupContext, placements: Sequence[Placement]) -> int:
@@ -113,54 +123,70 @@ def _num_feasible_placements_to_find(context: GroupContext, placements: Sequence
         if profile_percentage is None
         else profile_percentage
     )
-    adaptive = max(5, 100 - sum(len(placement.rows) for placement in placements) * 9 // 500)
-    return max(1, len(placements) * (percentage or adaptive) // 100)
+    adaptive_percentage = max(5, 100 - sum(len(placement.rows) for placement in placements) * 9 // 500)
+    return max(1, len(placements) * (percentage or adaptive_percentage) // 100)
 
 
-def _no_placement_status(context: GroupContext, count: int, first_status: GroupStatus) -> GroupStatus:
-    text = f"0/{count} placements are available, first placement status: {first_status.cause}"
-    return unschedulable_status(text, error=context.failure_prefix if context.checks_feasibility else "")
+def _no_placement_status(
+    context: GroupContext, placement_count: int, first_status: GroupStatus
+) -> GroupStatus:
+    failure_text = (
+        f"0/{placement_count} placements are available, first placement status: {first_status.cause}"
+    )
+    return unschedulable_status(
+        failure_text, error=context.failure_prefix if context.checks_feasibility else ""
+    )
 
 
 def _generate_placements(
     context: GroupContext, group: QueuedGroup, rows: Ints
 ) -> tuple[Placement, ...] | Status:
-    generators = context.framework.plugins_at(ExtensionPoint.PLACEMENT_GENERATE)
-    if not generators:
+    generator_plugins = context.framework.plugins_at(ExtensionPoint.PLACEMENT_GENERATE)
+    if not generator_plugins:
         return (Placement("", rows),)
     if group.api_object is None:
         return Status(Code.ERROR, (GROUP_NOT_FOUND_TEMPLATE.format(group.key[1]),))
-    if len(generators) > 1:
+    if len(generator_plugins) > 1:
         raise UnsupportedError(
             "cannot simulate more than one placementGenerate plugin",
             hint="Disable all but one in the profile.",
         )
-    placements = generators[0].generate_placements(context.pod_group_info(group), context.cluster, rows)
+    placements = generator_plugins[0].generate_placements(
+        context.pod_group_info(group), context.cluster, rows
+    )
     return placements or Status(Code.UNSCHEDULABLE, (NO_PLACEMENTS,))
 
 
 def _placement_trial(
     context: GroupContext,
     group: QueuedGroup,
-    result: GroupResult,
+    group_result: GroupResult,
     get_assigned: Callable[[GroupResult], Sequence[MemberAttempt]],
 ) -> PlacementTrial:
-    assert result.chosen_placement is not None
-    scheduled = sum(context.scheduled_count(leaf.key) for leaf in group.leaves())
+    assert group_result.chosen_placement is not None
+    scheduled_count = sum(context.scheduled_count(leaf.key) for leaf in group.leaves())
     return PlacementTrial(
-        result.chosen_placement, scheduled, [attempt.pod for attempt in get_assigned(result)]
+        group_result.chosen_placement,
+        scheduled_count,
+        [attempt.pod for attempt in get_assigned(group_result)],
     )
 
 
-def placement_scores(context: GroupContext, trials: Sequence[PlacementTrial]) -> dict[str, Ints] | Status:
+def placement_scores(
+    context: GroupContext, placement_trials: Sequence[PlacementTrial]
+) -> dict[str, Ints] | Status:
     """Return each plugin's weighted placement scores, int64 (P,), or the first error."""
-    by_plugin: dict[str, Ints] = {}
-    weights = context.framework.profile.placement_weights
+    scores_by_plugin: dict[str, Ints] = {}
+    plugin_weights = context.framework.profile.placement_weights
     for plugin in context.framework.plugins_at(ExtensionPoint.PLACEMENT_SCORE):
-        raw = np.array([plugin.score_placement(trial, context.cluster) for trial in trials], np.int64)
-        scores = plugin.normalize_placements(raw)
+        raw_scores = np.array(
+            [plugin.score_placement(trial, context.cluster) for trial in placement_trials], np.int64
+        )
+        scores = plugin.normalize_placements(raw_scores)
         if isinstance(scores, Status):
-            text = f'plugin "{plugin.name}" failed with: {scores.message}'
-            return Status(Code.ERROR, (f"running NormalizePlacementScore on PlacementScore plugins: {text}",))
-        by_plugin[plugin.name] = scores * weights[plugin.name]
-    return by_plugin
+            failure_text = f'plugin "{plugin.name}" failed with: {scores.message}'
+            return Status(
+                Code.ERROR, (f"running NormalizePlacementScore on PlacementScore plugins: {failure_text}",)
+            )
+        scores_by_plugin[plugin.name] = scores * plugin_weights[plugin.name]
+    return scores_by_plugin

@@ -43,32 +43,45 @@ class NodeRanks:
         self, cluster: ClusterState, potential_victims: Sequence[VictimUnit], facts: VersionBehavior
     ) -> None:
         self._cluster = cluster
-        ordered = sort_units_by_importance(potential_victims)
+        ordered_units = sort_units_by_importance(potential_victims)
         _, _, self._pdb_violating_pods = filter_units_with_pdb_violation(
-            cluster, ordered, stops_at_first=False, facts=facts
+            cluster, ordered_units, stops_at_first=False, facts=facts
         )
-        self._rows_by_unit = {unit: {int(cluster.pods.node[pod]) for pod in unit.pods} for unit in ordered}
+        self._rows_by_unit = {
+            victim_unit: {int(cluster.pods.node[pod]) for pod in victim_unit.pods}
+            for victim_unit in ordered_units
+        }
         self._units_by_row: list[list[VictimUnit]] = [[] for _ in range(cluster.nodes.count)]
-        for unit, rows in self._rows_by_unit.items():
+        for victim_unit, rows in self._rows_by_unit.items():
             for row in rows:
-                self._units_by_row[row].append(unit)
-        self._costs = [self._cost(units) for units in self._units_by_row]
+                self._units_by_row[row].append(victim_unit)
+        self._cost_by_row = [self._victim_cost(units) for units in self._units_by_row]
 
     def __call__(self) -> npt.NDArray[np.int64]:
         """Return each node's rank, int64 (N,), lowest first. Victims on the nodes of placed members cost nothing."""
         member_rows = {int(self._cluster.pods.node[pod]) for pod in self._cluster.in_flight} - {-1}
-        already_at_risk = {unit for row in member_rows for unit in self._units_by_row[row]}
-        costs = self._costs.copy()
-        for row in {row for unit in already_at_risk for row in self._rows_by_unit[unit]}:
-            costs[row] = self._cost([unit for unit in self._units_by_row[row] if unit not in already_at_risk])
-        ranks = {cost: rank for rank, cost in enumerate(sorted(set(costs)))}
-        return np.array([ranks[cost] for cost in costs], np.int64)
+        already_at_risk = {victim_unit for row in member_rows for victim_unit in self._units_by_row[row]}
+        cost_by_row = self._cost_by_row.copy()
+        for row in {row for victim_unit in already_at_risk for row in self._rows_by_unit[victim_unit]}:
+            cost_by_row[row] = self._victim_cost(
+                [victim_unit for victim_unit in self._units_by_row[row] if victim_unit not in already_at_risk]
+            )
+        rank_by_cost = {cost: rank for rank, cost in enumerate(sorted(set(cost_by_row)))}
+        return np.array([rank_by_cost[cost] for cost in cost_by_row], np.int64)
 
-    def _cost(self, units: Sequence[VictimUnit]) -> _VictimCost:
+    def _victim_cost(self, units: Sequence[VictimUnit]) -> _VictimCost:
         """Return the sort key for victims that are ordered by importance (upstream `CompareVictimSets`)."""
-        violations = sum(pod in self._pdb_violating_pods for unit in units for pod in unit.pods)
-        by_priority = Counter(unit.priority for unit in units for _ in unit.pods)
-        return violations, tuple(by_priority.items()), tuple((unit.rank, len(unit.pods)) for unit in units)
+        pdb_violations = sum(
+            pod in self._pdb_violating_pods for victim_unit in units for pod in victim_unit.pods
+        )
+        pod_count_by_priority = Counter(
+            victim_unit.priority for victim_unit in units for _ in victim_unit.pods
+        )
+        return (
+            pdb_violations,
+            tuple(pod_count_by_priority.items()),
+            tuple((victim_unit.rank, len(victim_unit.pods)) for victim_unit in units),
+        )
 
 
 class GroupPreemption(Struct, frozen=True):
@@ -98,26 +111,26 @@ def preempt_by_rescheduling(
     """
     if any(pod.pod.preemption_policy == "Never" for pod in root.pods()):
         return GroupPreemption(unschedulable_status(REASON_POLICY_NEVER))
-    candidates = _potential_victims(context, root, by_root=False)
-    if not candidates:
+    potential_victims = _potential_victims(context, root, by_root=False)
+    if not potential_victims:
         return GroupPreemption(GroupStatus(Code.UNRESOLVABLE, [NO_VICTIMS]))
     with context.trial():
-        rows = remove_victims(context, candidates)
+        rows = remove_victims(context, potential_victims)
         status = try_place_group().status
         if not status.succeeded:
             return GroupPreemption(status)
 
-        def try_reprieve(unit: VictimUnit) -> bool:
-            restore_victim(context, unit, rows)
+        def try_reprieve(victim_unit: VictimUnit) -> bool:
+            restore_victim(context, victim_unit, rows)
             if try_place_group().status.succeeded:
                 return True
-            remove_victims(context, [unit])
+            remove_victims(context, [victim_unit])
             return False
 
-        violating, others, _ = filter_units_with_pdb_violation(
-            context.cluster, sort_units_by_importance(candidates), stops_at_first=True
+        violating_units, non_violating_units, _ = filter_units_with_pdb_violation(
+            context.cluster, sort_units_by_importance(potential_victims), stops_at_first=True
         )
-        victims = sort_units_by_importance(reprieve_units(violating, others, try_reprieve))
+        victims = sort_units_by_importance(reprieve_units(violating_units, non_violating_units, try_reprieve))
     return GroupPreemption(GroupStatus(), _pod_ids(victims))
 
 
@@ -134,32 +147,39 @@ def preempt_for_assignments(
         return _prefixed_result(unschedulable_status(REASON_POLICY_NEVER))
     if _is_preemption_ongoing(context, root):
         return _prefixed_result(GroupStatus(reasons=[REASON_ONGOING_PREEMPTION]), keeps_nominations=True)
-    candidates = _potential_victims(context, root, by_root=True)
-    if not candidates:
-        resolvable = context.facts.groups.no_victims_is_resolvable
+    potential_victims = _potential_victims(context, root, by_root=True)
+    if not potential_victims:
+        is_resolvable = context.facts.groups.no_victims_is_resolvable
         return _prefixed_result(
-            GroupStatus(Code.UNSCHEDULABLE if resolvable else Code.UNRESOLVABLE, [NO_VICTIMS])
+            GroupStatus(Code.UNSCHEDULABLE if is_resolvable else Code.UNRESOLVABLE, [NO_VICTIMS])
         )
     with context.trial():
-        rows = remove_victims(context, candidates)
-        status, assigned = try_place_group()
+        rows = remove_victims(context, potential_victims)
+        status, assigned_members = try_place_group()
         if not status.succeeded:
             return _prefixed_result(status)
 
-        def try_reprieve(unit: VictimUnit) -> bool:
-            restore_victim(context, unit, rows)
-            if _assignments_still_fit(context, assigned):
+        def try_reprieve(victim_unit: VictimUnit) -> bool:
+            restore_victim(context, victim_unit, rows)
+            if _assignments_still_fit(context, assigned_members):
                 return True
-            remove_victims(context, [unit])
+            remove_victims(context, [victim_unit])
             return False
 
-        violating, others, _ = filter_units_with_pdb_violation(
-            context.cluster, sort_units_by_importance(candidates), stops_at_first=False, facts=context.facts
+        violating_units, non_violating_units, _ = filter_units_with_pdb_violation(
+            context.cluster,
+            sort_units_by_importance(potential_victims),
+            stops_at_first=False,
+            facts=context.facts,
         )
-        victims = _pod_ids(sort_units_by_importance(reprieve_units(violating, others, try_reprieve)))
-    text = f"found a placement for podgroup, preempting {len(victims)} victims"
-    nodes = {attempt.pod.id: attempt.placed_row for attempt in assigned if attempt.placed_row is not None}
-    return _prefixed_result(GroupStatus(reasons=[text]), victims, nodes)
+        victims = _pod_ids(
+            sort_units_by_importance(reprieve_units(violating_units, non_violating_units, try_reprieve))
+        )
+    success_text = f"found a placement for podgroup, preempting {len(victims)} victims"
+    nodes = {
+        attempt.pod.id: attempt.placed_row for attempt in assigned_members if attempt.placed_row is not None
+    }
+    return _prefixed_result(GroupStatus(reasons=[success_text]), victims, nodes)
 
 
 def with_node_ranks(context: GroupContext, root: QueuedGroup) -> GroupContext:
@@ -182,21 +202,21 @@ def _is_preemption_ongoing(context: GroupContext, root: QueuedGroup) -> bool:
     """Return whether earlier victims are still terminating on a member's nominated node."""
     cluster = context.cluster
     nodes = {cluster.node_to_try_first(pod) for pod in root.pods()} - {""}
-    rows = [row for name in sorted(nodes) if (row := cluster.row_of(name)) is not None]
+    rows = [row for node_name in sorted(nodes) if (row := cluster.row_of(node_name)) is not None]
     for row in rows:
         for pod in cluster.usage.pods[row]:
-            record = cluster.pods.records[pod]
+            pod_record = cluster.pods.records[pod]
             uses_pod_priority = context.facts.groups.victims_keep_pod_priority
-            priority = record.priority if uses_pod_priority else effective_priority(cluster, record)
-            if priority < root.priority and pod_terminating_by_preemption(record):
+            priority = pod_record.priority if uses_pod_priority else effective_priority(cluster, pod_record)
+            if priority < root.priority and pod_terminating_by_preemption(pod_record):
                 return True
     return False
 
 
-def _assignments_still_fit(context: GroupContext, assigned: Sequence[MemberAttempt]) -> bool:
+def _assignments_still_fit(context: GroupContext, assigned_members: Sequence[MemberAttempt]) -> bool:
     """Return whether all members, placed in order, still fit on their assigned nodes."""
     with context.trial(keep_search_start=False):
-        for attempt in assigned:
+        for attempt in assigned_members:
             node = np.array([attempt.placed_row])
             decision = context.scheduler.schedule_group_member(
                 attempt.pod, context.cluster, scope=node, post_filter=SKIP_POST_FILTER
@@ -214,31 +234,31 @@ def _prefixed_result(
     *,
     keeps_nominations: bool = False,
 ) -> GroupPreemption:
-    prefixed = GroupStatus(status.code, [f"pod group preemption: {status.message}"])
-    return GroupPreemption(prefixed, victims, nodes or {}, keeps_nominations=keeps_nominations)
+    prefixed_status = GroupStatus(status.code, [f"pod group preemption: {status.message}"])
+    return GroupPreemption(prefixed_status, victims, nodes or {}, keeps_nominations=keeps_nominations)
 
 
 def _potential_victims(context: GroupContext, root: QueuedGroup, *, by_root: bool) -> list[VictimUnit]:
     units = victim_units(
         context.cluster, context.cluster.present.order.tolist(), by_root=by_root, facts=context.facts
     )
-    return [unit for unit in units if unit.priority < root.priority]
+    return [victim_unit for victim_unit in units if victim_unit.priority < root.priority]
 
 
 def _pod_ids(units: Sequence[VictimUnit]) -> tuple[int, ...]:
-    return tuple(pod for unit in units for pod in unit.pods)
+    return tuple(pod for victim_unit in units for pod in victim_unit.pods)
 
 
 def remove_victims(context: GroupContext, units: Sequence[VictimUnit]) -> dict[int, int]:
     """Temporarily remove the units' pods, and return the row that each was on."""
     cluster = context.cluster
-    rows = {pod: int(cluster.pods.node[pod]) for unit in units for pod in unit.pods}
+    rows = {pod: int(cluster.pods.node[pod]) for victim_unit in units for pod in victim_unit.pods}
     for pod in rows:
         cluster.remove(pod, for_good=False)
     return rows
 
 
-def restore_victim(context: GroupContext, unit: VictimUnit, rows: dict[int, int]) -> None:
+def restore_victim(context: GroupContext, victim_unit: VictimUnit, rows: dict[int, int]) -> None:
     """Restore a unit's pods to their original nodes."""
-    for pod in unit.pods:
+    for pod in victim_unit.pods:
         context.cluster.assume(pod, rows[pod])

@@ -54,11 +54,13 @@ class QueueRun:
         self._scheduler = scheduler
         self._cluster = cluster
         self._inspect = inspect
-        as_groups = scheduler.configuration.gates.group_cycle is GroupCycle.OF_GROUPS
-        self._queue = (GroupQueue if as_groups else MemberQueue)(scheduler, cluster)
-        self._decide_group = group_cycle.schedule_pod_group if as_groups else member_cycle.schedule_pod_group
-        self._conditions: dict[GroupKey, GroupCondition] = {}
-        self._retried: set[int] = set()
+        queues_whole_groups = scheduler.configuration.gates.group_cycle is GroupCycle.OF_GROUPS
+        self._queue = (GroupQueue if queues_whole_groups else MemberQueue)(scheduler, cluster)
+        self._decide_group = (
+            group_cycle.schedule_pod_group if queues_whole_groups else member_cycle.schedule_pod_group
+        )
+        self._group_conditions: dict[GroupKey, GroupCondition] = {}
+        self._retried_pod_ids: set[int] = set()
 
     def add(self, pod: PodRecord) -> None:
         """Queue a pod. A terminating pod counts as a group member but is not scheduled."""
@@ -70,85 +72,87 @@ class QueueRun:
         """Remove and return the next pod or group, or None if none is active."""
         return self._queue.pop()
 
-    def decide(self, entity: PodOrGroup) -> Decision | GroupDecision:
+    def decide(self, pod_or_group: PodOrGroup) -> Decision | GroupDecision:
         """Return kube-scheduler's decision. Only the cluster's search start index changes."""
-        if isinstance(entity, PodRecord):
-            return self._scheduler.decide(entity, self._cluster)
-        first = next(iter(entity.pods()))
-        framework = self._scheduler.framework(first.pod.spec.scheduler_name)
+        if isinstance(pod_or_group, PodRecord):
+            return self._scheduler.decide(pod_or_group, self._cluster)
+        first_pod = next(iter(pod_or_group.pods()))
+        framework = self._scheduler.framework(first_pod.pod.spec.scheduler_name)
         assert framework is not None
-        context = GroupContext(self._scheduler, framework, self._cluster, self._conditions, self._inspect)
-        return self._decide_group(context, entity)
+        context = GroupContext(
+            self._scheduler, framework, self._cluster, self._group_conditions, self._inspect
+        )
+        return self._decide_group(context, pod_or_group)
 
     def settle(self, decision: Decision | GroupDecision) -> DecisionEffects:
         """Apply a decision. Cluster changes are journaled, but queue changes are not."""
-        effects = DecisionEffects()
+        decision_effects = DecisionEffects()
         if isinstance(decision, Decision):
-            self._apply_pod_decision(decision, effects)
+            self._apply_pod_decision(decision, decision_effects)
         else:
-            self._apply_group_decision(decision, effects)
-        for pod in effects.evicted:
+            self._apply_group_decision(decision, decision_effects)
+        for pod in decision_effects.evicted:
             self._cluster.remove(pod)
-        if effects.evicted:
-            to_retry = [pod for pod in effects.failed if pod.id not in self._retried]
-            self._retried.update(pod.id for pod in to_retry)
-            self._queue.activate(to_retry)
-        return effects
+        if decision_effects.evicted:
+            pods_to_retry = [pod for pod in decision_effects.failed if pod.id not in self._retried_pod_ids]
+            self._retried_pod_ids.update(pod.id for pod in pods_to_retry)
+            self._queue.activate(pods_to_retry)
+        return decision_effects
 
-    def _apply_pod_decision(self, decision: Decision, effects: DecisionEffects) -> None:
+    def _apply_pod_decision(self, decision: Decision, decision_effects: DecisionEffects) -> None:
         if decision.outcome is Outcome.SCHEDULED and place_pod(decision) is None:
             assert decision.selected is not None
-            effects.bound[decision.pod.id] = decision.selected
+            decision_effects.bound[decision.pod.id] = decision.selected
             return
-        effects.failed.append(decision.pod)
+        decision_effects.failed.append(decision.pod)
         self._queue.requeue_failed(decision.pod)
         preemption = decision.preemption
         if preemption is None or preemption.nominated is None:
             update_nomination_after_failure(decision)
             apply_post_filter_changes(decision)
             return
-        self._record_preemption(decision, preemption.nominated, effects)
+        self._record_preemption(decision, preemption.nominated, decision_effects)
         self._cluster.nominate(decision.pod.id, self._cluster.nodes.names[preemption.nominated])
 
-    def _record_preemption(self, decision: Decision, row: int, effects: DecisionEffects) -> None:
+    def _record_preemption(self, decision: Decision, row: int, decision_effects: DecisionEffects) -> None:
         """Record a pod's victims, and clear lower-priority nominations on its node."""
         assert decision.preemption is not None
-        effects.evicted += decision.preemption.candidates[row].unique_victims
-        for other in list(self._cluster.nominations.get(self._cluster.nodes.names[row], ())):
-            if self._cluster.pods.records[other].priority < decision.pod.priority:
-                self._cluster.drop_nomination(other)
+        decision_effects.evicted += decision.preemption.candidates[row].unique_victims
+        for nominated_pod_id in list(self._cluster.nominations.get(self._cluster.nodes.names[row], ())):
+            if self._cluster.pods.records[nominated_pod_id].priority < decision.pod.priority:
+                self._cluster.drop_nomination(nominated_pod_id)
 
-    def _apply_group_decision(self, decision: GroupDecision, effects: DecisionEffects) -> None:
+    def _apply_group_decision(self, decision: GroupDecision, decision_effects: DecisionEffects) -> None:
         if decision.apply_side_effects is not None:
             decision.apply_side_effects()
         for verdict in decision.verdicts:
             if verdict.condition is not None:
-                self._conditions[verdict.group.key] = verdict.condition
-            self._apply_member_decisions(decision, verdict, effects)
+                self._group_conditions[verdict.group.key] = verdict.condition
+            self._apply_member_decisions(decision, verdict, decision_effects)
         for verdict in decision.verdicts:
             for member in verdict.members:
                 if member.attempt is not None and member.attempt.preempts:
                     row = member.attempt.placed_row
                     assert row is not None
-                    self._record_preemption(member.attempt.decision, row, effects)
+                    self._record_preemption(member.attempt.decision, row, decision_effects)
         for nominee in decision.lower_priority_nominated_pods():
             self._cluster.drop_nomination(nominee.id)
-        effects.evicted = list(dict.fromkeys([*effects.evicted, *decision.victims]))
+        decision_effects.evicted = list(dict.fromkeys([*decision_effects.evicted, *decision.victims]))
         self._queue.on_cycle_end(succeeded=decision.root_verdict.outcome is GroupOutcome.SCHEDULED)
 
     def _apply_member_decisions(
-        self, decision: GroupDecision, verdict: GroupVerdict, effects: DecisionEffects
+        self, decision: GroupDecision, verdict: GroupVerdict, decision_effects: DecisionEffects
     ) -> None:
         group = verdict.group
         for member in verdict.members:
             if member.selected_row is not None:
                 assert member.attempt is not None
                 if place_pod(member.attempt.decision) is None:
-                    effects.bound[member.pod.id] = member.selected_row
+                    decision_effects.bound[member.pod.id] = member.selected_row
                     if decision.waits_on_permit(group):
                         self._queue.on_permit_wait(group)
                     continue
-            effects.failed.append(member.pod)
+            decision_effects.failed.append(member.pod)
             self._queue.requeue_failed(member.pod)
             if member.nomination is not None:
                 self._cluster.drop_nomination(member.pod.id)

@@ -15,29 +15,36 @@ from kschedctl.scheduler.gangs.group import QueuedGroup
 def scheduler_name_mismatch(root: QueuedGroup) -> str | None:
     """Return an error if the members do not all have the same `schedulerName` (1.36)."""
     pods = list(root.pods())
-    first = pods[0].pod.spec.scheduler_name
-    return next((text for pod in pods if (text := _scheduler_problem(pod, first))), None)
+    first_scheduler_name = pods[0].pod.spec.scheduler_name
+    return next(
+        (problem_text for pod in pods if (problem_text := _scheduler_problem(pod, first_scheduler_name))),
+        None,
+    )
 
 
 def validate_pod_group(context: GroupContext, root: QueuedGroup) -> str | None:
     """Return an error if a queued or bound member differs in scheduler, priority or preemption policy."""
     if context.facts.groups.validates_hierarchy:
         return next(_hierarchy_problems(context, root, root, None), None)
-    records, members = context.cluster.pods.records, GroupMembers.for_cluster(context.cluster)
-    queued = list(root.pods())
-    running = [records[pod] for leaf in root.leaves() for pod in members.scheduled_pod_ids(leaf.key)]
-    first = queued[0].pod
-    policy: str | None = None
+    pod_records, group_members = context.cluster.pods.records, GroupMembers.for_cluster(context.cluster)
+    queued_pods = list(root.pods())
+    running_pods = [
+        pod_records[pod] for leaf in root.leaves() for pod in group_members.scheduled_pod_ids(leaf.key)
+    ]
+    first_pod = queued_pods[0].pod
+    preemption_policy: str | None = None
     if context.is_gate_enabled("PodGroupPreemptionPolicy"):
-        policy = (root.api_object and root.api_object.spec.preemption_policy) or DEFAULT_PREEMPTION_POLICY
-    for pod in (*queued, *running):
-        text = (
-            _scheduler_problem(pod, first.spec.scheduler_name)
+        preemption_policy = (
+            root.api_object and root.api_object.spec.preemption_policy
+        ) or DEFAULT_PREEMPTION_POLICY
+    for pod in (*queued_pods, *running_pods):
+        problem_text = (
+            _scheduler_problem(pod, first_pod.spec.scheduler_name)
             or _priority_problem(pod, root)
-            or _policy_problem(pod, policy, first.preemption_policy)
+            or _policy_problem(pod, preemption_policy, first_pod.preemption_policy)
         )
-        if text is not None:
-            return text
+        if problem_text is not None:
+            return problem_text
     return None
 
 
@@ -47,43 +54,62 @@ def _hierarchy_problems(
     """Yield the errors of a group and its descendants (upstream `validatePodGroupSubtree`)."""
     assert root.api_object is not None
     assert group.api_object is not None
-    first = next(root.pods()).pod
-    policy = root.api_object.spec.preemption_policy or first.preemption_policy
+    first_pod = next(root.pods()).pod
+    preemption_policy = root.api_object.spec.preemption_policy or first_pod.preemption_policy
     if group.is_composite and depth == MAX_DEPTH:
         yield f'hierarchy depth exceeds maximum allowed depth {MAX_DEPTH} at "{entity_key(group.api_object)}"'
     if parent is not None:
-        yield from _child_problems(group.api_object, parent, root.api_object, policy)
+        yield from _child_problems(group.api_object, parent, root.api_object, preemption_policy)
     for child in group.children or ():
         yield from _hierarchy_problems(context, root, child, group.api_object, depth + 1)
-    running = () if group.is_composite else context.pod_group_info(group).scheduled_pods
-    prefix = "all pods in a pod group hierarchy should have the same"
-    for pod in (record.pod for record in (*group.members, *running)):
-        if pod.spec.scheduler_name != first.spec.scheduler_name:
-            got = " and ".join(f'"{p.spec.scheduler_name}" ("{p.name}")' for p in (pod, first))
-            yield f"{prefix} .spec.schedulerName set, got: {got}"
+    running_pods = () if group.is_composite else context.pod_group_info(group).scheduled_pods
+    message_prefix = "all pods in a pod group hierarchy should have the same"
+    for pod in (record.pod for record in (*group.members, *running_pods)):
+        if pod.spec.scheduler_name != first_pod.spec.scheduler_name:
+            actual_text = " and ".join(
+                f'"{compared_pod.spec.scheduler_name}" ("{compared_pod.name}")'
+                for compared_pod in (pod, first_pod)
+            )
+            yield f"{message_prefix} .spec.schedulerName set, got: {actual_text}"
         if pod.priority != root.priority:
-            got = f'{pod.priority} ("{pod.name}") and {root.priority} ("{entity_key(root.api_object)}")'
-            yield f"{prefix} priority as the root pod group's priority, got {got}"
-        if pod.preemption_policy != policy:
-            yield f'{prefix} preemption policy, got {pod.preemption_policy} ("{pod.name}") and {policy}'
+            actual_text = (
+                f'{pod.priority} ("{pod.name}") and {root.priority} ("{entity_key(root.api_object)}")'
+            )
+            yield f"{message_prefix} priority as the root pod group's priority, got {actual_text}"
+        if pod.preemption_policy != preemption_policy:
+            yield (
+                f"{message_prefix} preemption policy, got {pod.preemption_policy} "
+                f'("{pod.name}") and {preemption_policy}'
+            )
 
 
-def _child_problems(child: AnyGroup, parent: AnyGroup, root: AnyGroup, policy: str) -> Iterator[str]:
-    name, parent_name, root_name = (f'"{entity_key(group)}"' for group in (child, parent, root))
-    workloads = [g.spec.workload_ref.workload_name if g.spec.workload_ref else "" for g in (child, root)]
-    if workloads[0] != workloads[1]:
-        got = f'"{workloads[0]}" ({name}) and "{workloads[1]}" ({root_name})'
-        yield f"pod group workload does not match root workload, got: {got}"
-    prefix = "all pod groups in a hierarchy should have the same"
+def _child_problems(
+    child: AnyGroup, parent: AnyGroup, root: AnyGroup, preemption_policy: str
+) -> Iterator[str]:
+    child_name, parent_name, root_name = (f'"{entity_key(group)}"' for group in (child, parent, root))
+    workload_names = [
+        compared_group.spec.workload_ref.workload_name if compared_group.spec.workload_ref else ""
+        for compared_group in (child, root)
+    ]
+    if workload_names[0] != workload_names[1]:
+        actual_text = f'"{workload_names[0]}" ({child_name}) and "{workload_names[1]}" ({root_name})'
+        yield f"pod group workload does not match root workload, got: {actual_text}"
+    message_prefix = "all pod groups in a hierarchy should have the same"
     if child.spec.priority != root.spec.priority:
-        got = f"{child.spec.priority} ({name}) and {root.spec.priority} ({root_name})"
-        yield f"{prefix} priority as the root pod group's priority, got {got}"
-    if child.spec.preemption_policy not in (None, policy):
-        yield f"{prefix} preemption policy, got {child.spec.preemption_policy} ({name}) and {policy}"
+        actual_text = f"{child.spec.priority} ({child_name}) and {root.spec.priority} ({root_name})"
+        yield f"{message_prefix} priority as the root pod group's priority, got {actual_text}"
+    if child.spec.preemption_policy not in (None, preemption_policy):
+        yield (
+            f"{message_prefix} preemption policy, got {child.spec.preemption_policy} "
+            f"({child_name}) and {preemption_policy}"
+        )
     if parent.spec.scheduling_policy.gang is not None and child.spec.scheduling_policy.gang is None:
-        yield f"gang parent {parent_name} cannot have basic child {name}"
+        yield f"gang parent {parent_name} cannot have basic child {child_name}"
     if parent.spec.disrupted_together and not child.spec.disrupted_together:
-        yield f"parent {parent_name} with All disruption mode cannot have child {name} with Single disruption mode"
+        yield (
+            f"parent {parent_name} with All disruption mode cannot have child "
+            f"{child_name} with Single disruption mode"
+        )
 
 
 def _priority_problem(pod: PodRecord, root: QueuedGroup) -> str | None:

@@ -43,26 +43,32 @@ class TermCounter(Struct, frozen=True):
 
     @classmethod
     def from_pod_count(
-        cls, key: str, count: PodCount, cluster: ClusterState, *, with_match_mask: bool = False
+        cls, topology_key: str, pod_count: PodCount, cluster: ClusterState, *, with_match_mask: bool = False
     ) -> TermCounter:
         """Sum a per-node count over a key's domains.
 
         With `with_match_mask`, also compute the `with_match_mask` mask.
         """
-        column = cluster.nodes.column(key)
-        counts = count.by_domain(column)
-        return cls(key, column, count.weights, counts, count.met(column) if with_match_mask else None)
+        column = cluster.nodes.column(topology_key)
+        counts_by_domain = pod_count.by_domain(column)
+        return cls(
+            topology_key,
+            column,
+            pod_count.weights,
+            counts_by_domain,
+            pod_count.met(column) if with_match_mask else None,
+        )
 
-    def counts_by_row(self, rows: Rows, delta: Ints | None) -> Ints:
-        """Return each row's domain count (0 without the label) plus its hypothetical `delta`, int64 (R,)."""
+    def counts_by_row(self, rows: Rows, count_delta: Ints | None) -> Ints:
+        """Return each row's domain count (0 without the label) plus its hypothetical `count_delta`, int64 (R,)."""
         row_counts = rows.column(domain_values_by_node(self.column, self.counts))
-        return row_counts if delta is None else row_counts + delta
+        return row_counts if count_delta is None else row_counts + count_delta
 
-    def has_match(self, rows: Rows, delta: Ints | None) -> Mask:
-        """Return the rows whose domain has a match after applying `delta`, bool (R,)."""
-        if delta is None and self.in_matching_domain is not None:
+    def has_match(self, rows: Rows, count_delta: Ints | None) -> Mask:
+        """Return the rows whose domain has a match after applying `count_delta`, bool (R,)."""
+        if count_delta is None and self.in_matching_domain is not None:
             return rows.column(self.in_matching_domain)
-        return self.has_topology_key(rows) & (self.counts_by_row(rows, delta) > 0)
+        return self.has_topology_key(rows) & (self.counts_by_row(rows, count_delta) > 0)
 
     def has_topology_key(self, rows: Rows) -> Mask:
         """Return the rows that have the key, bool (R,)."""
@@ -71,12 +77,14 @@ class TermCounter(Struct, frozen=True):
     def example_pod(self, domain: int, cluster: ClusterState) -> int | None:
         """Return the first matching pod in a domain, for reports. The first call indexes all domains."""
         if not self._example_pod_by_domain:
-            table = cluster.pods
+            pod_table = cluster.pods
             matching_pods = np.flatnonzero(
-                (table.node >= 0) & (self.weights.to_dense() != 0)[table.pod_class]
+                (pod_table.node >= 0) & (self.weights.to_dense() != 0)[pod_table.pod_class]
             )[::-1]
-            codes = self.column.codes[table.node[matching_pods]]
-            self._example_pod_by_domain.update(zip(codes.tolist(), matching_pods.tolist(), strict=True))
+            domain_codes = self.column.codes[pod_table.node[matching_pods]]
+            self._example_pod_by_domain.update(
+                zip(domain_codes.tolist(), matching_pods.tolist(), strict=True)
+            )
         return self._example_pod_by_domain.get(domain)
 
 

@@ -34,7 +34,7 @@ class TermNamespaces:
 
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster
-        self._by_term: dict[tuple[frozenset[str], Selector], frozenset[str]] = {}
+        self._namespaces_by_term: dict[tuple[frozenset[str], Selector], frozenset[str]] = {}
 
     @classmethod
     def for_cluster(cls, cluster: ClusterState) -> TermNamespaces:
@@ -43,11 +43,11 @@ class TermNamespaces:
 
     def selected_namespaces(self, term: AffinityTerm) -> frozenset[str]:
         """Return the namespaces that a term lists or selects, as its author intends."""
-        key = (term.namespaces, term.namespace_selector)
-        names = self._by_term.get(key)
-        if names is None:
-            names = self._by_term[key] = self._expand(*key)
-        return names
+        cache_key = (term.namespaces, term.namespace_selector)
+        namespace_names = self._namespaces_by_term.get(cache_key)
+        if namespace_names is None:
+            namespace_names = self._namespaces_by_term[cache_key] = self._resolve_namespaces(*cache_key)
+        return namespace_names
 
     def effective_namespaces(self, term: AffinityTerm, *, keeps_selector: bool) -> EffectiveNamespaces:
         """Return the namespaces that kube-scheduler applies a term to.
@@ -58,6 +58,10 @@ class TermNamespaces:
         includes_all = selector.matches({}) if keeps_selector else selector.matches_everything
         return EffectiveNamespaces(self.selected_namespaces(term), includes_all)
 
-    def _expand(self, listed: frozenset[str], selector: Selector) -> frozenset[str]:
+    def _resolve_namespaces(self, listed_namespaces: frozenset[str], selector: Selector) -> frozenset[str]:
         all_namespaces = self._cluster.objects.all(Namespace).items()
-        return listed | {name for (_, name), obj in all_namespaces if selector.matches(obj.metadata.labels)}
+        return listed_namespaces | {
+            name
+            for (_, name), namespace_object in all_namespaces
+            if selector.matches(namespace_object.metadata.labels)
+        }

@@ -11,10 +11,14 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.scheduler.cache.arrays import Ints
 
 
-def allocatable_amounts(node: Node, names: Sequence[str]) -> Mapping[str, int]:
-    """Return the node's allocatable amounts, in whole units, for the `names` that it lists."""
+def allocatable_amounts(node: Node, resource_names: Sequence[str]) -> Mapping[str, int]:
+    """Return the node's allocatable amounts, in whole units, for the `resource_names` that it lists."""
     allocatable = node.status.allocatable
-    return {name: parse_quantity(allocatable[name]).value() for name in names if name in allocatable}
+    return {
+        resource_name: parse_quantity(allocatable[resource_name]).value()
+        for resource_name in resource_names
+        if resource_name in allocatable
+    }
 
 
 class AllocatableGroups:
@@ -27,21 +31,24 @@ class AllocatableGroups:
     """
 
     def __init__(
-        self, nodes: Sequence[Node], names: Sequence[str], previous: AllocatableGroups | None = None
+        self,
+        nodes: Sequence[Node],
+        resource_names: Sequence[str],
+        previous_groups: AllocatableGroups | None = None,
     ) -> None:
-        """Read the offers, reusing those in `previous` for unchanged nodes."""
-        rows = None if previous is None else changed_rows(previous.nodes, nodes)
+        """Read the offers, reusing those in `previous_groups` for unchanged nodes."""
+        rows = None if previous_groups is None else changed_rows(previous_groups.nodes, nodes)
         self._group_ids: dict[tuple[tuple[str, int], ...], int] = {}
         self.nodes: Sequence[Node] = nodes
         self.group_by_row: Ints = np.zeros(len(nodes), np.int64)
-        if previous is not None and rows is not None:
-            self._group_ids |= previous._group_ids
-            self.group_by_row[:] = previous.group_by_row
+        if previous_groups is not None and rows is not None:
+            self._group_ids |= previous_groups._group_ids
+            self.group_by_row[:] = previous_groups.group_by_row
         for row in range(len(nodes)) if rows is None else rows:
-            amounts = tuple(allocatable_amounts(nodes[row], names).items())
-            self.group_by_row[row] = self._group_ids.setdefault(amounts, len(self._group_ids))
+            resource_amounts = tuple(allocatable_amounts(nodes[row], resource_names).items())
+            self.group_by_row[row] = self._group_ids.setdefault(resource_amounts, len(self._group_ids))
         self.allocatable_by_group: tuple[Mapping[str, int], ...] = tuple(
-            dict(amounts) for amounts in self._group_ids
+            dict(resource_amounts) for resource_amounts in self._group_ids
         )
 
 
@@ -49,12 +56,14 @@ class AllocatableGroupCache:
     """Caches offers by resource names, rereading only changed nodes."""
 
     def __init__(self) -> None:
-        self._by_resources: dict[tuple[str, ...], AllocatableGroups] = {}
+        self._groups_by_resources: dict[tuple[str, ...], AllocatableGroups] = {}
 
-    def groups_for(self, nodes: Sequence[Node], names: Sequence[str]) -> AllocatableGroups:
+    def groups_for(self, nodes: Sequence[Node], resource_names: Sequence[str]) -> AllocatableGroups:
         """Return all nodes' offers for these resources."""
-        key = tuple(sorted(names))
-        groups = self._by_resources.get(key)
-        if groups is None or groups.nodes is not nodes:
-            groups = self._by_resources[key] = AllocatableGroups(nodes, key, groups)
-        return groups
+        sorted_resource_names = tuple(sorted(resource_names))
+        allocatable_groups = self._groups_by_resources.get(sorted_resource_names)
+        if allocatable_groups is None or allocatable_groups.nodes is not nodes:
+            allocatable_groups = self._groups_by_resources[sorted_resource_names] = AllocatableGroups(
+                nodes, sorted_resource_names, allocatable_groups
+            )
+        return allocatable_groups

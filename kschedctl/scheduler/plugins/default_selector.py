@@ -23,8 +23,8 @@ class _ServiceSelectors:
 
 def default_selector(pod: PodRecord, cluster: ClusterState) -> Selector:
     """Build the default constraints' selector from the pod's Services and controller (`DefaultSelector`)."""
-    services = cluster.extension(_ServiceSelectors, lambda state: _ServiceSelectors(state.objects))
-    return _build_selector(pod.pod.metadata, cluster.objects, services)
+    service_selectors = cluster.extension(_ServiceSelectors, lambda state: _ServiceSelectors(state.objects))
+    return _build_selector(pod.pod.metadata, cluster.objects, service_selectors)
 
 
 def default_selector_from_metadata(pod: ObjectMeta, objects: ObjectStore) -> Selector:
@@ -32,11 +32,11 @@ def default_selector_from_metadata(pod: ObjectMeta, objects: ObjectStore) -> Sel
     return _build_selector(pod, objects, _ServiceSelectors(objects))
 
 
-def _build_selector(pod: ObjectMeta, objects: ObjectStore, services: _ServiceSelectors) -> Selector:
+def _build_selector(pod: ObjectMeta, objects: ObjectStore, service_selectors: _ServiceSelectors) -> Selector:
     labels, namespace = pod.labels, pod.namespace or "default"
     match_labels: dict[str, str] = {}
     for label in labels.items():
-        for selector in services.by_label.get((namespace, label), ()):
+        for selector in service_selectors.by_label.get((namespace, label), ()):
             if selector.items() <= labels.items():
                 match_labels |= selector
     owner_requirements: tuple[Requirement, ...] = ()
@@ -54,7 +54,10 @@ def _build_selector(pod: ObjectMeta, objects: ObjectStore, services: _ServiceSel
                 owner_requirements = _requirements(stateful_set.spec.selector if stateful_set else None)
     return Selector(
         (
-            *(Requirement(key, "In", (value,)) for key, value in sorted(match_labels.items())),
+            *(
+                Requirement(label_key, "In", (label_value,))
+                for label_key, label_value in sorted(match_labels.items())
+            ),
             *owner_requirements,
         )
     )

@@ -72,10 +72,14 @@ class DeferredPodScheduling(Plugin[str, None]):
     def details(self, state: str, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the pod's node, or the node setting that forbids preemption."""
         if rows.node(row).name != state:
-            text = f"The pod is waiting for a resize on {state}"
-            return (Detail(self.name, REASON_OTHER_NODE, text, text, cause=Cause(CauseCode.RESIZE)),)
-        text = "Node sets spec.podPreemptionPolicy.disableResizePreemption"
-        return (Detail(self.name, REASON_NO_PREEMPTION, text, text, cause=Cause(CauseCode.RESIZE)),)
+            detail_text = f"The pod is waiting for a resize on {state}"
+            return (
+                Detail(self.name, REASON_OTHER_NODE, detail_text, detail_text, cause=Cause(CauseCode.RESIZE)),
+            )
+        detail_text = "Node sets spec.podPreemptionPolicy.disableResizePreemption"
+        return (
+            Detail(self.name, REASON_NO_PREEMPTION, detail_text, detail_text, cause=Cause(CauseCode.RESIZE)),
+        )
 
 
 def _node_now_allows_preemption(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:

@@ -81,11 +81,11 @@ class DeviceClaims:
     def __init__(self, name: str, context: PluginContext) -> None:
         self.name = name
         self.context = context
-        self._features = features_from_gates(context.gates.enabled, context.facts.devices)
+        self._dra_features = features_from_gates(context.gates.enabled, context.facts.devices)
         self._allocatable_cache = AllocatableGroupCache()
         self._selector_cache = NodeSelectorCache()
-        timeout = None if context.args is None else context.args.binding_timeout
-        self._binding_timeout: int = BINDING_TIMEOUT if timeout is None else timeout
+        binding_timeout = None if context.args is None else context.args.binding_timeout
+        self._binding_timeout: int = BINDING_TIMEOUT if binding_timeout is None else binding_timeout
         self._is_filter_enabled = ExtensionPoint.FILTER in context.points
 
     def pre_enqueue(self, pod: PodRecord, cluster: ClusterState) -> str | None:
@@ -93,17 +93,19 @@ class DeviceClaims:
         if not pod.pod.spec.resource_claims:
             return None
         group = self._group_claims(pod, cluster)
-        owners = () if group is None else (group.uid,)
-        claims = resolve_pod_claims(pod.pod, self._ledger(cluster).find, self._features.rules, owners)
+        owner_uids = () if group is None else (group.uid,)
+        claims = resolve_pod_claims(
+            pod.pod, self._claim_tracker(cluster).find, self._dra_features.rules, owner_uids
+        )
         return claims.message if isinstance(claims, DeviceClaimProblem) else None
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[DeviceClaimState]:
         """Compute the claims. Skip if the pod needs none."""
-        ledger = self._ledger(cluster)
+        claim_tracker = self._claim_tracker(cluster)
         claims = pre_filter(
             pod.pod,
             _pod_requests(pod, cluster),
-            ledger,
+            claim_tracker,
             self._group_claims(pod, cluster),
             in_flight_anywhere=self.context.facts.group_cycle is GroupCycle.OF_MEMBERS,
         )
@@ -113,7 +115,7 @@ class DeviceClaims:
             return PreFilterResult(status=_problem_status(claims))
         state = DeviceClaimState(
             claims,
-            ledger,
+            claim_tracker,
             self._allocatable_cache,
             self._selector_cache,
             cluster.looked_at,
@@ -123,38 +125,46 @@ class DeviceClaims:
 
     def filter(self, state: DeviceClaimState, rows: Rows) -> Verdicts:
         """Reject rows that lack the requested devices or cannot access the allocated ones."""
-        if self._features.node_allocatable:
+        if self._dra_features.node_allocatable:
             return self._filter_with_node_resources(state, rows)
-        codes = np.zeros(len(rows), np.uint8)
-        masks: dict[Reason, npt.NDArray[np.bool_]] = {}
+        status_codes = np.zeros(len(rows), np.uint8)
+        mask_by_reason: dict[Reason, npt.NDArray[np.bool_]] = {}
 
         def row_reason(row: int) -> str:
             return state.rejection_reason(rows.node(row))
 
-        for group, node_result in state.evaluate_rows(
+        for row_group, node_result in state.evaluate_rows(
             rows, wanted_rows(np.ones(len(rows), bool), rows.wanted)
         ):
             if isinstance(node_result, NodeFit):
                 continue
-            if rows.undecided is None or rows.undecided[group].any():
+            if rows.undecided is None or rows.undecided[row_group].any():
                 state.unavailable_claims.update(node_result.unavailable_claims)
-            codes[group] = _CODE_BY_NAME[node_result.problem.code]
+            status_codes[row_group] = _CODE_BY_NAME[node_result.problem.code]
             reason = row_reason if node_result.is_node_specific else node_result.problem.message
-            masks.setdefault(reason, np.zeros(len(rows), bool))[group] = True
-        return Verdicts(codes, tuple((mask, reason) for reason, mask in masks.items())) if masks else PASS
+            mask_by_reason.setdefault(reason, np.zeros(len(rows), bool))[row_group] = True
+        return (
+            Verdicts(status_codes, tuple((mask, reason) for reason, mask in mask_by_reason.items()))
+            if mask_by_reason
+            else PASS
+        )
 
     def _filter_with_node_resources(self, state: DeviceClaimState, rows: Rows) -> Verdicts:
         """Filter node by node when devices consume node resources, since that depends on each node's pods."""
-        codes = np.zeros(len(rows), np.uint8)
-        masks: dict[Reason, npt.NDArray[np.bool_]] = {}
+        status_codes = np.zeros(len(rows), np.uint8)
+        mask_by_reason: dict[Reason, npt.NDArray[np.bool_]] = {}
         for row in wanted_rows(np.ones(len(rows), bool), rows.wanted).tolist():
             rejection = self._row_rejection(state, rows, row)
             if rejection is None:
                 continue
-            codes[row] = rejection[0]
+            status_codes[row] = rejection[0]
             for reason in rejection[1]:
-                masks.setdefault(reason, np.zeros(len(rows), bool))[row] = True
-        return Verdicts(codes, tuple((mask, reason) for reason, mask in masks.items())) if masks else PASS
+                mask_by_reason.setdefault(reason, np.zeros(len(rows), bool))[row] = True
+        return (
+            Verdicts(status_codes, tuple((mask, reason) for reason, mask in mask_by_reason.items()))
+            if mask_by_reason
+            else PASS
+        )
 
     def _row_rejection(self, state: DeviceClaimState, rows: Rows, row: int) -> Rejection | None:
         node = rows.node(row)
@@ -163,16 +173,18 @@ class DeviceClaims:
         if sharing_problem is not None:
             return _CODE_BY_NAME[sharing_problem.code], (sharing_problem.message,)
         node_result = state.evaluate_node(node)
-        fit = node_result if isinstance(node_result, NodeFit) else node_result.fit
-        if fit is not node_result and self._features.rules.node_costs_by_container:
-            fit = None  # an unreachable claim is reported first
+        node_fit = node_result if isinstance(node_result, NodeFit) else node_result.fit
+        if node_fit is not node_result and self._dra_features.rules.node_costs_by_container:
+            node_fit = None  # an unreachable claim is reported first
         device_usage = (
-            () if fit is None else state.node_resource_accounting.claim_statuses(state.claims, fit, node)
+            ()
+            if node_fit is None
+            else state.node_resource_accounting.claim_statuses(state.claims, node_fit, node)
         )
         if isinstance(device_usage, DeviceClaimProblem):
             return _CODE_BY_NAME[device_usage.code], (device_usage.message,)
         rejection = (
-            check_node_resources(state.claims.pod, device_usage, self._features.rules, rows, row)
+            check_node_resources(state.claims.pod, device_usage, self._dra_features.rules, rows, row)
             if device_usage
             else None
         )
@@ -199,7 +211,7 @@ class DeviceClaims:
         if deallocation is None or not deallocation.has_changes:
             return False
         ClusterDevices.for_cluster(cluster).record_undo(
-            apply_deallocation(deallocation, self._ledger(cluster))
+            apply_deallocation(deallocation, self._claim_tracker(cluster))
         )
         return True
 
@@ -212,17 +224,17 @@ class DeviceClaims:
     def score(self, state: DeviceClaimState, rows: Rows) -> Scores | Status:
         """Favor nodes that satisfy earlier `firstAvailable` alternatives. Scores are 0 if Filter did not run."""
         scores = np.zeros(len(rows), np.int64)
-        rules = self._features.rules
+        rules = self._dra_features.rules
         if state is None or not self._is_filter_enabled:
             return scores
-        if rules.score_requires_prioritized_list and not self._features.prioritized_list:
+        if rules.score_requires_prioritized_list and not self._dra_features.prioritized_list:
             return scores
-        for group, node_result in state.evaluate_rows(rows, rows.present):
+        for row_group, node_result in state.evaluate_rows(rows, rows.present):
             if isinstance(node_result, NodeFit):
                 node_score = score(state.claims, node_result, rules)
                 if isinstance(node_score, DeviceClaimProblem):
                     return _problem_status(node_score)
-                scores[group] = node_score
+                scores[row_group] = node_score
         return scores
 
     def reserve(
@@ -239,7 +251,7 @@ class DeviceClaims:
         )
         if problem is not None:
             return _problem_status(problem)
-        if self._features.node_allocatable and isinstance(node_result, NodeFit):
+        if self._dra_features.node_allocatable and isinstance(node_result, NodeFit):
             self._add_device_usage(
                 pod,
                 state.node_resource_accounting.claim_statuses(
@@ -256,13 +268,17 @@ class DeviceClaims:
 
     def unreserve(self, pod: PodRecord, state: DeviceClaimState, cluster: ClusterState) -> None:
         """Unreserve the pod's claims, and deallocate newly allocated ones that have no other consumer."""
-        ledger, newly_allocated = state.ledger, {claim.name for _, claim in state.claims.unallocated}
-        devices = ClusterDevices.for_cluster(cluster)
-        for claim in ledger.claims_for_pod(cluster.pods.records[pod.id].pod):
-            devices.record_undo(ledger.unreserve(claim, pod.pod.uid))
-            current = ledger.find(claim.namespace, claim.name)
-            if current is not None and claim.name in newly_allocated and not current.status.reserved_for:
-                devices.record_undo(ledger.deallocate(current))
+        claim_tracker, newly_allocated = state.ledger, {claim.name for _, claim in state.claims.unallocated}
+        cluster_devices = ClusterDevices.for_cluster(cluster)
+        for claim in claim_tracker.claims_for_pod(cluster.pods.records[pod.id].pod):
+            cluster_devices.record_undo(claim_tracker.unreserve(claim, pod.pod.uid))
+            current_claim = claim_tracker.find(claim.namespace, claim.name)
+            if (
+                current_claim is not None
+                and claim.name in newly_allocated
+                and not current_claim.status.reserved_for
+            ):
+                cluster_devices.record_undo(claim_tracker.deallocate(current_claim))
 
     def _add_device_usage(
         self, pod: PodRecord, device_usage: ClaimStatuses | DeviceClaimProblem, cluster: ClusterState
@@ -270,7 +286,7 @@ class DeviceClaims:
         """Add the node resources that an assumed pod's devices consume to its usage."""
         assumed_pod = cluster.pods.records[pod.id].pod
         if not isinstance(device_usage, DeviceClaimProblem):
-            status = status_with_devices(assumed_pod, device_usage, self._features.rules)
+            status = status_with_devices(assumed_pod, device_usage, self._dra_features.rules)
             if status != assumed_pod.status:
                 cluster.count_anew(pod.id, replace(assumed_pod, status=status))
 
@@ -279,7 +295,7 @@ class DeviceClaims:
         state, base_demand = self.pre_filter(pod, cluster).state, pod.pod_class.demand
         if state is None:
             return {}
-        demands: dict[int, PodDemand] = {}
+        demand_by_row: dict[int, PodDemand] = {}
         for row in feasible.tolist():
             node = cluster.nodes.objects[row]
             node_result = state.evaluate_node(node)
@@ -289,12 +305,12 @@ class DeviceClaims:
                 else ()
             )
             if device_usage and not isinstance(device_usage, DeviceClaimProblem):
-                demands[row] = PodDemand(
+                demand_by_row[row] = PodDemand(
                     pod.pod.spec,
-                    status_with_devices(pod.pod, device_usage, self._features.rules),
+                    status_with_devices(pod.pod, device_usage, self._dra_features.rules),
                     base_demand.rules,
                 )
-        return demands
+        return demand_by_row
 
     def pre_bind(
         self, pod: PodRecord, state: DeviceClaimState, cluster: ClusterState, row: int
@@ -316,8 +332,8 @@ class DeviceClaims:
 
     def _group_claims(self, pod: PodRecord, cluster: ClusterState) -> GroupClaims | None:
         """Return the group with which a pod shares claims, or None if groups have none."""
-        key = pod_group_key(pod) if self._features.workload_claims else None
-        group = None if key is None else cluster.objects.find(PodGroup, key[1], key[0])
+        group_key = pod_group_key(pod) if self._dra_features.workload_claims else None
+        group = None if group_key is None else cluster.objects.find(PodGroup, group_key[1], group_key[0])
         return None if group is None else GroupClaims(group)
 
     def _deallocation(
@@ -343,33 +359,37 @@ class DeviceClaims:
         self, group: PodGroupInfo, members: Sequence[tuple[PodRecord, Any]], cluster: ClusterState
     ) -> GroupPostFilterResult | None:
         """Deallocate claims of unschedulable members or, failing that, of the group (1.37)."""
-        states = [(pod, state) for pod, state in members if isinstance(state, DeviceClaimState)]
+        claim_states = [(pod, state) for pod, state in members if isinstance(state, DeviceClaimState)]
         deallocations: list[Deallocation] = []
-        for pod, state in states:
+        for pod, state in claim_states:
             deallocations.append(post_filter(state.claims, state.unavailable_claims, pod.pod))
-        text, code = GROUP_CLAIMS_FREED, Code.UNSCHEDULABLE
+        status_text, code = GROUP_CLAIMS_FREED, Code.UNSCHEDULABLE
         if not all(deallocation.has_changes for deallocation in deallocations):
-            group_deallocation = self._group_deallocation([state for _, state in states], cluster)
+            group_deallocation = self._group_deallocation([state for _, state in claim_states], cluster)
             if group_deallocation is not None:
                 deallocations.append(group_deallocation)
-                text = group_deallocation.message
+                status_text = group_deallocation.message
                 code = Code.UNRESOLVABLE if group_deallocation.to_unreserve is not None else code
-        ledger = self._ledger(cluster)
+        claim_tracker = self._claim_tracker(cluster)
 
         def apply_deallocations() -> None:
             for deallocation in deallocations:
-                ClusterDevices.for_cluster(cluster).record_undo(apply_deallocation(deallocation, ledger))
+                ClusterDevices.for_cluster(cluster).record_undo(
+                    apply_deallocation(deallocation, claim_tracker)
+                )
 
-        return GroupPostFilterResult(Status(code, (text,)), apply_deallocations)
+        return GroupPostFilterResult(Status(code, (status_text,)), apply_deallocations)
 
     def _group_deallocation(
-        self, states: Sequence[DeviceClaimState], cluster: ClusterState
+        self, claim_states: Sequence[DeviceClaimState], cluster: ClusterState
     ) -> Deallocation | None:
-        group = next((state.claims.group for state in states if state.claims.group is not None), None)
+        group = next((state.claims.group for state in claim_states if state.claims.group is not None), None)
         if group is None or _has_scheduled_members(group, cluster):
             return None
-        freed = plan_group_deallocation(group, [(state.claims, state.unavailable_claims) for state in states])
-        return freed or plan_group_unreserve(group, self._ledger(cluster))
+        group_deallocation = plan_group_deallocation(
+            group, [(state.claims, state.unavailable_claims) for state in claim_states]
+        )
+        return group_deallocation or plan_group_unreserve(group, self._claim_tracker(cluster))
 
     def _filter_result(self, state: DeviceClaimState, node: Node) -> NodeFilterResult:
         """Return Filter's result for a node, or an empty fit if the profile disables Filter."""
@@ -383,29 +403,29 @@ class DeviceClaims:
         """Explain which devices each request could use and why the others were rejected."""
         node = rows.node(row)
         node_result = state.evaluate_node(node)
-        if self._features.node_allocatable:
+        if self._dra_features.node_allocatable:
             rejection = self._row_rejection(state, rows, row)
             reasons = () if rejection is None else rejection[1]
             if isinstance(node_result, NodeFit) or node_result.problem.message not in reasons:
-                text = self._describe_device_usage(state, node_result, node)
+                status_text = self._describe_device_usage(state, node_result, node)
                 return tuple(
-                    Detail(self.name, reason, "devices", text, cause=Cause(CauseCode.DEVICES))
+                    Detail(self.name, reason, "devices", status_text, cause=Cause(CauseCode.DEVICES))
                     for reason in reasons
                 )
         if isinstance(node_result, NodeFit):
             return ()
         details = []
-        for sentence in explain_rejection(state.claims, node, node_result, state.holders):
-            held = state.held_devices(sentence.blocking_devices)
-            cause = held[0].cause if held else Cause(CauseCode.DEVICES)
+        for explanation in explain_rejection(state.claims, node, node_result, state.holders):
+            held_devices = state.held_devices(explanation.blocking_devices)
+            cause = held_devices[0].cause if held_devices else Cause(CauseCode.DEVICES)
             details.append(
                 Detail(
                     self.name,
                     node_result.problem.message,
-                    sentence.group_key,
-                    sentence.text,
+                    explanation.group_key,
+                    explanation.text,
                     cause=cause,
-                    held=held,
+                    held=held_devices,
                 )
             )
         return tuple(details)
@@ -414,9 +434,11 @@ class DeviceClaims:
         self, state: DeviceClaimState, node_result: NodeFilterResult, node: Node
     ) -> str:
         """Describe the node resources that a pod's devices consume."""
-        fit = node_result if isinstance(node_result, NodeFit) else node_result.fit
+        node_fit = node_result if isinstance(node_result, NodeFit) else node_result.fit
         device_usage = (
-            () if fit is None else state.node_resource_accounting.claim_statuses(state.claims, fit, node)
+            ()
+            if node_fit is None
+            else state.node_resource_accounting.claim_statuses(state.claims, node_fit, node)
         )
         if not device_usage or isinstance(device_usage, DeviceClaimProblem):
             return "The devices consume node resources, so only one pod can use them"
@@ -430,24 +452,24 @@ class DeviceClaims:
             return ()
         node_rows = np.arange(cluster.nodes.count) if feasible is None else feasible
         node_results: dict[int, NodeFilterResult] = {}
-        for group, node_result in state.evaluate_rows(Rows(cluster), node_rows):
-            node_results.update(dict.fromkeys(group.tolist(), node_result))
-        cells: list[tuple[Cell, ...]] = []
+        for row_group, node_result in state.evaluate_rows(Rows(cluster), node_rows):
+            node_results.update(dict.fromkeys(row_group.tolist(), node_result))
+        table_rows: list[tuple[Cell, ...]] = []
         for row in node_rows.tolist():
             node, node_result = cluster.nodes.objects[row], node_results[row]
             if isinstance(node_result, NodeFit):
-                cells += [
+                table_rows += [
                     (node.name, assignment.request, assignment.devices)
                     for assignment in devices_on_node(state.claims, node, node_result)
                 ]
-        if not cells:
+        if not table_rows:
             return ()
         phase = BackgroundPhase.FILTER if feasible is None else BackgroundPhase.SCORE
         columns = ("node", "request", "devices")
-        return (Background(self.name, phase, "devices for the claims", columns, tuple(cells)),)
+        return (Background(self.name, phase, "devices for the claims", columns, tuple(table_rows)),)
 
-    def _ledger(self, cluster: ClusterState) -> ClaimTracker:
-        return ClusterDevices.for_cluster(cluster).ledger(self._features)
+    def _claim_tracker(self, cluster: ClusterState) -> ClaimTracker:
+        return ClusterDevices.for_cluster(cluster).ledger(self._dra_features)
 
 
 def _pod_requests(pod: PodRecord, cluster: ClusterState) -> Mapping[str, int]:
@@ -458,9 +480,9 @@ def _pod_requests(pod: PodRecord, cluster: ClusterState) -> Mapping[str, int]:
 
 def _has_scheduled_members(group: GroupClaims, cluster: ClusterState) -> bool:
     """Return whether any group member is on a node, excluding those in the current cycle."""
-    key = (group.group.namespace, group.group.name)
+    group_key = (group.group.namespace, group.group.name)
     return any(
-        pod not in cluster.in_flight for pod in GroupMembers.for_cluster(cluster).scheduled_pod_ids(key)
+        pod not in cluster.in_flight for pod in GroupMembers.for_cluster(cluster).scheduled_pod_ids(group_key)
     )
 
 

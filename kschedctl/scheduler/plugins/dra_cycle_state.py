@@ -78,7 +78,11 @@ class DeviceClaimState(Struct, dict=True):
                 f"{device.pool}/{device.device}",
                 claim.namespace,
                 claim.name,
-                tuple(user.name for user in claim.status.reserved_for if user.resource == "pods"),
+                tuple(
+                    claim_consumer.name
+                    for claim_consumer in claim.status.reserved_for
+                    if claim_consumer.resource == "pods"
+                ),
             )
             for device in devices
             for claim in self._claims_by_device.get(device, ())
@@ -93,8 +97,8 @@ class DeviceClaimState(Struct, dict=True):
 
     def evaluate_rows(self, rows: Rows, positions: Ints) -> Iterator[tuple[Ints, NodeFilterResult]]:
         """Yield each group of equivalent rows in `positions`, int64 (k,), with its result."""
-        for group in self._equivalent_row_groups(rows, positions):
-            yield group, self.evaluate_node(rows.node(int(group[0])))
+        for row_group in self._equivalent_row_groups(rows, positions):
+            yield row_group, self.evaluate_node(rows.node(int(row_group[0])))
 
     def rejection_reason(self, node: Node) -> str:
         """Return why a node is rejected, or an empty string."""
@@ -103,38 +107,46 @@ class DeviceClaimState(Struct, dict=True):
 
     def _equivalent_row_groups(self, rows: Rows, positions: Ints) -> list[Ints]:
         """Group equivalent rows, keeping their order within each group."""
-        index = rows.index[positions]
-        keys = self._device_keys(rows, index)
+        node_rows = rows.index[positions]
+        equivalence_keys = self._device_keys(rows, node_rows)
         for _, claim in (*self.claims.allocated, *self.claims.in_flight):
             if claim.node_terms is not None:
-                reachable = self.selector_cache.matching_nodes(rows.cluster.nodes.objects, claim.node_terms)
-                keys = _combine_keys(keys, reachable[index].astype(np.int64))
-            if claim.needs_optional_operations:
-                keys = _combine_keys(
-                    keys, np.array([declares_optional_operations(rows.node(r)) for r in positions])
+                reachable_nodes = self.selector_cache.matching_nodes(
+                    rows.cluster.nodes.objects, claim.node_terms
                 )
-        order = np.argsort(keys, kind="stable")
-        starts = np.flatnonzero(np.diff(keys[order])) + 1
-        return [group for group in np.split(positions[order], starts) if len(group)]
+                equivalence_keys = _combine_keys(
+                    equivalence_keys, reachable_nodes[node_rows].astype(np.int64)
+                )
+            if claim.needs_optional_operations:
+                equivalence_keys = _combine_keys(
+                    equivalence_keys,
+                    np.array([declares_optional_operations(rows.node(r)) for r in positions]),
+                )
+        sort_order = np.argsort(equivalence_keys, kind="stable")
+        group_starts = np.flatnonzero(np.diff(equivalence_keys[sort_order])) + 1
+        return [row_group for row_group in np.split(positions[sort_order], group_starts) if len(row_group)]
 
     @property
     def _extended_resource_names(self) -> Sequence[str]:
         """The resources for which a node's own allocatable matters."""
         return tuple(self.claims.extended_claim.requests) if self.claims.extended_claim is not None else ()
 
-    def _device_keys(self, rows: Rows, index: Ints) -> Ints:
+    def _device_keys(self, rows: Rows, node_rows: Ints) -> Ints:
         """Key rows by their devices and their own allocatable, int64 (k,)."""
         nodes = rows.cluster.nodes.objects
         if self.claims.extended_claim is None:
-            return self._device_keys_for_allocatable(nodes, {})[index]
-        groups = self.allocatable_cache.groups_for(nodes, self._extended_resource_names)
-        group_ids, keys = groups.group_by_row[index], np.zeros(len(index), np.int64)
+            return self._device_keys_for_allocatable(nodes, {})[node_rows]
+        allocatable_groups = self.allocatable_cache.groups_for(nodes, self._extended_resource_names)
+        group_ids, equivalence_keys = (
+            allocatable_groups.group_by_row[node_rows],
+            np.zeros(len(node_rows), np.int64),
+        )
         for i in np.unique(group_ids).tolist():
             in_group = group_ids == i
-            keys[in_group] = self._device_keys_for_allocatable(nodes, groups.allocatable_by_group[i])[
-                index[in_group]
-            ]
-        return _combine_keys(keys, group_ids)
+            equivalence_keys[in_group] = self._device_keys_for_allocatable(
+                nodes, allocatable_groups.allocatable_by_group[i]
+            )[node_rows[in_group]]
+        return _combine_keys(equivalence_keys, group_ids)
 
     def _device_keys_for_allocatable(self, nodes: Sequence[Node], allocatable: Mapping[str, int]) -> Ints:
         """Return all nodes' device keys, int64 (N,), assuming that they have the allocatable `allocatable`."""
@@ -142,8 +154,8 @@ class DeviceClaimState(Struct, dict=True):
         return np.zeros(len(nodes), np.int64) if cycle is None else cycle.row_keys(nodes)
 
 
-def _combine_keys(keys: Ints, others: Ints) -> Ints:
+def _combine_keys(equivalence_keys: Ints, other_keys: Ints) -> Ints:
     """Combine two keys into one, int64 (k,)."""
-    _, first = np.unique(keys, return_inverse=True)
-    _, second = np.unique(others, return_inverse=True)
-    return (first * (len(others) + 1) + second).astype(np.int64)
+    _, key_ranks = np.unique(equivalence_keys, return_inverse=True)
+    _, other_key_ranks = np.unique(other_keys, return_inverse=True)
+    return (key_ranks * (len(other_keys) + 1) + other_key_ranks).astype(np.int64)

@@ -30,15 +30,15 @@ class DeviceBackedResources:
 
     def __init__(self, context: PluginContext) -> None:
         self._context = context
-        self._enabled = context.gates.enabled("DRAExtendedResource")
-        self._rules = context.facts.devices.extended
+        self._is_gate_enabled = context.gates.enabled("DRAExtendedResource")
+        self._extended_rules = context.facts.devices.extended
         self._allocatable_cache = AllocatableGroupCache()
         self._scores_node_costs = context.facts.devices.node_costs_by_container and context.gates.enabled(
             "DRANodeAllocatableResources"
         )
 
     @cached_property
-    def _claims(self) -> DeviceClaims:
+    def _device_claims(self) -> DeviceClaims:
         from kschedctl.scheduler.plugins.dra_claims import DeviceClaims
 
         return DeviceClaims("DynamicResources", PluginContext(self._context.facts, self._context.gates, None))
@@ -52,16 +52,18 @@ class DeviceBackedResources:
         requests: Callable[[PodDemand], Mapping[str, int]],
     ) -> tuple[ScoredResource, ...]:
         """Add the node resources that the pod's devices consume on each feasible node, if they consume any."""
-        demands = self._claims.demands_by_row(pod, cluster, feasible) if self._scores_node_costs else None
-        if not demands:
+        demand_by_row = (
+            self._device_claims.demands_by_row(pod, cluster, feasible) if self._scores_node_costs else None
+        )
+        if not demand_by_row:
             return state
-        names = [cluster.resources.names[resource.column] for resource in state]
+        resource_names = [cluster.resources.names[resource.column] for resource in state]
         added_by_node = np.tile(
             np.array([resource.pod_request for resource in state], np.int64), (cluster.nodes.count, 1)
         )
-        for row, demand in demands.items():
-            amounts = requests(demand)
-            added_by_node[row] = [amounts.get(name, 0) for name in names]
+        for row, demand in demand_by_row.items():
+            request_amounts = requests(demand)
+            added_by_node[row] = [request_amounts.get(resource_name, 0) for resource_name in resource_names]
         return tuple(
             replace(resource, pod_request_by_node=added_by_node[:, position])
             for position, resource in enumerate(state)
@@ -69,44 +71,50 @@ class DeviceBackedResources:
 
     def delegated_to_dra(self, requests: Mapping[str, int], cluster: ClusterState) -> frozenset[str]:
         """Return the requests that NodeResourcesFit leaves to DRA on nodes that do not provide them."""
-        if not self._enabled:
+        if not self._is_gate_enabled:
             return frozenset()
-        scalar_names = [name for name, amount in requests.items() if amount and is_scalar_resource(name)]
-        if self._rules.ignores_unlisted_scalars and not any(map(is_extended_resource, scalar_names)):
+        scalar_names = [
+            resource_name
+            for resource_name, amount in requests.items()
+            if amount and is_scalar_resource(resource_name)
+        ]
+        if self._extended_rules.ignores_unlisted_scalars and not any(map(is_extended_resource, scalar_names)):
             return frozenset(scalar_names)
-        return frozenset(name for name in scalar_names if self._is_backed(name, cluster))
+        return frozenset(
+            resource_name for resource_name in scalar_names if self._is_device_backed(resource_name, cluster)
+        )
 
     def nodes_providing(
-        self, resource: str, total: Ints, cluster: ClusterState, nodes: Ints
+        self, resource: str, allocatable_totals: Ints, cluster: ClusterState, nodes: Ints
     ) -> npt.NDArray[np.bool_]:
         """Return the nodes that provide a resource through their own allocatable, bool (R,).
 
-        `nodes` are their rows and `total` their allocatable amounts, both int64 (R,).
+        `nodes` are their rows and `allocatable_totals` their allocatable amounts, both int64 (R,).
         """
-        if not self._rules.zero_allocatable_counts:
-            return np.asarray(total != 0)
-        groups = self._allocatable_cache.groups_for(cluster.nodes.objects, (resource,))
+        if not self._extended_rules.zero_allocatable_counts:
+            return np.asarray(allocatable_totals != 0)
+        allocatable_groups = self._allocatable_cache.groups_for(cluster.nodes.objects, (resource,))
         lists_resource = np.array(
-            [resource in allocatable for allocatable in groups.allocatable_by_group], bool
+            [resource in allocatable for allocatable in allocatable_groups.allocatable_by_group], bool
         )
-        provides: npt.NDArray[np.bool_] = lists_resource[groups.group_by_row[nodes]]
-        return provides
+        provides_resource: npt.NDArray[np.bool_] = lists_resource[allocatable_groups.group_by_row[nodes]]
+        return provides_resource
 
     def is_provided_by_node(self, resource: str, allocatable: Mapping[str, int]) -> bool:
         """Return whether a node with the allocatable `allocatable` provides the resource itself."""
         return (
             resource in allocatable
-            if self._rules.zero_allocatable_counts
+            if self._extended_rules.zero_allocatable_counts
             else bool(allocatable.get(resource))
         )
 
-    def _is_backed(self, resource: str, cluster: ClusterState) -> bool:
+    def _is_device_backed(self, resource: str, cluster: ClusterState) -> bool:
         if not cluster.objects.all(DeviceClass):
             return False
         from kschedctl.scheduler.dra.cluster_devices import ClusterDevices  # imported lazily
 
         return (
-            ClusterDevices.for_cluster(cluster).class_index(self._rules).class_for_resource(resource)
+            ClusterDevices.for_cluster(cluster).class_index(self._extended_rules).class_for_resource(resource)
             is not None
         )
 
@@ -116,7 +124,11 @@ class DeviceBackedResources:
         Raises:
             UnsupportedError: A feature gate or a selector needs something that is not modeled.
         """
-        if not (self._enabled and self._rules.scores_count_devices and cluster.objects.all(DeviceClass)):
+        if not (
+            self._is_gate_enabled
+            and self._extended_rules.scores_count_devices
+            and cluster.objects.all(DeviceClass)
+        ):
             return None
         from kschedctl.scheduler.dra import device_classes
         from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
@@ -125,9 +137,9 @@ class DeviceBackedResources:
         # A class can back any resource name, but scoring considers only valid extended resource names.
         if not device_classes.may_be_device_backed(resource):
             return None
-        devices = ClusterDevices.for_cluster(cluster)
-        device_class = devices.class_index(self._rules).class_for_resource(resource)
+        cluster_devices = ClusterDevices.for_cluster(cluster)
+        device_class = cluster_devices.class_index(self._extended_rules).class_for_resource(resource)
         if device_class is None:
             return None
         features = features_from_gates(self._context.gates.enabled, self._context.facts.devices)
-        return devices.ledger(features).allocator.class_counts(device_class, cluster.nodes.objects)
+        return cluster_devices.ledger(features).allocator.class_counts(device_class, cluster.nodes.objects)

@@ -42,29 +42,37 @@ def status_with_devices(pod: AdmittedPod, device_usage: ClaimStatuses, rules: De
     """Return the pod status with `device_usage` in the field that this version writes."""
     if not rules.node_costs_by_container:
         return with_claim_statuses(pod.status, device_usage)
-    total = ExtraNodeResources(
-        requests={name: str(q) for name, q in _device_requests(pod, device_usage).items()}
+    total_requests = ExtraNodeResources(
+        requests={
+            resource_name: str(request_quantity)
+            for resource_name, request_quantity in _device_requests(pod, device_usage).items()
+        }
     )
-    return replace(pod.status, extra_node_allocatable_resources=(total,) if device_usage else ())
+    return replace(pod.status, extra_node_allocatable_resources=(total_requests,) if device_usage else ())
 
 
 def _device_requests(pod: AdmittedPod, device_usage: ClaimStatuses) -> Resources:
     """Return what devices add to a pod's requests (upstream `buildNodeAllocatableDRAInfo`)."""
 
     def overhead(container: Container) -> Resources:
-        amounts: Resources = {}
+        resource_amounts: Resources = {}
         for device in device_usage:
             if container.name in device.containers:
                 add_resources(
-                    amounts,
-                    parse_quantities({part.name: part.per_container or 0 for part in device.overhead}),
+                    resource_amounts,
+                    parse_quantities(
+                        {
+                            overhead_entry.name: overhead_entry.per_container or 0
+                            for overhead_entry in device.overhead
+                        }
+                    ),
                 )
-        return amounts
+        return resource_amounts
 
     def with_overhead(container: Container) -> Resources:
-        amounts = parse_quantities(container.resources.requests)
-        add_resources(amounts, overhead(container))
-        return amounts
+        resource_amounts = parse_quantities(container.resources.requests)
+        add_resources(resource_amounts, overhead(container))
+        return resource_amounts
 
     spec = pod.spec
     without_overhead = container_totals(
@@ -73,26 +81,28 @@ def _device_requests(pod: AdmittedPod, device_usage: ClaimStatuses) -> Resources
     totals_with_overhead = container_totals(spec, with_overhead)
     sidecars = tuple(container for container in spec.init_containers if container.is_sidecar)
     long_running_overhead = container_totals(replace(spec, init_containers=sidecars), overhead)
-    total = device_node_resources(
+    total_requests = device_node_resources(
         with_claim_statuses(PodStatus(), tuple(replace(device, containers=()) for device in device_usage))
     )
-    for name in container_totals(spec, overhead):
+    for resource_name in container_totals(spec, overhead):
         add_resources(
-            total,
+            total_requests,
             {
-                name: max(
-                    totals_with_overhead[name] - without_overhead.get(name, ZERO),
-                    long_running_overhead.get(name, ZERO),
+                resource_name: max(
+                    totals_with_overhead[resource_name] - without_overhead.get(resource_name, ZERO),
+                    long_running_overhead.get(resource_name, ZERO),
                 )
             },
         )
-    return total
+    return total_requests
 
 
 def describe_claim_usage(claim: NodeAllocatableClaimStatus) -> str:
     """Describe the node resources that one claim consumes."""
-    amounts = device_node_resources(PodStatus(node_allocatable_resource_claim_statuses=(claim,)))
-    amounts_text = ", ".join(f"{name} {amount}" for name, amount in sorted(amounts.items()))
+    resource_amounts = device_node_resources(PodStatus(node_allocatable_resource_claim_statuses=(claim,)))
+    amounts_text = ", ".join(
+        f"{resource_name} {amount}" for resource_name, amount in sorted(resource_amounts.items())
+    )
     return (
         f"ResourceClaim {claim.resource_claim_name} uses {amounts_text} in addition to the container requests"
     )
@@ -103,21 +113,24 @@ def check_node_resources(
 ) -> Rejection | None:
     """Return why the pod's device-based usage does not fit on a row, or None if it fits."""
     status = with_claim_statuses(status_with_devices(pod, device_usage, rules), device_usage)
-    text = next(_pod_level_request_errors(pod, status, rules), None)
-    if text is not None:
-        return Code.UNRESOLVABLE, (text,)
+    error_message = next(_pod_level_request_errors(pod, status, rules), None)
+    if error_message is not None:
+        return Code.UNRESOLVABLE, (error_message,)
     reasons: list[str] = []
     code = Code.UNSCHEDULABLE
-    for name, quantity in requests_with_devices(pod.spec, status).items():
-        amount = rows.cluster.resources.units(name, quantity)
-        is_hugepages = name.startswith(HUGEPAGES_PREFIX)
-        if not is_hugepages and (name not in (CPU, MEMORY, EPHEMERAL_STORAGE) or amount <= 0):
+    for resource_name, quantity in requests_with_devices(pod.spec, status).items():
+        amount = rows.cluster.resources.units(resource_name, quantity)
+        is_hugepages = resource_name.startswith(HUGEPAGES_PREFIX)
+        if not is_hugepages and (resource_name not in (CPU, MEMORY, EPHEMERAL_STORAGE) or amount <= 0):
             continue
-        column = rows.cluster.resources.column(name)
-        total, used = _amount_at(rows.allocatable, row, column), _amount_at(rows.requested, row, column)
-        if amount > total - used:
-            reasons.append(f"Insufficient {name}")
-            if amount > total:
+        column = rows.cluster.resources.column(resource_name)
+        allocatable_amount, requested_amount = (
+            _amount_at(rows.allocatable, row, column),
+            _amount_at(rows.requested, row, column),
+        )
+        if amount > allocatable_amount - requested_amount:
+            reasons.append(f"Insufficient {resource_name}")
+            if amount > allocatable_amount:
                 code = Code.UNRESOLVABLE
     return (code, tuple(reasons)) if reasons else None
 
@@ -132,15 +145,20 @@ def _pod_level_request_errors(pod: AdmittedPod, status: PodStatus, rules: Device
     pod_resources = pod.spec.resources
     if pod_resources is None:
         return
-    total = container_totals(pod.spec, lambda container: parse_quantities(container.resources.requests))
-    add_resources(total, device_node_resources(status))
+    total_requests = container_totals(
+        pod.spec, lambda container: parse_quantities(container.resources.requests)
+    )
+    add_resources(total_requests, device_node_resources(status))
     pod_level_requests = parse_quantities(pod_resources.requests)
     overhead = {} if rules.mapped_claims_have_overhead else parse_quantities(pod.spec.overhead)
-    for name in sorted(pod_level_requests):
-        covered = pod_level_requests[name] + overhead.get(name, ZERO)
-        if is_pod_level_resource(name) and total.get(name, ZERO) + overhead.get(name, ZERO) > covered:
-            what = "the aggregated container and node-allocatable DRA requests"
-            yield f"pod level request for {name} is insufficient to cover {what}"
+    for resource_name in sorted(pod_level_requests):
+        covered_amount = pod_level_requests[resource_name] + overhead.get(resource_name, ZERO)
+        if (
+            is_pod_level_resource(resource_name)
+            and total_requests.get(resource_name, ZERO) + overhead.get(resource_name, ZERO) > covered_amount
+        ):
+            uncovered_description = "the aggregated container and node-allocatable DRA requests"
+            yield f"pod level request for {resource_name} is insufficient to cover {uncovered_description}"
     if rules.mapped_claims_have_overhead:
         yield from _pod_level_limit_errors(pod, status, parse_quantities(pod_resources.limits), rules)
 
@@ -148,30 +166,32 @@ def _pod_level_request_errors(pod: AdmittedPod, status: PodStatus, rules: Device
 def _pod_level_limit_errors(
     pod: AdmittedPod, status: PodStatus, pod_level_limits: Resources, rules: DeviceRules
 ) -> Iterator[str]:
-    totals = container_totals(pod.spec, lambda container: parse_quantities(container.resources.limits))
+    total_limits = container_totals(pod.spec, lambda container: parse_quantities(container.resources.limits))
     device_usage = device_node_resources(status)
-    for name in sorted(pod_level_limits):
+    for resource_name in sorted(pod_level_limits):
         if (
-            name.startswith(HUGEPAGES_PREFIX)
-            and totals.get(name, ZERO) + device_usage.get(name, ZERO) > pod_level_limits[name]
+            resource_name.startswith(HUGEPAGES_PREFIX)
+            and total_limits.get(resource_name, ZERO) + device_usage.get(resource_name, ZERO)
+            > pod_level_limits[resource_name]
         ):
-            what = "the aggregated container and node-allocatable DRA limits"
-            yield f"pod level limit for {name} is insufficient to cover {what}"
+            uncovered_description = "the aggregated container and node-allocatable DRA limits"
+            yield f"pod level limit for {resource_name} is insufficient to cover {uncovered_description}"
     for container in (
         *(pod.spec.init_containers if rules.node_costs_by_container else ()),
         *pod.spec.containers,
     ):
-        limits, extra = (
+        limits, device_overhead = (
             parse_quantities(container.resources.limits),
             _container_device_usage(container, status),
         )
-        for name in sorted(limits.keys() & pod_level_limits.keys()):
+        for resource_name in sorted(limits.keys() & pod_level_limits.keys()):
             if (
-                not name.startswith(HUGEPAGES_PREFIX)
-                and limits[name] + extra.get(name, ZERO) > pod_level_limits[name]
+                not resource_name.startswith(HUGEPAGES_PREFIX)
+                and limits[resource_name] + device_overhead.get(resource_name, ZERO)
+                > pod_level_limits[resource_name]
             ):
-                what = f"the limit and DRA overhead for container {container.name}"
-                yield f"pod level limit for {name} is insufficient to cover {what}"
+                uncovered_description = f"the limit and DRA overhead for container {container.name}"
+                yield f"pod level limit for {resource_name} is insufficient to cover {uncovered_description}"
 
 
 def _container_device_usage(container: Container, status: PodStatus) -> Resources:

@@ -18,23 +18,23 @@ class NodeSelectorCache:
     """Caches the nodes that each allocation's selector matches, rechecking only changed nodes."""
 
     def __init__(self) -> None:
-        self._masks: dict[tuple[NodeTerm, ...], tuple[Sequence[Node], Mask]] = {}
+        self._mask_by_terms: dict[tuple[NodeTerm, ...], tuple[Sequence[Node], Mask]] = {}
 
     def matching_nodes(self, nodes: Sequence[Node], terms: tuple[NodeTerm, ...]) -> Mask:
         """Return which of all nodes the terms select, bool (N,)."""
-        cached_nodes, mask = self._masks.get(terms, ((), np.zeros(0, bool)))
+        cached_nodes, node_mask = self._mask_by_terms.get(terms, ((), np.zeros(0, bool)))
         if cached_nodes is nodes:
-            return mask
+            return node_mask
         rows = changed_rows(cached_nodes, nodes)
         if rows is None:
-            rows, mask = list(range(len(nodes))), np.zeros(len(nodes), bool)
+            rows, node_mask = list(range(len(nodes))), np.zeros(len(nodes), bool)
         else:
-            mask = mask.copy()
-        mask[rows] = [_is_selected(nodes[row], terms) for row in rows]
-        if len(self._masks) >= _MAX_CACHED_SELECTORS:
-            self._masks.clear()
-        self._masks[terms] = nodes, mask
-        return mask
+            node_mask = node_mask.copy()
+        node_mask[rows] = [_is_selected(nodes[row], terms) for row in rows]
+        if len(self._mask_by_terms) >= _MAX_CACHED_SELECTORS:
+            self._mask_by_terms.clear()
+        self._mask_by_terms[terms] = nodes, node_mask
+        return node_mask
 
 
 def _is_selected(node: Node, terms: tuple[NodeTerm, ...]) -> bool:

@@ -74,7 +74,7 @@ class DynamicResources(Plugin[Any, Any]):
             self.score_state_missing = STATE_MISSING  # there is no PreScore: Score reads the PreFilter state
 
     @cached_property
-    def _claims(self) -> DeviceClaims:
+    def _device_claims(self) -> DeviceClaims:
         from kschedctl.scheduler.plugins.dra_claims import DeviceClaims
 
         return DeviceClaims(self.name, self.context)
@@ -89,9 +89,11 @@ class DynamicResources(Plugin[Any, Any]):
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on changes to ResourceClaims, DeviceClasses, ResourceSlices and nodes."""
-        facts = self.context.facts
-        interests = claim_interests(facts.devices, deletions=facts.deleted_claims_wake)
-        if facts.devices.declared_features_requeue and self.context.gates.enabled(
+        version_behavior = self.context.facts
+        interests = claim_interests(
+            version_behavior.devices, requeue_on_delete=version_behavior.deleted_claims_wake
+        )
+        if version_behavior.devices.declared_features_requeue and self.context.gates.enabled(
             "DRAOptionalNodeOperations"
         ):
             return (*interests, OPTIONAL_OPERATIONS_INTEREST)
@@ -99,17 +101,17 @@ class DynamicResources(Plugin[Any, Any]):
 
     def pre_enqueue(self, pod: PodRecord, cluster: ClusterState) -> str | None:
         """Gate the pod until all its ResourceClaims exist and have the right owner."""
-        return self._claims.pre_enqueue(pod, cluster) if pod.pod.spec.resource_claims else None
+        return self._device_claims.pre_enqueue(pod, cluster) if pod.pod.spec.resource_claims else None
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[Any]:
         """Compute the claims. Skip if the pod needs none."""
         if not self._may_need_devices(pod, cluster):
             return PreFilterResult(skip=True)
-        return self._claims.pre_filter(pod, cluster)
+        return self._device_claims.pre_filter(pod, cluster)
 
     def filter(self, state: Any, rows: Rows) -> Verdicts:
         """Reject rows that lack the requested devices or cannot access the allocated ones."""
-        return self._claims.filter(state, rows)
+        return self._device_claims.filter(state, rows)
 
     def post_filter(self, pod: PodRecord, state: Any, cluster: ClusterState) -> Status | None:
         """Report whether a claim can be deallocated. Fail with `not found` if this PreFilter did not run."""
@@ -120,11 +122,13 @@ class DynamicResources(Plugin[Any, Any]):
                 Code.UNSCHEDULABLE,
                 (NO_CLAIMS_TO_DEALLOCATE,) if self.context.facts.deallocation_is_told else (),
             )
-        return self._claims.post_filter(pod, state, cluster)
+        return self._device_claims.post_filter(pod, state, cluster)
 
     def carry_out(self, pod: PodRecord, state: Any, cluster: ClusterState) -> bool:
         """Deallocate the claim that PostFilter chose, one claim per call."""
-        return self._may_need_devices(pod, cluster) and self._claims.apply_deallocation(pod, state, cluster)
+        return self._may_need_devices(pod, cluster) and self._device_claims.apply_deallocation(
+            pod, state, cluster
+        )
 
     def group_post_filter(
         self, group: PodGroupInfo, members: Sequence[tuple[PodRecord, Any]], cluster: ClusterState
@@ -137,7 +141,7 @@ class DynamicResources(Plugin[Any, Any]):
             return None
         if all(state is MISSING_STATE for _, state in members):
             return GroupPostFilterResult(Status(Code.ERROR, ("not found",)), lambda: None)
-        return self._claims.group_post_filter(group, members, cluster)
+        return self._device_claims.group_post_filter(group, members, cluster)
 
     def pre_score(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
@@ -145,11 +149,11 @@ class DynamicResources(Plugin[Any, Any]):
         """Use the same state as PreFilter."""
         if not self._may_need_devices(pod, cluster):
             return PreScoreResult()
-        return self._claims.pre_score(pod, cluster, feasible)
+        return self._device_claims.pre_score(pod, cluster, feasible)
 
     def score(self, state: Any, rows: Rows) -> Scores | Status:
         """Favor nodes that satisfy earlier `firstAvailable` alternatives. Scores are 0 without claims."""
-        return np.zeros(len(rows), np.int64) if state is None else self._claims.score(state, rows)
+        return np.zeros(len(rows), np.int64) if state is None else self._device_claims.score(state, rows)
 
     def normalize(self, state: Any, scores: Scores, feasible: npt.NDArray[np.int64]) -> Scores:
         """Scale scores so that the best is 100."""
@@ -157,20 +161,20 @@ class DynamicResources(Plugin[Any, Any]):
 
     def reserve(self, pod: PodRecord, state: Any, cluster: ClusterState, row: int) -> Status | None:
         """Check that Filter found devices for all claims."""
-        return None if state is None else self._claims.reserve(pod, state, cluster, row)
+        return None if state is None else self._device_claims.reserve(pod, state, cluster, row)
 
     def unreserve(self, pod: PodRecord, state: Any, cluster: ClusterState, row: int) -> None:
         """Restore the claims to their state before the pod was reserved."""
         if state is not None:
-            self._claims.unreserve(pod, state, cluster)
+            self._device_claims.unreserve(pod, state, cluster)
 
     def reserve_unfiltered(self, pod: PodRecord, state: Any) -> Status | None:
         """Fail if claims are pending, because Filter never searched this node."""
-        return None if state is None else self._claims.reserve_unfiltered(state)
+        return None if state is None else self._device_claims.reserve_unfiltered(state)
 
     def pre_bind(self, pod: PodRecord, state: Any, cluster: ClusterState, row: int) -> Status | None:
         """Allocate the claims and reserve them for the pod."""
-        return None if state is None else self._claims.pre_bind(pod, state, cluster, row)
+        return None if state is None else self._device_claims.pre_bind(pod, state, cluster, row)
 
     def works_before_binding(self, state: Any) -> bool:
         """Return whether there are claims to update."""
@@ -178,7 +182,7 @@ class DynamicResources(Plugin[Any, Any]):
 
     def details(self, state: Any, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Explain which devices each request could use and why the others were rejected."""
-        return () if state is None else self._claims.details(state, rows, row)
+        return () if state is None else self._device_claims.details(state, rows, row)
 
     def background(
         self,
@@ -188,4 +192,4 @@ class DynamicResources(Plugin[Any, Any]):
         feasible: npt.NDArray[np.int64] | None,
     ) -> tuple[Background, ...]:
         """Return the devices that each request would get."""
-        return () if state is None else self._claims.background(pod, cluster, state, feasible)
+        return () if state is None else self._device_claims.background(pod, cluster, state, feasible)

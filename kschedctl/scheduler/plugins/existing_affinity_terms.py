@@ -35,7 +35,7 @@ class TermType(StrEnum):
 
 
 _get_term_lists: Callable[[AffinityTerms], Sequence[tuple[AffinityTerm, ...]]] = attrgetter(
-    *(relation.name.lower() for relation in TermType)
+    *(term_type.name.lower() for term_type in TermType)
 )
 
 
@@ -45,39 +45,39 @@ class _TermIndex:
     def __init__(self) -> None:
         self.terms: list[AffinityTerm] = []
         """The distinct terms, in order of appearance."""
-        self.classes_by_term: dict[TermType, dict[int, list[int]]] = {relation: {} for relation in TermType}
+        self.classes_by_term: dict[TermType, dict[int, list[int]]] = {term_type: {} for term_type in TermType}
         """The classes that own each term, in ascending order, once per occurrence."""
-        self._index: dict[AffinityTerm, int] = {}
-        self._by_label: dict[tuple[str, str], list[int]] = {}
+        self._index_by_term: dict[AffinityTerm, int] = {}
+        self._terms_by_label: dict[tuple[str, str], list[int]] = {}
         self._unindexed_terms: list[int] = []
         self.indexed_class_count = 0
         """The number of classes with terms that have been indexed."""
 
     def candidate_terms(self, labels: Mapping[str, str]) -> Iterator[int]:
         yield from self._unindexed_terms
-        for pair in labels.items():
-            yield from self._by_label.get(pair, ())
+        for label_pair in labels.items():
+            yield from self._terms_by_label.get(label_pair, ())
 
     def catch_up(self, classes: Sequence[PodClass]) -> None:
         for pod_class in classes[self.indexed_class_count :]:
-            for owners, terms in zip(
+            for owner_classes, terms in zip(
                 self.classes_by_term.values(), _get_term_lists(pod_class.terms), strict=True
             ):
                 for term in terms:
-                    owners.setdefault(self._intern(term), []).append(pod_class.index)
+                    owner_classes.setdefault(self._intern_term(term), []).append(pod_class.index)
         self.indexed_class_count = len(classes)
 
-    def _intern(self, term: AffinityTerm) -> int:
-        index = self._index.setdefault(term, len(self.terms))
-        if index == len(self.terms):
+    def _intern_term(self, term: AffinityTerm) -> int:
+        term_index = self._index_by_term.setdefault(term, len(self.terms))
+        if term_index == len(self.terms):
             self.terms.append(term)
             in_requirement = next((r for r in term.selector.requirements if r.operator == "In"), None)
             if in_requirement is None:
-                self._unindexed_terms.append(index)
+                self._unindexed_terms.append(term_index)
             else:
-                for value in set(in_requirement.values):
-                    self._by_label.setdefault((in_requirement.key, value), []).append(index)
-        return index
+                for label_value in set(in_requirement.values):
+                    self._terms_by_label.setdefault((in_requirement.key, label_value), []).append(term_index)
+        return term_index
 
 
 _INDEXES: WeakKeyDictionary[PodClasses, _TermIndex] = WeakKeyDictionary()
@@ -89,10 +89,10 @@ class ExistingTerms:
 
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster
-        self._index = _INDEXES.setdefault(cluster.pods.classes, _TermIndex())
+        self._term_index = _INDEXES.setdefault(cluster.pods.classes, _TermIndex())
         self.terms, self.classes_by_term, self.indexed_class_count = (
-            self._index.terms,
-            self._index.classes_by_term,
+            self._term_index.terms,
+            self._term_index.classes_by_term,
             0,
         )
         self._matches_by_group: dict[int, MatchingExistingTerms] = {}
@@ -100,27 +100,27 @@ class ExistingTerms:
     def matching(self, pod: PodRecord) -> MatchingExistingTerms:
         """Return the up-to-date terms that match this pod."""
         if self.indexed_class_count < len(classes := self._cluster.pods.classes.with_affinity):
-            self._index.catch_up(classes)
+            self._term_index.catch_up(classes)
             self.indexed_class_count = len(classes)
         group = pod.pod_class.group
-        matches = self._matches_by_group.get(group)
-        if matches is None:
-            matches = self._matches_by_group[group] = MatchingExistingTerms(self._cluster, self, pod)
-        matches.catch_up()
-        return matches
+        matching_terms = self._matches_by_group.get(group)
+        if matching_terms is None:
+            matching_terms = self._matches_by_group[group] = MatchingExistingTerms(self._cluster, self, pod)
+        matching_terms.catch_up()
+        return matching_terms
 
     def candidate_terms(self, labels: Mapping[str, str]) -> Iterator[int]:
         """Yield a duplicate-free superset of the terms that match these labels."""
-        return self._index.candidate_terms(labels)
+        return self._term_index.candidate_terms(labels)
 
 
 class MatchingExistingTerms:
     """The existing terms that match one label group, summed by topology key and class."""
 
-    def __init__(self, cluster: ClusterState, existing: ExistingTerms, pod: PodRecord) -> None:
+    def __init__(self, cluster: ClusterState, existing_terms: ExistingTerms, pod: PodRecord) -> None:
         self._cluster = cluster
-        self._existing = existing
-        self._group = pod.pod_class.group
+        self._existing_terms = existing_terms
+        self._label_group = pod.pod_class.group
         self._namespace = pod.namespace
         self._labels = pod.pod_class.labels
         namespace = cluster.objects.find(Namespace, pod.namespace)
@@ -131,115 +131,123 @@ class MatchingExistingTerms:
 
     def catch_up(self) -> None:
         """Evaluate the terms added since the last call."""
-        terms = self._existing.terms
+        terms = self._existing_terms.terms
         if self._evaluated_count == len(terms):
             return
-        for index in self._existing.candidate_terms(self._labels):
-            if index >= self._evaluated_count and self.matches_pod(terms[index]):
-                self._terms_by_key.setdefault(terms[index].topology_key, []).append(index)
+        for term_index in self._existing_terms.candidate_terms(self._labels):
+            if term_index >= self._evaluated_count and self.matches_pod(terms[term_index]):
+                self._terms_by_key.setdefault(terms[term_index].topology_key, []).append(term_index)
         self._evaluated_count = len(terms)
 
     def matches_pod(self, term: AffinityTerm) -> bool:
         """Return whether an existing pod's term matches the incoming pod."""
         return term.matches(self._namespace, self._namespace_labels, self._labels)
 
-    def class_terms(self, pod_class: PodClass, key: str) -> Iterator[tuple[TermType, AffinityTerm]]:
+    def class_terms(self, pod_class: PodClass, topology_key: str) -> Iterator[tuple[TermType, AffinityTerm]]:
         """Yield a class's terms with this topology key that match the incoming pod."""
         for term_type in TermType:
             for term in term_type.select_terms(pod_class.terms):
-                if term.topology_key == key and self.matches_pod(term):
+                if term.topology_key == topology_key and self.matches_pod(term):
                     yield term_type, term
 
     def anti_affinity_keys(self) -> list[str]:
         """Return the topology keys of the matching required anti-affinity terms."""
         return self._topology_keys(TermType.REQUIRED_ANTI)
 
-    def anti(self, key: str) -> PodCount:
+    def anti(self, topology_key: str) -> PodCount:
         """Count the matching required anti-affinity terms on each node."""
-        counts = self._sum_terms("anti", key, (TermType.REQUIRED_ANTI, False, 1))
-        return self._without_overlooked(counts, self._cluster.unlisted.with_required_anti_affinity)
+        pod_counts = self._sum_terms("anti", topology_key, (TermType.REQUIRED_ANTI, False, 1))
+        return self._without_overlooked(pod_counts, self._cluster.unlisted.with_required_anti_affinity)
 
-    def anti_affinity_terms(self, key: str) -> list[AffinityTerm]:
+    def anti_affinity_terms(self, topology_key: str) -> list[AffinityTerm]:
         """Return the distinct matching required anti-affinity terms."""
-        owners = self._existing.classes_by_term[TermType.REQUIRED_ANTI]
+        owner_classes = self._existing_terms.classes_by_term[TermType.REQUIRED_ANTI]
         return [
-            self._existing.terms[term] for term in sorted(self._terms_by_key.get(key, ())) if term in owners
+            self._existing_terms.terms[term]
+            for term in sorted(self._terms_by_key.get(topology_key, ()))
+            if term in owner_classes
         ]
 
     def preferred_keys(self, hard_weight: int) -> list[str]:
         """Return the topology keys of terms that count in the score."""
-        required = (TermType.REQUIRED,) if hard_weight else ()
-        return self._topology_keys(TermType.PREFERRED, TermType.PREFERRED_ANTI, *required)
+        required_term_types = (TermType.REQUIRED,) if hard_weight else ()
+        return self._topology_keys(TermType.PREFERRED, TermType.PREFERRED_ANTI, *required_term_types)
 
-    def score(self, key: str, hard_weight: int, *, scans_all_nodes: bool) -> PodCount:
+    def score(self, topology_key: str, hard_weight: int, *, scans_all_nodes: bool) -> PodCount:
         """Sum the matching terms' weights per node. A required affinity term weighs `hard_weight`.
 
         Set `scans_all_nodes` if the incoming pod has preferred terms, because kube-scheduler then scans all nodes.
         Otherwise, pods in `ClusterState.unlisted` are excluded.
         """
-        counts = self._sum_terms(
+        pod_counts = self._sum_terms(
             f"score{hard_weight}",
-            key,
+            topology_key,
             (TermType.PREFERRED, True, 1),
             (TermType.PREFERRED_ANTI, True, -1),
             (TermType.REQUIRED, False, hard_weight),
         )
         return (
-            counts
+            pod_counts
             if scans_all_nodes
-            else self._without_overlooked(counts, self._cluster.unlisted.with_affinity)
+            else self._without_overlooked(pod_counts, self._cluster.unlisted.with_affinity)
         )
 
-    def scoring_term_counts(self, key: str, hard_weight: int, *, scans_all_nodes: bool) -> PodCount:
+    def scoring_term_counts(self, topology_key: str, hard_weight: int, *, scans_all_nodes: bool) -> PodCount:
         """Count the scoring terms regardless of weight, since weights that cancel out do not cause a Skip."""
-        counts = self._sum_terms(
+        pod_counts = self._sum_terms(
             f"met{bool(hard_weight)}",
-            key,
+            topology_key,
             (TermType.PREFERRED, False, 1),
             (TermType.PREFERRED_ANTI, False, 1),
             (TermType.REQUIRED, False, int(bool(hard_weight))),
         )
         return (
-            counts
+            pod_counts
             if scans_all_nodes
-            else self._without_overlooked(counts, self._cluster.unlisted.with_affinity)
+            else self._without_overlooked(pod_counts, self._cluster.unlisted.with_affinity)
         )
 
-    def _without_overlooked(self, counts: PodCount, overlooked: set[int]) -> PodCount:
-        """Subtract the `overlooked` pods from a count."""
-        if not overlooked:
-            return counts
-        table, by_node = self._cluster.pods, counts.by_node.copy()
-        for pod in overlooked:
-            by_node[table.node[pod]] -= counts.weights.amounts.get(table.pod_class[pod], 0)
-        return PodCount(counts.weights, by_node, counts.cursor)
+    def _without_overlooked(self, pod_counts: PodCount, overlooked_pods: set[int]) -> PodCount:
+        """Subtract the `overlooked_pods` pods from a count."""
+        if not overlooked_pods:
+            return pod_counts
+        pod_table, counts_by_node = self._cluster.pods, pod_counts.by_node.copy()
+        for pod in overlooked_pods:
+            counts_by_node[pod_table.node[pod]] -= pod_counts.weights.amounts.get(pod_table.pod_class[pod], 0)
+        return PodCount(pod_counts.weights, counts_by_node, pod_counts.cursor)
 
     def _topology_keys(self, *term_types: TermType) -> list[str]:
         """Return the topology keys of the matching terms of these types."""
         if not self._terms_by_key:
             return []
-        cached_class_count, keys = self._topology_keys_cache.get(term_types, (-1, []))
-        if cached_class_count != self._existing.indexed_class_count:
-            used_terms = [self._existing.classes_by_term[term_type].keys() for term_type in term_types]
-            keys = [
-                key
-                for key, terms in self._terms_by_key.items()
-                if not all(used.isdisjoint(terms) for used in used_terms)
+        cached_class_count, topology_keys = self._topology_keys_cache.get(term_types, (-1, []))
+        if cached_class_count != self._existing_terms.indexed_class_count:
+            used_terms = [self._existing_terms.classes_by_term[term_type].keys() for term_type in term_types]
+            topology_keys = [
+                topology_key
+                for topology_key, terms in self._terms_by_key.items()
+                if not all(used_term_ids.isdisjoint(terms) for used_term_ids in used_terms)
             ]
-            self._topology_keys_cache[term_types] = (self._existing.indexed_class_count, keys)
-        return keys
+            self._topology_keys_cache[term_types] = (self._existing_terms.indexed_class_count, topology_keys)
+        return topology_keys
 
-    def _sum_terms(self, cache_name: str, key: str, *summands: tuple[TermType, bool, int]) -> PodCount:
+    def _sum_terms(
+        self, cache_name: str, topology_key: str, *summands: tuple[TermType, bool, int]
+    ) -> PodCount:
         """Sum matching terms per node. Each entry of `summands` is `(relation, use term weights, factor)`."""
 
-        def class_weights(start: int) -> dict[int, int]:
-            total: dict[int, int] = {}
-            for term_type, weighted, factor in summands:
-                for term in self._terms_by_key.get(key, ()):
-                    owners = self._existing.classes_by_term[term_type].get(term, ())
-                    for owner in owners[bisect_left(owners, start) :]:
-                        weight = self._existing.terms[term].weight if weighted else 1
-                        total[owner] = total.get(owner, 0) + factor * weight
-            return total and {owner: weight for owner, weight in total.items() if weight}
+        def class_weights(first_class: int) -> dict[int, int]:
+            weight_by_class: dict[int, int] = {}
+            for term_type, uses_term_weight, factor in summands:
+                for term in self._terms_by_key.get(topology_key, ()):
+                    owner_classes = self._existing_terms.classes_by_term[term_type].get(term, ())
+                    for owner_class in owner_classes[bisect_left(owner_classes, first_class) :]:
+                        weight = self._existing_terms.terms[term].weight if uses_term_weight else 1
+                        weight_by_class[owner_class] = weight_by_class.get(owner_class, 0) + factor * weight
+            return weight_by_class and {
+                owner_class: weight for owner_class, weight in weight_by_class.items() if weight
+            }
 
-        return self._cluster.counts.count(("existing", cache_name, self._group, key), class_weights)
+        return self._cluster.counts.count(
+            ("existing", cache_name, self._label_group, topology_key), class_weights
+        )

@@ -64,14 +64,14 @@ class GangScheduling(Plugin[None, None]):
         """Require the group to exist with minCount members or, in a hierarchy, enough ready child groups."""
         if self.context.facts.group_cycle is GroupCycle.NONE:
             return _workload_problem(pod, cluster)
-        key = pod_group_key(pod)
-        if key is None:
+        group_key = pod_group_key(pod)
+        if group_key is None:
             return None
         if self.context.facts.groups.failure_messages_name_parent:
-            return _quorum_problem(cluster, key)
+            return _quorum_problem(cluster, group_key)
         if self.context.gates.enabled("CompositePodGroup"):
-            return _tree_problem(cluster, key)
-        namespace, name = key
+            return _tree_problem(cluster, group_key)
+        namespace, name = group_key
         group = cluster.objects.find(PodGroup, name, namespace)
         if group is None:
             return f'waiting for pods\'s pod group "{name}" to appear in scheduling queue'
@@ -91,25 +91,31 @@ class GangScheduling(Plugin[None, None]):
         waiting: Sequence[PodRecord],
     ) -> PermitResult:
         """Hold a Workload gang's member until minCount members have a node (1.35)."""
-        key = workload_gang_key(pod)
-        if key is None or self.context.facts.group_cycle is not GroupCycle.NONE:
+        group_key = workload_gang_key(pod)
+        if group_key is None or self.context.facts.group_cycle is not GroupCycle.NONE:
             return PERMITTED
-        policy = _gang_policy(cluster, key)
-        if isinstance(policy, str):
-            return PermitResult(status=Status(Code.ERROR, (policy,)))
-        if policy.gang is None:
+        group_policy = _gang_policy(cluster, group_key)
+        if isinstance(group_policy, str):
+            return PermitResult(status=Status(Code.ERROR, (group_policy,)))
+        if group_policy.gang is None:
             return PERMITTED
-        waiting_members = tuple(other.id for other in waiting if workload_gang_key(other) == key)
-        members = GroupMembers.for_cluster(cluster)
-        placed = {pod.id, *members.scheduled_pod_ids(key)}
-        if len(placed) >= policy.gang.min_count:
+        waiting_members = tuple(
+            member_pod.id for member_pod in waiting if workload_gang_key(member_pod) == group_key
+        )
+        group_members = GroupMembers.for_cluster(cluster)
+        placed_pod_ids = {pod.id, *group_members.scheduled_pod_ids(group_key)}
+        if len(placed_pod_ids) >= group_policy.gang.min_count:
             return PermitResult(lets_go=waiting_members)
-        unplaced = tuple(other for other in members.known_pod_ids(key) if other not in placed)
+        unplaced_pod_ids = tuple(
+            member_pod
+            for member_pod in group_members.known_pod_ids(group_key)
+            if member_pod not in placed_pod_ids
+        )
         return PermitResult(
             wait=PERMIT_TIMEOUT_SECONDS,
             reason=REASON_TOO_FEW_AT_PERMIT,
             gives_up_with=waiting_members,
-            activates=unplaced,
+            activates=unplaced_pod_ids,
         )
 
 
@@ -118,73 +124,79 @@ def _is_schedulable_after_pod_added(pod: PodRecord, event: ClusterEvent, _: Clus
 
 
 def _is_schedulable_after_workload_added(pod: PodRecord, event: ClusterEvent, _: ClusterState) -> bool:
-    key = workload_gang_key(pod)
-    return key is not None and key[:2] == (event.new.namespace, event.new.name)
+    group_key = workload_gang_key(pod)
+    return group_key is not None and group_key[:2] == (event.new.namespace, event.new.name)
 
 
-def _gang_policy(cluster: ClusterState, key: GangKey) -> PodGroupPolicy | str:
+def _gang_policy(cluster: ClusterState, group_key: GangKey) -> PodGroupPolicy | str:
     """Return the policy of a Workload's gang, or an error message."""
-    namespace, name, group, _ = key
+    namespace, name, group, _ = group_key
     workload = cluster.objects.find(Workload, name, namespace)
     if workload is None:
         return f'failed to get workload {namespace}/{name}: workload.scheduling.k8s.io "{name}" not found'
-    policy = next(
+    group_policy = next(
         (pod_group.policy for pod_group in workload.spec.pod_groups if pod_group.name == group), None
     )
-    return f'pod group "{group}" doesn\'t exist for a workload "{name}"' if policy is None else policy
+    return (
+        f'pod group "{group}" doesn\'t exist for a workload "{name}"'
+        if group_policy is None
+        else group_policy
+    )
 
 
 def _workload_problem(pod: PodRecord, cluster: ClusterState) -> str | None:
     """Return why a member of a Workload gang is gated, if it is (1.35)."""
-    key = workload_gang_key(pod)
-    if key is None:
+    group_key = workload_gang_key(pod)
+    if group_key is None:
         return None
-    namespace, name, _, _ = key
+    namespace, name, _, _ = group_key
     if cluster.objects.find(Workload, name, namespace) is None:
         return f'waiting for pods\'s workload "{name}" to appear in scheduling queue'
-    policy = _gang_policy(cluster, key)
-    if isinstance(policy, str):
-        return policy
+    group_policy = _gang_policy(cluster, group_key)
+    if isinstance(group_policy, str):
+        return group_policy
     if (
-        policy.gang is None
-        or len(GroupMembers.for_cluster(cluster).known_pod_ids(key)) >= policy.gang.min_count
+        group_policy.gang is None
+        or len(GroupMembers.for_cluster(cluster).known_pod_ids(group_key)) >= group_policy.gang.min_count
     ):
         return None
     return REASON_TOO_FEW_QUEUED
 
 
-def _quorum_problem(cluster: ClusterState, key: GroupKey) -> str | None:
-    if missing_ancestor(cluster, key) is not None:
-        return f'pod group "{key[1]}" or one of its composite pod group ancestors has not been created yet'
-    root = group_and_ancestors(cluster, key)[-1]
-    if is_ready(cluster, root):
+def _quorum_problem(cluster: ClusterState, group_key: GroupKey) -> str | None:
+    if missing_ancestor(cluster, group_key) is not None:
+        return (
+            f'pod group "{group_key[1]}" or one of its composite pod group ancestors has not been created yet'
+        )
+    root_group = group_and_ancestors(cluster, group_key)[-1]
+    if is_ready(cluster, root_group):
         return None
-    if root.spec.scheduling_policy.gang is None:
-        return f"waiting for {entity_key(root)} tree to have at least one ready child group"
-    return f"waiting for {entity_key(root)} to meet its quorum"
+    if root_group.spec.scheduling_policy.gang is None:
+        return f"waiting for {entity_key(root_group)} tree to have at least one ready child group"
+    return f"waiting for {entity_key(root_group)} to meet its quorum"
 
 
-def _tree_problem(cluster: ClusterState, key: GroupKey) -> str | None:
-    missing = missing_ancestor(cluster, key)
-    if missing is not None:
-        kind, name = missing
+def _tree_problem(cluster: ClusterState, group_key: GroupKey) -> str | None:
+    missing_group = missing_ancestor(cluster, group_key)
+    if missing_group is not None:
+        kind, name = missing_group
         kind_text = "pod group" if kind is PodGroup else "composite pod group"
-        group_path = f"{kind.__name__.lower()}/{key[0]}/{name}"
+        group_path = f"{kind.__name__.lower()}/{group_key[0]}/{name}"
         return f"failed to build hierarchy snapshot: {kind_text} object not found in state for {group_path}"
-    root = group_and_ancestors(cluster, key)[-1]
-    if is_ready(cluster, root):
+    root_group = group_and_ancestors(cluster, group_key)[-1]
+    if is_ready(cluster, root_group):
         return None
-    if isinstance(root, PodGroup):
+    if isinstance(root_group, PodGroup):
         return REASON_TOO_FEW_QUEUED
-    return f'waiting for composite pod group "{root.name}" tree to meet quorum'
+    return f'waiting for composite pod group "{root_group.name}" tree to meet quorum'
 
 
 def is_ready(cluster: ClusterState, group: AnyGroup) -> bool:
     """Return whether enough members are known, in a group itself or in enough of its children."""
     if isinstance(group, PodGroup):
         return _known_member_count(cluster, group) >= (group.spec.min_count or 1)
-    ready = sum(is_ready(cluster, child) for child in child_groups(cluster, group))
-    return ready >= (group.spec.min_group_count or 1)
+    ready_child_count = sum(is_ready(cluster, child_group) for child_group in child_groups(cluster, group))
+    return ready_child_count >= (group.spec.min_group_count or 1)
 
 
 def _known_member_count(cluster: ClusterState, group: PodGroup) -> int:

@@ -41,22 +41,24 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
         """Compute scores of all nodes, int64 (N,)."""
         spec = pod.pod.spec
         nodes, present_nodes, volume_mode = cluster.nodes, cluster.present, self.context.facts.image_volumes
-        spreads = [
-            spread for name in pod_image_names(spec, volume_mode) if (spread := nodes.images.get(name))
+        image_spreads = [
+            image_spread
+            for image_name in pod_image_names(spec, volume_mode)
+            if (image_spread := nodes.images.get(image_name))
         ]
-        size_sums, has_any_image = np.zeros(nodes.count, np.int64), bool(spreads)
-        is_exact = all(spread.snapshot_node_counts is None for spread in spreads)
+        size_sums, has_any_image = np.zeros(nodes.count, np.int64), bool(image_spreads)
+        is_exact = all(image_spread.snapshot_node_counts is None for image_spread in image_spreads)
         if (
             is_exact
-            and sum(abs(spread.size) * len(spread.rows) for spread in spreads)
+            and sum(abs(image_spread.size) * len(image_spread.rows) for image_spread in image_spreads)
             < _MIN_THRESHOLD * present_nodes.count
         ):
             return PreScoreResult(
                 size_sums, counts_nodes=has_any_image
             )  # the usual case: too few nodes have the images
-        for spread in spreads:
+        for image_spread in image_spreads:
             if present_spread := (
-                spread if present_nodes.has_all_rows else spread.restricted_to(present_nodes.mask)
+                image_spread if present_nodes.has_all_rows else image_spread.restricted_to(present_nodes.mask)
             ):
                 size_sums[present_spread.rows] += present_spread.scaled_size(present_nodes.count)
         container_count = len(spec.init_containers) + len(spec.containers)
@@ -65,9 +67,9 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
         max_threshold = _MAX_CONTAINER_THRESHOLD * container_count
         if max_threshold <= _MIN_THRESHOLD:
             return PreScoreResult(np.zeros(nodes.count, np.int64), counts_nodes=has_any_image)
-        clamped = np.minimum(np.maximum(size_sums, _MIN_THRESHOLD), max_threshold)
+        clamped_sizes = np.minimum(np.maximum(size_sums, _MIN_THRESHOLD), max_threshold)
         return PreScoreResult(
-            MAX_NODE_SCORE * (clamped - _MIN_THRESHOLD) // (max_threshold - _MIN_THRESHOLD),
+            MAX_NODE_SCORE * (clamped_sizes - _MIN_THRESHOLD) // (max_threshold - _MIN_THRESHOLD),
             counts_nodes=has_any_image,
         )
 
@@ -79,23 +81,25 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
     ) -> str:
         """Return the images that only one of the nodes holds."""
-        parts = []
-        for name in dict.fromkeys(pod_image_names(pod.pod.spec, self.context.facts.image_volumes)):
-            spread = cluster.nodes.images.get(name)
+        gap_phrases = []
+        for image_name in dict.fromkeys(pod_image_names(pod.pod.spec, self.context.facts.image_volumes)):
+            image_spread = cluster.nodes.images.get(image_name)
             nodes_with_image = [
-                cluster.nodes.names[r] for r in (row, other) if spread is not None and r in spread.rows
+                cluster.nodes.names[node_row]
+                for node_row in (row, other)
+                if image_spread is not None and node_row in image_spread.rows
             ]
             if len(nodes_with_image) == 1:
-                parts.append(f"{nodes_with_image[0]} already has {name}")
-        return "; ".join(parts)
+                gap_phrases.append(f"{nodes_with_image[0]} already has {image_name}")
+        return "; ".join(gap_phrases)
 
 
 def pod_image_names(spec: PodSpec, volume_mode: ImageVolumes) -> list[str]:
     """Return the images of a pod by their names on nodes; an image that is used twice counts twice."""
-    names = [c.image for c in (*spec.init_containers, *spec.containers)]
+    image_names = [container.image for container in (*spec.init_containers, *spec.containers)]
     if volume_mode is not ImageVolumes.IGNORED:
-        names += image_volumes(spec)
-    return [_normalized_image_name(name) for name in names]
+        image_names += image_volumes(spec)
+    return [_normalized_image_name(image_name) for image_name in image_names]
 
 
 def image_volumes(spec: PodSpec) -> list[str]:
@@ -103,6 +107,6 @@ def image_volumes(spec: PodSpec) -> list[str]:
     return [volume.image.reference for volume in spec.volumes if volume.image is not None]
 
 
-def _normalized_image_name(name: str) -> str:
+def _normalized_image_name(image_name: str) -> str:
     """Append `:latest` if the name has no tag, that is, no colon after the last slash."""
-    return name if name.rfind(":") > name.rfind("/") else f"{name}:latest"
+    return image_name if image_name.rfind(":") > image_name.rfind("/") else f"{image_name}:latest"

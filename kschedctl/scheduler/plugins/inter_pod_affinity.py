@@ -55,8 +55,8 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
         """Return the labels, which other pods' terms may match. A pod with its own terms cannot be batched."""
         if pod.pod_class.terms.has_affinity:
             return None
-        ignored = self.context.args.ignore_preferred_terms_of_existing_pods
-        return {} if ignored else {"Labels": dict(sorted(pod.pod.labels.items()))}
+        ignores_preferred_terms = self.context.args.ignore_preferred_terms_of_existing_pods
+        return {} if ignores_preferred_terms else {"Labels": dict(sorted(pod.pod.labels.items()))}
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on added, deleted and relabeled pods, and on nodes that change domain."""
@@ -92,8 +92,10 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
                 for term in terms.required_anti
             ),
             existing_anti_affinity=tuple(
-                TermCounter.from_pod_count(key, existing_terms.anti(key), cluster, with_match_mask=True)
-                for key in existing_terms.anti_affinity_keys()
+                TermCounter.from_pod_count(
+                    topology_key, existing_terms.anti(topology_key), cluster, with_match_mask=True
+                )
+                for topology_key in existing_terms.anti_affinity_keys()
             ),
             self_match=all(
                 _term_matches_pod(term, pod, cluster, keeps_ns_selector) for term in terms.required
@@ -110,38 +112,47 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
     def filter(self, state: AffinityFilterState, rows: Rows) -> Verdicts:
         """Check the pod's affinity, then its anti-affinity, then existing pods' anti-affinity."""
         row_counts: AffinityRowCounts | None = rows.row_states.get(self.name)
-        deltas = None if row_counts is None else row_counts.deltas
-        checks = []
+        count_deltas = None if row_counts is None else row_counts.deltas
+        check_verdicts = []
         if state.affinity:
-            satisfied = self._satisfy_pod_affinity(state, rows, deltas)
-            checks.append(Verdicts.reject(~satisfied, Code.UNRESOLVABLE, REASON_AFFINITY))
+            is_satisfied = self._satisfy_pod_affinity(state, rows, count_deltas)
+            check_verdicts.append(Verdicts.reject(~is_satisfied, Code.UNRESOLVABLE, REASON_AFFINITY))
         if state.anti_affinity:
-            conflicts = _any_counter_matches(state.anti_affinity, len(state.affinity), rows, deltas)
-            checks.append(Verdicts.reject(conflicts, Code.UNSCHEDULABLE, REASON_ANTI_AFFINITY))
+            has_conflict = _any_counter_matches(state.anti_affinity, len(state.affinity), rows, count_deltas)
+            check_verdicts.append(Verdicts.reject(has_conflict, Code.UNSCHEDULABLE, REASON_ANTI_AFFINITY))
         if state.existing_anti_affinity:
-            conflicts = _any_counter_matches(
-                state.existing_anti_affinity, len(state.affinity) + len(state.anti_affinity), rows, deltas
+            has_conflict = _any_counter_matches(
+                state.existing_anti_affinity,
+                len(state.affinity) + len(state.anti_affinity),
+                rows,
+                count_deltas,
             )
-            checks.append(Verdicts.reject(conflicts, Code.UNSCHEDULABLE, REASON_EXISTING_ANTI_AFFINITY))
-        return first_failures(*checks)
+            check_verdicts.append(
+                Verdicts.reject(has_conflict, Code.UNSCHEDULABLE, REASON_EXISTING_ANTI_AFFINITY)
+            )
+        return first_failures(*check_verdicts)
 
-    def _satisfy_pod_affinity(self, state: AffinityFilterState, rows: Rows, deltas: Ints | None) -> Mask:
+    def _satisfy_pod_affinity(
+        self, state: AffinityFilterState, rows: Rows, count_deltas: Ints | None
+    ) -> Mask:
         """Return the rows that have every topology key and a pod matching all terms in each domain.
 
         If no matching pod exists anywhere, a pod that matches its own terms only needs the keys.
         """
         has_keys = np.ones(len(rows), bool)
-        satisfied = np.ones(len(rows), bool)
-        total = np.zeros(len(rows), np.int64)
+        is_satisfied = np.ones(len(rows), bool)
+        total_matching_pods = np.zeros(len(rows), np.int64)
         for i, counter in enumerate(state.affinity):
             has_keys &= counter.has_topology_key(rows)
-            satisfied &= counter.counts_by_row(rows, None if deltas is None else deltas[:, i]) > 0
-            total += counter.counts.sum()
-            if deltas is not None:
-                total += deltas[:, i]
+            is_satisfied &= (
+                counter.counts_by_row(rows, None if count_deltas is None else count_deltas[:, i]) > 0
+            )
+            total_matching_pods += counter.counts.sum()
+            if count_deltas is not None:
+                total_matching_pods += count_deltas[:, i]
         if state.self_match:
-            satisfied |= total == 0
-        return has_keys & satisfied
+            is_satisfied |= total_matching_pods == 0
+        return has_keys & is_satisfied
 
     def row_state(self, state: AffinityFilterState, rows: Rows) -> AffinityRowCounts:
         """Start with zero deltas."""
@@ -165,35 +176,37 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
         has_preferred = bool(terms.preferred or terms.preferred_anti)
         if args.ignore_preferred_terms_of_existing_pods and not has_preferred:
             return PreScoreResult(skip=True, for_good=True)
-        existing = cluster.extension(ExistingTerms, ExistingTerms).matching(pod)
+        existing_terms = cluster.extension(ExistingTerms, ExistingTerms).matching(pod)
         hard_weight = args.hard_pod_affinity_weight
-        keys = existing.preferred_keys(hard_weight)
-        if not (has_preferred or keys):
+        topology_keys = existing_terms.preferred_keys(hard_weight)
+        if not (has_preferred or topology_keys):
             return PreScoreResult(skip=True, for_good=True)
         any_match = False
-        raw, column = np.zeros(cluster.nodes.count, np.int64), cluster.nodes.column
+        raw_scores, label_column_for = np.zeros(cluster.nodes.count, np.int64), cluster.nodes.column
         keeps_ns_selector = self.context.facts.terms_keep_their_namespace_selector
         for sign, term_list in ((1, terms.preferred), (-1, terms.preferred_anti)):
             for term in term_list:
-                counts = _count_matching_pods((term,), cluster, keeps_ns_selector).domain_sum_by_node(
-                    column(term.topology_key)
+                counts_by_node = _count_matching_pods((term,), cluster, keeps_ns_selector).domain_sum_by_node(
+                    label_column_for(term.topology_key)
                 )
-                any_match = any_match or bool(np.count_nonzero(counts))
-                raw += sign * term.weight * counts
-        for key in keys:
-            raw += (
-                counts := existing.score(key, hard_weight, scans_all_nodes=has_preferred).domain_sum_by_node(
-                    column(key)
-                )
+                any_match = any_match or bool(np.count_nonzero(counts_by_node))
+                raw_scores += sign * term.weight * counts_by_node
+        for topology_key in topology_keys:
+            raw_scores += (
+                counts_by_node := existing_terms.score(
+                    topology_key, hard_weight, scans_all_nodes=has_preferred
+                ).domain_sum_by_node(label_column_for(topology_key))
             )
             if not any_match:
                 any_match = bool(
-                    counts.any()
-                    or existing.scoring_term_counts(key, hard_weight, scans_all_nodes=has_preferred)
-                    .domain_sum_by_node(column(key))
+                    counts_by_node.any()
+                    or existing_terms.scoring_term_counts(
+                        topology_key, hard_weight, scans_all_nodes=has_preferred
+                    )
+                    .domain_sum_by_node(label_column_for(topology_key))
                     .any()
                 )
-        return PreScoreResult(raw, skip=not any_match)
+        return PreScoreResult(raw_scores, skip=not any_match)
 
     def score(self, state: Ints, rows: Rows) -> Scores:
         """Return the sum of the weights in the row's domains; may be negative."""
@@ -201,11 +214,11 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
 
     def normalize(self, state: Ints, scores: Scores, feasible: Ints) -> Scores:
         """Scale linearly from worst to best, or to 0 if all are equal. Divide first, as upstream does."""
-        lowest, highest = min_and_max(scores)
-        if lowest == highest:
+        min_score, max_score = min_and_max(scores)
+        if min_score == max_score:
             return np.zeros(len(scores), np.int64)
-        share = (scores - lowest) / float(highest - lowest)
-        return (float(MAX_NODE_SCORE) * share).astype(np.int64)
+        score_fraction = (scores - min_score) / float(max_score - min_score)
+        return (float(MAX_NODE_SCORE) * score_fraction).astype(np.int64)
 
     def details(self, state: AffinityFilterState, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the matching pod, the direction of the term, and its topology."""
@@ -215,9 +228,9 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
 
     def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
         """Compare the two nodes' sums of matching term weights."""
-        raw = self.pre_score(pod, cluster, feasible).state
-        assert raw is not None
-        return f"matched weight {int(raw[row])} vs {int(raw[other])} on {cluster.nodes.names[other]}"
+        raw_scores = self.pre_score(pod, cluster, feasible).state
+        assert raw_scores is not None
+        return f"matched weight {int(raw_scores[row])} vs {int(raw_scores[other])} on {cluster.nodes.names[other]}"
 
     def background(
         self, pod: PodRecord, cluster: ClusterState, state: AffinityFilterState | None, feasible: Ints | None
@@ -228,29 +241,33 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
             return ()
         from kschedctl.scheduler.plugins.explanations.affinity import filter_backgrounds, score_backgrounds
 
-        tables = [] if state is None else [*filter_backgrounds(state, cluster)]
+        background_tables = [] if state is None else [*filter_backgrounds(state, cluster)]
         if is_scored:
             hard_weight = self.context.args.hard_pod_affinity_weight
             existing_terms = cluster.extension(ExistingTerms, ExistingTerms).matching(pod)
             score_counters = [
                 TermCounter.from_pod_count(
-                    key, existing_terms.score(key, hard_weight, scans_all_nodes=True), cluster
+                    topology_key,
+                    existing_terms.score(topology_key, hard_weight, scans_all_nodes=True),
+                    cluster,
                 )
-                for key in existing_terms.preferred_keys(hard_weight)
+                for topology_key in existing_terms.preferred_keys(hard_weight)
             ]
-            facts = self.context.facts
-            preferred = _preferred_term_counters(pod.pod_class.terms, cluster, facts)
-            keeps_ns_selector = facts.terms_keep_their_namespace_selector
-            tables += score_backgrounds(preferred, score_counters, existing_terms, cluster, keeps_ns_selector)
-        return tuple(tables)
+            version_behavior = self.context.facts
+            preferred_counters = _preferred_term_counters(pod.pod_class.terms, cluster, version_behavior)
+            keeps_ns_selector = version_behavior.terms_keep_their_namespace_selector
+            background_tables += score_backgrounds(
+                preferred_counters, score_counters, existing_terms, cluster, keeps_ns_selector
+            )
+        return tuple(background_tables)
 
 
 def _preferred_term_counters(
-    terms: AffinityTerms, cluster: ClusterState, facts: VersionBehavior
+    terms: AffinityTerms, cluster: ClusterState, version_behavior: VersionBehavior
 ) -> list[tuple[int, AffinityTerm, TermCounter]]:
     """Return the pod's preferred terms, each with the sign of its weight and its match counts."""
-    signed = [(1, term) for term in terms.preferred] + [(-1, term) for term in terms.preferred_anti]
-    keeps_ns_selector = facts.terms_keep_their_namespace_selector
+    signed_terms = [(1, term) for term in terms.preferred] + [(-1, term) for term in terms.preferred_anti]
+    keeps_ns_selector = version_behavior.terms_keep_their_namespace_selector
     return [
         (
             sign,
@@ -259,7 +276,7 @@ def _preferred_term_counters(
                 term.topology_key, _count_matching_pods((term,), cluster, keeps_ns_selector), cluster
             ),
         )
-        for sign, term in signed
+        for sign, term in signed_terms
     ]
 
 
@@ -268,16 +285,20 @@ def _count_matching_pods(
 ) -> PodCount:
     """Count the pods on each node that match all `terms`."""
 
-    def class_weights(start: int) -> dict[int, int]:
+    def class_weights(first_class: int) -> dict[int, int]:
         namespaces_for, classes = (
             TermNamespaces.for_cluster(cluster).effective_namespaces,
             cluster.pods.classes,
         )
-        first, *others = [
-            classes.matching_indexes(t.selector, namespaces_for(t, keeps_selector=keeps_ns_selector), start)
-            for t in terms
+        first_term_classes, *other_term_classes = [
+            classes.matching_indexes(
+                affinity_term.selector,
+                namespaces_for(affinity_term, keeps_selector=keeps_ns_selector),
+                first_class,
+            )
+            for affinity_term in terms
         ]
-        return dict.fromkeys(set(first).intersection(*others), 1)
+        return dict.fromkeys(set(first_term_classes).intersection(*other_term_classes), 1)
 
     return cluster.counts.count(("meant", terms, keeps_ns_selector), class_weights)
 
@@ -293,11 +314,14 @@ def _term_matches_pod(
 
 
 def _any_counter_matches(
-    counters: tuple[TermCounter, ...], offset: int, rows: Rows, deltas: Ints | None
+    counters: tuple[TermCounter, ...], first_counter_index: int, rows: Rows, count_deltas: Ints | None
 ) -> Mask:
-    """Return the rows whose domain has any positive counter, bool (R,). Their deltas start at `offset`."""
-    masks = [
-        counter.has_match(rows, None if deltas is None else deltas[:, i])
-        for i, counter in enumerate(counters, offset)
+    """Return the rows whose domain has any positive counter, bool (R,).
+
+    Their deltas start at `first_counter_index`.
+    """
+    match_masks = [
+        counter.has_match(rows, None if count_deltas is None else count_deltas[:, i])
+        for i, counter in enumerate(counters, first_counter_index)
     ]
-    return masks[0] if len(masks) == 1 else np.logical_or.reduce(masks)
+    return match_masks[0] if len(match_masks) == 1 else np.logical_or.reduce(match_masks)

@@ -73,15 +73,15 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
 
     def __init__(self, context: PluginContext) -> None:
         super().__init__(context)
-        added = context.args.added_affinity if context.args else None
+        added_affinity = context.args.added_affinity if context.args else None
         self._added_node_selector: tuple[NodeTerm, ...] | None = None
         self._added_preferred: WeightedTerms = ()
-        self._has_added_preferred = added is not None and bool(added.preferred)
-        self._added_required = added.required if added is not None else None
-        if added is not None:
-            if added.required is not None:
-                self._added_node_selector = parse_node_selector(added.required)
-            self._added_preferred = parse_preferred_terms(added.preferred)
+        self._has_added_preferred = added_affinity is not None and bool(added_affinity.preferred)
+        self._added_required = added_affinity.required if added_affinity is not None else None
+        if added_affinity is not None:
+            if added_affinity.required is not None:
+                self._added_node_selector = parse_node_selector(added_affinity.required)
+            self._added_preferred = parse_preferred_terms(added_affinity.preferred)
 
     def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
         """Return the node selector and node affinity."""
@@ -94,14 +94,14 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[_PreFilterState]:
         """Compute the matching nodes. Narrow the node set if every term names its nodes."""
         spec = pod.pod.spec
-        required = _required_node_selector(spec)
+        required_selector = _required_node_selector(spec)
         state = _PreFilterState(self._enforced_mask(cluster), required_node_mask(spec, cluster), spec)
-        if required is None and spec.node_selector is None and self._added_node_selector is None:
+        if required_selector is None and spec.node_selector is None and self._added_node_selector is None:
             return PreFilterResult(state, skip=True)
-        names = _named_nodes(required.node_selector_terms) if required else None
-        if names is not None and not names:
+        named_nodes = _named_nodes(required_selector.node_selector_terms) if required_selector else None
+        if named_nodes is not None and not named_nodes:
             return PreFilterResult(state, status=Status(Code.UNRESOLVABLE, (REASON_CONFLICT,)))
-        return PreFilterResult(state, nodes=names)
+        return PreFilterResult(state, nodes=named_nodes)
 
     def _enforced_mask(self, cluster: ClusterState) -> Mask:
         if self._added_node_selector is None:
@@ -110,12 +110,12 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
 
     def filter(self, state: _PreFilterState, rows: Rows) -> Verdicts:
         """Check the profile's added affinity first, then the pod's."""
-        enforced, matching = rows.column(state.enforced), rows.column(state.matching)
-        if enforced.all() and matching.all():
+        matches_enforced, matches_pod_affinity = rows.column(state.enforced), rows.column(state.matching)
+        if matches_enforced.all() and matches_pod_affinity.all():
             return PASS
         return first_failures(
-            Verdicts.reject(~enforced, Code.UNRESOLVABLE, REASON_ENFORCED),
-            Verdicts.reject(~matching, Code.UNRESOLVABLE, REASON_POD_AFFINITY_MISMATCH),
+            Verdicts.reject(~matches_enforced, Code.UNRESOLVABLE, REASON_ENFORCED),
+            Verdicts.reject(~matches_pod_affinity, Code.UNRESOLVABLE, REASON_POD_AFFINITY_MISMATCH),
         )
 
     def pre_score(
@@ -123,17 +123,17 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
     ) -> PreScoreResult[npt.NDArray[np.int64]]:
         """Compute raw scores for all nodes, int64 (N,). Skip if there are no preferred terms."""
         affinity = pod.pod.spec.affinity
-        preferred: Sequence[PreferredSchedulingTerm] = ()
+        preferred_terms: Sequence[PreferredSchedulingTerm] = ()
         if affinity and affinity.node_affinity:
-            preferred = affinity.node_affinity.preferred
+            preferred_terms = affinity.node_affinity.preferred
         try:
-            pod_terms = parse_preferred_terms(preferred)
+            pod_terms = parse_preferred_terms(preferred_terms)
         except SelectorError as error:
             return PreScoreResult(status=Status(Code.ERROR, (str(error),)))
-        total = np.zeros(cluster.nodes.count, np.int64)
+        weight_by_node = np.zeros(cluster.nodes.count, np.int64)
         for weight, term in (*self._added_preferred, *pod_terms):
-            total += weight * cluster.nodes.match_terms((term,))
-        return PreScoreResult(total, skip=not preferred and not self._has_added_preferred)
+            weight_by_node += weight * cluster.nodes.match_terms((term,))
+        return PreScoreResult(weight_by_node, skip=not preferred_terms and not self._has_added_preferred)
 
     def score(self, state: npt.NDArray[np.int64], rows: Rows) -> Scores:
         """Return the sum of the weights of matching terms."""
@@ -157,30 +157,34 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
 
     def details(self, state: _PreFilterState, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the node labels that fail the selector or each term."""
-        labels, name = rows.node(row).metadata.labels, rows.node(row).name
+        labels, node_name = rows.node(row).metadata.labels, rows.node(row).name
         if not state.enforced[rows.index[row]]:
             assert self._added_required is not None
-            subject, text = added_affinity_mismatch(self._added_required, labels, name)
+            detail_subject, detail_text = added_affinity_mismatch(self._added_required, labels, node_name)
             return (
                 Detail(
-                    self.name, REASON_ENFORCED, subject, text, cause=Cause(CauseCode.PROFILE_NODE_AFFINITY)
+                    self.name,
+                    REASON_ENFORCED,
+                    detail_subject,
+                    detail_text,
+                    cause=Cause(CauseCode.PROFILE_NODE_AFFINITY),
                 ),
             )
         return tuple(
             Detail(
                 self.name, REASON_POD_AFFINITY_MISMATCH, mismatch.subject, mismatch.text, cause=mismatch.cause
             )
-            for mismatch in label_mismatches(state.spec, labels, name)
+            for mismatch in label_mismatches(state.spec, labels, node_name)
         )
 
 
 def required_node_mask(spec: PodSpec, cluster: ClusterState) -> Mask:
     """Return the nodes that match the node selector and required affinity, bool (N,), ignoring invalid terms."""
-    matching = cluster.nodes.match_labels(spec.node_selector or {})
-    required = _required_node_selector(spec)
-    if required is not None:
-        matching &= cluster.nodes.match_terms(lenient_node_terms(required))
-    return matching
+    matches_pod_affinity = cluster.nodes.match_labels(spec.node_selector or {})
+    required_selector = _required_node_selector(spec)
+    if required_selector is not None:
+        matches_pod_affinity &= cluster.nodes.match_terms(lenient_node_terms(required_selector))
+    return matches_pod_affinity
 
 
 def _required_node_selector(spec: PodSpec) -> NodeSelector | None:
@@ -193,7 +197,9 @@ def _named_nodes(terms: tuple[NodeSelectorTerm, ...]) -> frozenset[str] | None:
     node_names: set[str] = set()
     for term in terms:
         name_sets = [
-            set(f.values) for f in term.match_fields if f.key == "metadata.name" and f.operator == "In"
+            set(field_requirement.values)
+            for field_requirement in term.match_fields
+            if field_requirement.key == "metadata.name" and field_requirement.operator == "In"
         ]
         if not name_sets:
             return None

@@ -53,8 +53,8 @@ class NodeDeclaredFeatures(Plugin[tuple[str, ...], None]):
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[str, ...]]:
         """Compute the required features, sorted. Skip if there are none."""
-        required = tuple(sorted(self._required_features(pod)))
-        return PreFilterResult(required, skip=not required)
+        required_names = tuple(sorted(self._required_features(pod)))
+        return PreFilterResult(required_names, skip=not required_names)
 
     def filter(self, state: tuple[str, ...], rows: Rows) -> Verdicts:
         """Reject nodes that lack a feature, evaluating each distinct feature list once."""
@@ -64,57 +64,72 @@ class NodeDeclaredFeatures(Plugin[tuple[str, ...], None]):
             for features in {node.status.declared_features for node in nodes}
         }
         lacks_feature = np.fromiter(
-            (lacks_by_features[n.status.declared_features] for n in nodes), bool, len(nodes)
+            (lacks_by_features[row_node.status.declared_features] for row_node in nodes), bool, len(nodes)
         )
-        return Verdicts.reject(rows.column(lacks_feature), Code.UNRESOLVABLE, self._reason(state))
+        return Verdicts.reject(rows.column(lacks_feature), Code.UNRESOLVABLE, self._rejection_reason(state))
 
-    def _first_missing_feature(self, required: tuple[str, ...], declared: tuple[str, ...]) -> str | None:
+    def _first_missing_feature(
+        self, required_names: tuple[str, ...], declared_names: tuple[str, ...]
+    ) -> str | None:
         """Return the first required feature that a node lacks, or None if it has all."""
         known_features = self.context.facts.known_features
         if known_features is None:
-            return next((name for name in required if name not in declared), None)
-        return _first_missing_in_sorted(required, [name for name in declared if name in known_features])
+            return next(
+                (feature_name for feature_name in required_names if feature_name not in declared_names), None
+            )
+        return _first_missing_in_sorted(
+            required_names,
+            [feature_name for feature_name in declared_names if feature_name in known_features],
+        )
 
-    def _reason(self, required: tuple[str, ...]) -> str:
+    def _rejection_reason(self, required_names: tuple[str, ...]) -> str:
         """Return the upstream text; a version that lists features can only infer one."""
         if self.context.facts.declared_features_reason_lists_them:
-            return f"{REASON_WITH_LIST}{', '.join(required)}"
+            return f"{REASON_WITH_LIST}{', '.join(required_names)}"
         return REASON
 
     def details(self, state: tuple[str, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return the feature that is missing."""
         node: Node = rows.node(row)
-        missing = self._first_missing_feature(state, node.status.declared_features)
-        text = f"The kubelet does not declare feature {missing}"
+        missing_feature = self._first_missing_feature(state, node.status.declared_features)
+        detail_text = f"The kubelet does not declare feature {missing_feature}"
         return (
             Detail(
-                self.name, self._reason(state), text, text, cause=Cause(CauseCode.NODE_FEATURE, missing or "")
+                self.name,
+                self._rejection_reason(state),
+                detail_text,
+                detail_text,
+                cause=Cause(CauseCode.NODE_FEATURE, missing_feature or ""),
             ),
         )
 
 
 def required_features(spec: PodSpec) -> frozenset[str]:
     """Return the features that a pod needs on its node."""
-    needed = set()
+    needed_features = set()
     containers = (*spec.containers, *spec.init_containers)
-    if any(rule.action == "RestartAllContainers" for c in containers for rule in c.restart_policy_rules):
-        needed.add(_RESTART_ALL)
+    if any(
+        rule.action == "RestartAllContainers"
+        for container in containers
+        for rule in container.restart_policy_rules
+    ):
+        needed_features.add(_RESTART_ALL)
     if spec.host_network and spec.host_users is False:
-        needed.add(_USER_NAMESPACE_HOST_NETWORK)
-    if any(mount.bind_mount_options for c in containers for mount in c.volume_mounts):
-        needed.add(_BIND_MOUNT_OPTIONS)
+        needed_features.add(_USER_NAMESPACE_HOST_NETWORK)
+    if any(mount.bind_mount_options for container in containers for mount in container.volume_mounts):
+        needed_features.add(_BIND_MOUNT_OPTIONS)
     if any(volume.has_mldsa_certificate for volume in spec.volumes):
-        needed.add("PodCertificateMLDSA")
-    return frozenset(needed)
+        needed_features.add("PodCertificateMLDSA")
+    return frozenset(needed_features)
 
 
-def _first_missing_in_sorted(required: tuple[str, ...], declared: list[str]) -> str | None:
+def _first_missing_in_sorted(required_names: tuple[str, ...], declared_names: list[str]) -> str | None:
     """Return the first feature that a sorted merge misses. As upstream, an unsorted list can hide entries."""
     position = 0
-    for feature in required:
-        while position < len(declared) and declared[position] < feature:
+    for feature in required_names:
+        while position < len(declared_names) and declared_names[position] < feature:
             position += 1
-        if position == len(declared) or declared[position] != feature:
+        if position == len(declared_names) or declared_names[position] != feature:
             return feature
         position += 1
     return None

@@ -39,8 +39,8 @@ class NodeName(Plugin[str, None]):
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[str]:
         """Compute the name that the pod asks for; no other node can match."""
-        name = pod.pod.node_name
-        return PreFilterResult(name, nodes=frozenset({name}) if name else None)
+        node_name = pod.pod.node_name
+        return PreFilterResult(node_name, nodes=frozenset({node_name}) if node_name else None)
 
     def filter(self, state: str, rows: Rows) -> Verdicts:
         """Reject all other nodes."""
@@ -55,7 +55,13 @@ class NodeName(Plugin[str, None]):
 
     def details(self, state: str, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return which node the pod asks for."""
-        text = f"spec.nodeName requires {state}"
+        detail_text = f"spec.nodeName requires {state}"
         return (
-            Detail(self.name, REASON, text, text, cause=Cause(CauseCode.NODE_NAME, kind="Node", name=state)),
+            Detail(
+                self.name,
+                REASON,
+                detail_text,
+                detail_text,
+                cause=Cause(CauseCode.NODE_NAME, kind="Node", name=state),
+            ),
         )

@@ -47,29 +47,41 @@ class NodePorts(Plugin[tuple[HostPort, ...], None]):
 
     def filter(self, state: tuple[HostPort, ...], rows: Rows) -> Verdicts:
         """Reject rows on which a requested host port is in use."""
-        in_use: Mask = np.zeros(len(rows), bool)
+        has_port_conflict: Mask = np.zeros(len(rows), bool)
         for port in state:
-            in_use |= rows.port_conflicts(port)
-        return Verdicts.reject(in_use, Code.UNSCHEDULABLE, REASON)
+            has_port_conflict |= rows.port_conflicts(port)
+        return Verdicts.reject(has_port_conflict, Code.UNSCHEDULABLE, REASON)
 
     def details(self, state: tuple[HostPort, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name each conflicting port and the pod that holds it."""
         details = []
         for port in state:
-            holder = _pod_using_port(rows, row, port)
-            if holder is not None:
-                key = f"{port[2]}/{port[1]}"
-                cause = Cause(CauseCode.HOST_PORT, key, "Pod", holder.namespace, holder.name)
-                subject = f"Host port {key} is in use"
+            pod_using_port = _pod_using_port(rows, row, port)
+            if pod_using_port is not None:
+                port_and_protocol = f"{port[2]}/{port[1]}"
+                cause = Cause(
+                    CauseCode.HOST_PORT,
+                    port_and_protocol,
+                    "Pod",
+                    pod_using_port.namespace,
+                    pod_using_port.name,
+                )
+                detail_subject = f"Host port {port_and_protocol} is in use"
                 details.append(
-                    Detail(self.name, REASON, subject, f"{subject} by {holder.full_name}", cause=cause)
+                    Detail(
+                        self.name,
+                        REASON,
+                        detail_subject,
+                        f"{detail_subject} by {pod_using_port.full_name}",
+                        cause=cause,
+                    )
                 )
         return tuple(details)
 
 
 def _pod_using_port(rows: Rows, row: int, port: HostPort) -> PodRecord | None:
     for pod in rows.pods(row):
-        record = rows.cluster.pods.records[pod]
-        if any(ports_conflict(port, used) for used in record.pod_class.ports):
-            return record
+        pod_record = rows.cluster.pods.records[pod]
+        if any(ports_conflict(port, used_port) for used_port in pod_record.pod_class.ports):
+            return pod_record
     return None

@@ -35,13 +35,13 @@ class NodeResourcesBalancedAllocation(Plugin[None, tuple[ScoredResource, ...]]):
 
     def __init__(self, context: PluginContext) -> None:
         super().__init__(context)
-        self._devices = DeviceBackedResources(context)
+        self._device_resources = DeviceBackedResources(context)
 
     def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments | None:
         """Return the requests, or None if devices back any of them, since allocations differ per pod."""
-        fragments = requests_signature(pod.pod.spec)
+        signature_fragments = requests_signature(pod.pod.spec)
         requests = pod.pod_class.requests
-        return None if self._devices.delegated_to_dra(requests, cluster) else fragments
+        return None if self._device_resources.delegated_to_dra(requests, cluster) else signature_fragments
 
     def pre_score(
         self, pod: PodRecord, cluster: ClusterState, feasible: Ints
@@ -49,77 +49,104 @@ class NodeResourcesBalancedAllocation(Plugin[None, tuple[ScoredResource, ...]]):
         """Compute the pod's request for each configured resource. Skip if all are zero."""
         resources = tuple(
             ScoredResource(
-                column, 1, added, self._devices.device_counts(resource.name, cluster) if added else None
+                column,
+                1,
+                pod_request,
+                self._device_resources.device_counts(resource.name, cluster) if pod_request else None,
             )
             for resource in self.context.args.resources
             if (column := cluster.resources.column(resource.name)) is not None
-            for added in [wrap_int64(pod.pod_class.requests.get(resource.name, 0))]
+            for pod_request in [wrap_int64(pod.pod_class.requests.get(resource.name, 0))]
         )
-        with_device_costs = self._devices.with_node_costs(
+        with_device_costs = self._device_resources.with_node_costs(
             resources, pod, cluster, feasible, lambda demand: demand.requests
         )
         if with_device_costs is not resources:
             return PreScoreResult(with_device_costs, reads_devices=True)
-        skip = not any(p.pod_request for p in resources)
-        return PreScoreResult(resources, skip, reads_devices=any(p.devices is not None for p in resources))
+        requests_nothing = not any(scored_resource.pod_request for scored_resource in resources)
+        return PreScoreResult(
+            resources,
+            requests_nothing,
+            reads_devices=any(scored_resource.devices is not None for scored_resource in resources),
+        )
 
     def score(self, state: tuple[ScoredResource, ...], rows: Rows) -> Scores:
         """Score from 0 to 100. Versions that score the change use 50 to 100, with 75 for no change.
 
         A pod with no requests scores 0. It reaches this point only if the profile disables PreScore.
         """
-        if not any(packing.pod_request or packing.pod_request_by_node is not None for packing in state):
+        if not any(
+            scored_resource.pod_request or scored_resource.pod_request_by_node is not None
+            for scored_resource in state
+        ):
             return np.zeros(len(rows), np.int64)
         if not self.context.facts.balance_is_relative:
             return np.asarray(_balanced_resource_scores(state, rows, (True,))[0])
-        balances = _balanced_resource_scores(state, rows, (True, False))
-        change: Ints = balances[0] - balances[1] + 50
-        return 50 + ((change + (change < 0)) >> 1)  # halved toward zero
+        balance_scores = _balanced_resource_scores(state, rows, (True, False))
+        balance_change: Ints = balance_scores[0] - balance_scores[1] + 50
+        return 50 + ((balance_change + (balance_change < 0)) >> 1)  # halved toward zero
 
 
-def _balanced_resource_scores(state: Sequence[ScoredResource], rows: Rows, variants: Sequence[bool]) -> Ints:
+def _balanced_resource_scores(
+    state: Sequence[ScoredResource], rows: Rows, with_pod_variants: Sequence[bool]
+) -> Ints:
     """Return `100 * (1 - stddev)` of the utilization fractions, truncated, int64 (worlds, R).
 
-    Each entry of `variants` says whether to include the incoming pod.
+    Each entry of `with_pod_variants` says whether to include the incoming pod.
     """
-    scored = [resource for resource in state if resource.is_scored]
-    fractions, masks = np.empty((len(scored), len(variants), len(rows))), []
-    for position, resource in enumerate(scored):
-        total, used = resource.allocatable_and_used(rows, rows.requested)
-        masks.append(has_resource := None if np.count_nonzero(total) == len(total) else total != 0)
-        resource_fractions = fractions[position]
-        for variant, with_pod in enumerate(variants):
-            resource_fractions[variant] = resource.with_pod(used, rows) if with_pod else used
-        resource_fractions /= (
-            total.astype(np.float64) if has_resource is None else np.where(has_resource, total, np.inf)
+    scored_resources = [resource for resource in state if resource.is_scored]
+    used_fractions, has_resource_masks = (
+        np.empty((len(scored_resources), len(with_pod_variants), len(rows))),
+        [],
+    )
+    for position, resource in enumerate(scored_resources):
+        allocatable_amounts, used_amounts = resource.allocatable_and_used(rows, rows.requested)
+        has_resource_masks.append(
+            has_resource := None
+            if np.count_nonzero(allocatable_amounts) == len(allocatable_amounts)
+            else allocatable_amounts != 0
         )
-    fractions[fractions > 1.0] = 1.0
-    balance = (1.0 - _standard_deviation(fractions, masks)) * 100.0
-    balance[balance < _MIN_INT64] = _MIN_INT64  # out-of-range values convert to this on amd64
-    return balance.astype(np.int64)
+        resource_fractions = used_fractions[position]
+        for variant, with_pod in enumerate(with_pod_variants):
+            resource_fractions[variant] = resource.with_pod(used_amounts, rows) if with_pod else used_amounts
+        resource_fractions /= (
+            allocatable_amounts.astype(np.float64)
+            if has_resource is None
+            else np.where(has_resource, allocatable_amounts, np.inf)
+        )
+    used_fractions[used_fractions > 1.0] = 1.0
+    balance_scores = (1.0 - _standard_deviation(used_fractions, has_resource_masks)) * 100.0
+    balance_scores[balance_scores < _MIN_INT64] = _MIN_INT64  # out-of-range values convert to this on amd64
+    return balance_scores.astype(np.int64)
 
 
-def _standard_deviation(fractions: Floats, masks: Sequence[Mask | None]) -> Floats:
+def _standard_deviation(used_fractions: Floats, has_resource_masks: Sequence[Mask | None]) -> Floats:
     """Return the standard deviation of the fractions, float64 (worlds, R), with a shortcut for two.
 
     Sums follow the configured order, which determines the last bit. Adding 0.0 for excluded resources is
     exact.
 
     Args:
-        fractions: float64 (resources, worlds, R), with 0.0 on rows that lack it.
-        masks: bool (R,) for each resource, the rows that have it, or None if all do.
+        used_fractions: float64 (resources, worlds, R), with 0.0 on rows that lack it.
+        has_resource_masks: bool (R,) for each resource, the rows that have it, or None if all do.
     """
-    if len(masks) == 2 and masks[0] is None and masks[1] is None:  # the common case, at 10% of the cost
-        return np.asarray(np.abs((fractions[0] - fractions[1]) * 0.5))
-    shape = fractions.shape[1:]
-    has_resource = [np.ones(shape, bool) if mask is None else mask for mask in masks]
-    count = sum(has_resource, np.zeros(shape, np.int64))
-    divisor = np.maximum(count, 1)
-    mean = sum(fractions, np.zeros(shape)) / divisor
-    squares, difference, included_so_far = np.zeros(shape), np.zeros(shape), np.zeros(shape, np.int64)
-    for fraction, is_included in zip(fractions, has_resource, strict=True):
-        squares += np.where(is_included, (fraction - mean) * (fraction - mean), 0.0)
+    if (
+        len(has_resource_masks) == 2 and has_resource_masks[0] is None and has_resource_masks[1] is None
+    ):  # the common case, at 10% of the cost
+        return np.asarray(np.abs((used_fractions[0] - used_fractions[1]) * 0.5))
+    shape = used_fractions.shape[1:]
+    has_resource = [np.ones(shape, bool) if mask is None else mask for mask in has_resource_masks]
+    resource_count = sum(has_resource, np.zeros(shape, np.int64))
+    divisor = np.maximum(resource_count, 1)
+    mean = sum(used_fractions, np.zeros(shape)) / divisor
+    squared_deviations, difference, included_so_far = (
+        np.zeros(shape),
+        np.zeros(shape),
+        np.zeros(shape, np.int64),
+    )
+    for fraction, is_included in zip(used_fractions, has_resource, strict=True):
+        squared_deviations += np.where(is_included, (fraction - mean) * (fraction - mean), 0.0)
         difference += np.where(is_included, np.where(included_so_far == 0, fraction, -fraction), 0.0)
         included_so_far += is_included
-    general_deviation = np.where(count > 2, np.sqrt(squares / divisor), 0.0)
-    return np.where(count == 2, np.abs(difference / 2), general_deviation)
+    general_deviation = np.where(resource_count > 2, np.sqrt(squared_deviations / divisor), 0.0)
+    return np.where(resource_count == 2, np.abs(difference / 2), general_deviation)

@@ -58,17 +58,17 @@ def placement_score(
     trial: PlacementTrial,
     resources: Sequence[ResourceSpec],
     cluster: ClusterState,
-    facts: VersionBehavior = DEFAULT.facts,
+    version_behavior: VersionBehavior = DEFAULT.facts,
 ) -> int:
     """Score fuller placements higher, regardless of the strategy for single nodes.
 
     `resources` come from the plugin's scoring strategy. `cluster` is the state before the cycle.
     """
-    total = weights = 0
-    requests = [scored_requests(pod.pod_class.demand, facts) for pod in trial.placed_pods]
+    weighted_score_sum = weight_sum = 0
+    requests = [scored_requests(pod.pod_class.demand, version_behavior) for pod in trial.placed_pods]
     for resource in resources:
         column = cluster.resources.column(resource.name)
-        group_request = sum(amounts.get(resource.name, 0) for amounts in requests)
+        group_request = sum(resource_amounts.get(resource.name, 0) for resource_amounts in requests)
         if column is None or (column > EPHEMERAL_STORAGE and not group_request):
             continue
         rows = trial.placement.rows
@@ -78,9 +78,9 @@ def placement_score(
         if not capacity:
             continue
         requested = group_request + int(usage[rows, column][allocatable != 0].sum())
-        total += resource.weight * (min(requested, capacity) * MAX_NODE_SCORE // capacity)
-        weights += resource.weight
-    return total // weights if weights else 0
+        weighted_score_sum += resource.weight * (min(requested, capacity) * MAX_NODE_SCORE // capacity)
+        weight_sum += resource.weight
+    return weighted_score_sum // weight_sum if weight_sum else 0
 
 
 class _ResourceRequest(Struct, frozen=True):
@@ -98,16 +98,16 @@ class _ResourceRequest(Struct, frozen=True):
 
     def used_by_others(self, rows: Rows) -> npt.NDArray[np.int64]:
         """Return the amount that other pods use, int64 (R,). A resize disregards other deferred resizes."""
-        used = rows.requested[:, self.column]
+        used_amounts = rows.requested[:, self.column]
         if not self.resizing_uid:
-            return used
-        used, records = used.copy(), rows.cluster.pods.records
+            return used_amounts
+        used_amounts, pod_records = used_amounts.copy(), rows.cluster.pods.records
         for row in np.flatnonzero(rows.index == self.current_node_row).tolist():
-            used[row] -= self.amount
-            for other in (records[pod] for pod in rows.pods(row)):
-                if other.pod.is_resize_deferred and other.pod.uid != self.resizing_uid:
-                    used[row] -= other.pod_class.demand.resize_growth.get(self.name, 0)
-        return used
+            used_amounts[row] -= self.amount
+            for other_pod in (pod_records[pod] for pod in rows.pods(row)):
+                if other_pod.pod.is_resize_deferred and other_pod.pod.uid != self.resizing_uid:
+                    used_amounts[row] -= other_pod.pod_class.demand.resize_growth.get(self.name, 0)
+        return used_amounts
 
     def additional_amount(self, nodes: npt.NDArray[np.int64]) -> npt.NDArray[np.int64] | int:
         """Return the amount needed beyond what is already counted: int64 (R,), or one value for all nodes."""
@@ -141,16 +141,16 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
 
     def __init__(self, context: PluginContext) -> None:
         super().__init__(context)
-        self._ignored = frozenset(context.args.ignored_resources)
+        self._ignored_resources = frozenset(context.args.ignored_resources)
         self._ignored_groups = frozenset(context.args.ignored_resource_groups)
-        self._strategy = context.args.scoring_strategy
-        self._devices = DeviceBackedResources(context)
+        self._scoring_strategy = context.args.scoring_strategy
+        self._device_resources = DeviceBackedResources(context)
 
     def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments | None:
         """Return the requests, or None if devices back any of them, since allocations differ per pod."""
-        fragments = requests_signature(pod.pod.spec)
+        signature_fragments = requests_signature(pod.pod.spec)
         requests = pod.pod_class.requests
-        return None if self._devices.delegated_to_dra(requests, cluster) else fragments
+        return None if self._device_resources.delegated_to_dra(requests, cluster) else signature_fragments
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on freed resources and on new or larger nodes."""
@@ -158,7 +158,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
 
         gates = self.context.gates
         hints = ResourceHints(
-            self._devices,
+            self._device_resources,
             resizes=gates.enabled("InPlacePodVerticalScaling"),
             device_classes=gates.enabled("DRAExtendedResource"),
             shrinking_nodes=self.context.facts.shrunk_nominated_node_requeues,
@@ -169,15 +169,25 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         self, pod: PodRecord, cluster: ClusterState
     ) -> PreFilterResult[tuple[_ResourceRequest, ...]]:
         """Compute the pod's requests from its spec alone. This never rejects the pod."""
-        amounts = {name: max(0, amount) for name, amount in pod.pod_class.demand.spec_requests.items()}
-        delegated = self._devices.delegated_to_dra(amounts, cluster)
-        node_row, counted, resizing_uid = self._resize_context(pod, cluster)
+        resource_amounts = {
+            resource_name: max(0, amount)
+            for resource_name, amount in pod.pod_class.demand.spec_requests.items()
+        }
+        dra_resources = self._device_resources.delegated_to_dra(resource_amounts, cluster)
+        node_row, already_counted, resizing_uid = self._resize_context(pod, cluster)
         requests = [
             _ResourceRequest(
-                name, column, amounts[name], name in delegated, node_row, counted.get(name, 0), resizing_uid
+                resource_name,
+                column,
+                resource_amounts[resource_name],
+                resource_name in dra_resources,
+                node_row,
+                already_counted.get(resource_name, 0),
+                resizing_uid,
             )
-            for name in _ordered_resource_names(cluster.resources, amounts)
-            if amounts[name] and (column := cluster.resources.column(name)) is not None
+            for resource_name in _ordered_resource_names(cluster.resources, resource_amounts)
+            if resource_amounts[resource_name]
+            and (column := cluster.resources.column(resource_name)) is not None
         ]
         return PreFilterResult(tuple(request for request in requests if not self._is_ignored(request.name)))
 
@@ -189,15 +199,15 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
             return -1, {}, ""
         if self.context.facts.resizes_are_queued:
             return (row, {}, pod.pod.uid) if pod.pod.is_resize_deferred else (-1, {}, "")
-        node_pods = (cluster.pods.records[other] for other in cluster.usage.pods[row])
+        node_pods = (cluster.pods.records[other_pod_id] for other_pod_id in cluster.usage.pods[row])
         cached_pod = next((record for record in node_pods if record.pod.uid == pod.pod.uid), None)
         return row, {} if cached_pod is None else cached_pod.pod_class.requests, ""
 
-    def _is_ignored(self, name: str) -> bool:
+    def _is_ignored(self, resource_name: str) -> bool:
         # Upstream applies both ignore lists only to extended resources.
-        if not is_extended_resource(name):
+        if not is_extended_resource(resource_name):
             return False
-        return name in self._ignored or name.split("/")[0] in self._ignored_groups
+        return resource_name in self._ignored_resources or resource_name.split("/")[0] in self._ignored_groups
 
     def filter(self, state: tuple[_ResourceRequest, ...], rows: Rows) -> Verdicts:
         """Reject rows that are at their pod limit or short of any resource."""
@@ -205,66 +215,73 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         reasons: list[tuple[Mask, str]] = (
             [(at_pod_limit, TOO_MANY_PODS)] if np.count_nonzero(at_pod_limit) else []
         )
-        failed, unresolvable = at_pod_limit, []
+        failed_rows, unresolvable_masks = at_pod_limit, []
         allocatable = rows.allocatable
         for request in state:
-            total = allocatable[:, request.column]
-            insufficient = self._is_insufficient(
-                request, total, request.used_by_others(rows), rows.cluster, rows.index
+            allocatable_amount = allocatable[:, request.column]
+            is_insufficient = self._is_insufficient(
+                request, allocatable_amount, request.used_by_others(rows), rows.cluster, rows.index
             )
-            if np.count_nonzero(insufficient):
-                reasons.append((insufficient, f"Insufficient {request.name}"))
-                failed = failed | insufficient
-                unresolvable.append(insufficient & (request.amount > total))
+            if np.count_nonzero(is_insufficient):
+                reasons.append((is_insufficient, f"Insufficient {request.name}"))
+                failed_rows = failed_rows | is_insufficient
+                unresolvable_masks.append(is_insufficient & (request.amount > allocatable_amount))
         if not reasons:
             return PASS
-        codes = failed.view(np.uint8) * _UNSCHEDULABLE
+        codes = failed_rows.view(np.uint8) * _UNSCHEDULABLE
         # As upstream, a request above the node's allocatable is unresolvable: preemption cannot help.
-        for too_small in unresolvable:
-            codes[too_small] = _UNRESOLVABLE
+        for too_small_rows in unresolvable_masks:
+            codes[too_small_rows] = _UNRESOLVABLE
         return Verdicts(codes, tuple(reasons))
 
     def _is_insufficient(
         self,
         request: _ResourceRequest,
-        total: npt.NDArray[np.int64],
+        allocatable_amount: npt.NDArray[np.int64],
         requested: npt.NDArray[np.int64],
         cluster: ClusterState,
         nodes: npt.NDArray[np.int64],
     ) -> Mask:
         """Return the rows that are short of a resource that devices cannot provide instead, bool (R,)."""
-        insufficient = request.additional_amount(nodes) > total - requested
+        is_insufficient = request.additional_amount(nodes) > allocatable_amount - requested
         if not request.delegated_to_dra:
-            return insufficient
-        return insufficient & self._devices.nodes_providing(request.name, total, cluster, nodes)
+            return is_insufficient
+        return is_insufficient & self._device_resources.nodes_providing(
+            request.name, allocatable_amount, cluster, nodes
+        )
 
     def pre_score(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
     ) -> PreScoreResult[tuple[ScoredResource, ...]]:
         """Compute the pod's request for each configured resource. This never skips."""
-        facts = self.context.facts
-        requests = scored_requests(pod.pod_class.demand, facts)
+        version_behavior = self.context.facts
+        requests = scored_requests(pod.pod_class.demand, version_behavior)
         resources: list[ScoredResource] = []
-        for resource in self._strategy.resources:
+        for resource in self._scoring_strategy.resources:
             column = cluster.resources.column(resource.name)
             if column is None:
                 continue
-            added = requests.get(resource.name, 0)
-            devices = self._devices.device_counts(resource.name, cluster) if added else None
-            resources.append(ScoredResource(column, resource.weight, added, devices))
-        state = self._devices.with_node_costs(
-            tuple(resources), pod, cluster, feasible, lambda demand: scored_requests(demand, facts)
+            pod_request = requests.get(resource.name, 0)
+            device_counts = (
+                self._device_resources.device_counts(resource.name, cluster) if pod_request else None
+            )
+            resources.append(ScoredResource(column, resource.weight, pod_request, device_counts))
+        state = self._device_resources.with_node_costs(
+            tuple(resources), pod, cluster, feasible, lambda demand: scored_requests(demand, version_behavior)
         )
-        reads_devices = any(p.devices is not None or p.pod_request_by_node is not None for p in state)
+        reads_devices = any(
+            scored_resource.devices is not None or scored_resource.pod_request_by_node is not None
+            for scored_resource in state
+        )
         return PreScoreResult(state, reads_devices=reads_devices)
 
     def score(self, state: tuple[ScoredResource, ...], rows: Rows) -> Scores:
         """Return the strategy's score of each row."""
-        return SCORERS[self._strategy.type](state, rows, self._strategy)
+        return SCORERS[self._scoring_strategy.type](state, rows, self._scoring_strategy)
 
     def score_placement(self, trial: PlacementTrial, cluster: ClusterState) -> int:
         """Score a placement by its resulting utilization."""
-        return placement_score(trial, self._strategy.resources, cluster, self.context.facts)
+        return placement_score(trial, self._scoring_strategy.resources, cluster, self.context.facts)
 
     def score_gap(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
@@ -272,8 +289,14 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         """Compare the two nodes' utilization of the scored resources."""
         state = self.pre_score(pod, cluster, feasible).state
         assert state is not None
-        strategy, gap = self._strategy.type, utilization_score_gap(state, row, other, cluster)
-        return gap and f"{strategy} {_STRATEGY_DESCRIPTIONS.get(strategy, 'scores by its shape')}; {gap}"
+        strategy, utilization_gap = (
+            self._scoring_strategy.type,
+            utilization_score_gap(state, row, other, cluster),
+        )
+        return (
+            utilization_gap
+            and f"{strategy} {_STRATEGY_DESCRIPTIONS.get(strategy, 'scores by its shape')}; {utilization_gap}"
+        )
 
     def details(self, state: tuple[_ResourceRequest, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Report the requested, free and allocatable amount of each insufficient resource."""
@@ -283,51 +306,58 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         self, state: tuple[_ResourceRequest, ...], rows: Rows, index: npt.NDArray[np.int64]
     ) -> list[tuple[Detail, ...]]:
         """Return details for many rows, sharing them between rows with equal amounts."""
-        allowed, count = rows.allowed_pods[index], rows.pod_count[index]
-        columns = [_is_at_pod_limit(state, rows)[index], allowed - count, allowed]
+        allowed_pods, pod_counts = rows.allowed_pods[index], rows.pod_count[index]
+        columns = [_is_at_pod_limit(state, rows)[index], allowed_pods - pod_counts, allowed_pods]
         allocatable = rows.allocatable
         for request in state:
-            total, requested = allocatable[index, request.column], request.used_by_others(rows)[index]
-            insufficient = self._is_insufficient(request, total, requested, rows.cluster, rows.index[index])
-            columns += [insufficient, total - requested, total]
+            allocatable_amount, requested = (
+                allocatable[index, request.column],
+                request.used_by_others(rows)[index],
+            )
+            is_insufficient = self._is_insufficient(
+                request, allocatable_amount, requested, rows.cluster, rows.index[index]
+            )
+            columns += [is_insufficient, allocatable_amount - requested, allocatable_amount]
         is_reported = np.repeat(np.array(columns[::3], bool), 3, axis=0)
-        table = np.where(is_reported, np.array(columns, np.int64), 0)
-        interned: dict[tuple[int, ...], tuple[Detail, ...]] = {}
+        reported_amounts = np.where(is_reported, np.array(columns, np.int64), 0)
+        interned_details: dict[tuple[int, ...], tuple[Detail, ...]] = {}
         row_details = []
-        for row in map(tuple, table.T.tolist()):
-            if row not in interned:
-                interned[row] = tuple(self._insufficiency_details(state, row))
-            row_details.append(interned[row])
+        for row in map(tuple, reported_amounts.T.tolist()):
+            if row not in interned_details:
+                interned_details[row] = tuple(self._insufficiency_details(state, row))
+            row_details.append(interned_details[row])
         return row_details
 
     def _insufficiency_details(
-        self, state: tuple[_ResourceRequest, ...], values: Sequence[int]
+        self, state: tuple[_ResourceRequest, ...], row_amounts: Sequence[int]
     ) -> Iterator[Detail]:
         """Yield details from `(is short, free, allocatable)` triples: pods first, then each resource."""
-        at_pod_limit, free_slots, allowed, *amounts = values
+        at_pod_limit, free_slots, allowed_pods, *resource_amounts = row_amounts
         if at_pod_limit:
-            text = f"Too many pods: node has {allowed - free_slots}, limit is {allowed}"
+            detail_text = f"Too many pods: node has {allowed_pods - free_slots}, limit is {allowed_pods}"
             yield Detail(
                 self.name,
                 TOO_MANY_PODS,
                 "pods",
-                text,
+                detail_text,
                 1,
                 free_slots,
-                allowed,
+                allowed_pods,
                 Cause(CauseCode.TOO_MANY_PODS, "pods"),
             )
         for position, request in enumerate(state):
-            insufficient, free, total = amounts[3 * position : 3 * position + 3]
-            if insufficient:
+            is_insufficient, free_amount, allocatable_amount = resource_amounts[
+                3 * position : 3 * position + 3
+            ]
+            if is_insufficient:
                 request_text, free_text, total_text = format_distinct_amounts(
-                    request.name, (request.amount, abs(free), total)
+                    request.name, (request.amount, abs(free_amount), allocatable_amount)
                 )
-                text = (
+                detail_text = (
                     f"Insufficient {request.name}: requests {request_text}, {free_text} of {total_text} free"
                 )
-                if free < 0:
-                    text = (
+                if free_amount < 0:
+                    detail_text = (
                         f"Insufficient {request.name}: requests {request_text}, 0 of "
                         f"{total_text} free (overcommitted by {free_text})"
                     )
@@ -336,21 +366,23 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
                     self.name,
                     f"Insufficient {request.name}",
                     request.name,
-                    text,
+                    detail_text,
                     request.amount,
-                    free,
-                    total,
+                    free_amount,
+                    allocatable_amount,
                     cause,
                 )
 
 
 def _is_at_pod_limit(state: tuple[_ResourceRequest, ...], rows: Rows) -> Mask:
     """Return the rows that are at their pod limit, bool (R,). A resize adds no pod to its node."""
-    full = rows.pod_count >= rows.allowed_pods
-    return full & (rows.index != state[0].current_node_row) if state and state[0].resizing_uid else full
+    is_full = rows.pod_count >= rows.allowed_pods
+    return is_full & (rows.index != state[0].current_node_row) if state and state[0].resizing_uid else is_full
 
 
-def _ordered_resource_names(resources: ResourceIndex, amounts: dict[str, int]) -> list[str]:
+def _ordered_resource_names(resources: ResourceIndex, resource_amounts: dict[str, int]) -> list[str]:
     """Order cpu, memory and ephemeral-storage first, then the rest by name (random upstream)."""
     standard_names = [resources.names[c] for c in (CPU, MEMORY, EPHEMERAL_STORAGE)]
-    return [n for n in standard_names if n in amounts] + sorted(n for n in amounts if n not in standard_names)
+    return [resource_name for resource_name in standard_names if resource_name in resource_amounts] + sorted(
+        resource_name for resource_name in resource_amounts if resource_name not in standard_names
+    )

@@ -48,17 +48,17 @@ class NodeUnschedulable(Plugin[bool, None]):
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[bool]:
         """Determine whether the pod may go to cordoned nodes."""
-        comparison = self.context.gates.enabled("TaintTolerationComparisonOperators")
+        allow_comparison = self.context.gates.enabled("TaintTolerationComparisonOperators")
         return PreFilterResult(
-            is_tolerated(pod.pod.spec.tolerations, _UNSCHEDULABLE_TAINT, allow_comparison=comparison)
+            is_tolerated(pod.pod.spec.tolerations, _UNSCHEDULABLE_TAINT, allow_comparison=allow_comparison)
         )
 
     def filter(self, state: bool, rows: Rows) -> Verdicts:
         """Reject cordoned rows."""
         if state:
             return PASS
-        cordoned = rows.column(rows.cluster.nodes.unschedulable)
-        return Verdicts.reject(np.asarray(cordoned), Code.UNRESOLVABLE, REASON)
+        is_cordoned = rows.column(rows.cluster.nodes.unschedulable)
+        return Verdicts.reject(np.asarray(is_cordoned), Code.UNRESOLVABLE, REASON)
 
     def details(self, state: bool, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Report that the node is cordoned."""

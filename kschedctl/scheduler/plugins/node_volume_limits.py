@@ -101,42 +101,50 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
 
     def filter(self, state: tuple[_VolumesToAttach, ...], rows: Rows) -> Verdicts:
         """Reject rows on which a driver would exceed its attach limit."""
-        checks: list[Verdicts] = []
-        for to_attach in state:
-            nodes = rows.column(to_attach.nodes)
-            if to_attach.error_message:
-                checks.append(Verdicts.reject(nodes, to_attach.code, to_attach.error_message))
-            elif to_attach.volumes and nodes.any():
-                checks += self._check_node_group(to_attach, nodes, rows)
-        return first_failures(*checks)
+        check_verdicts: list[Verdicts] = []
+        for volumes_to_attach in state:
+            nodes = rows.column(volumes_to_attach.nodes)
+            if volumes_to_attach.error_message:
+                check_verdicts.append(
+                    Verdicts.reject(nodes, volumes_to_attach.code, volumes_to_attach.error_message)
+                )
+            elif volumes_to_attach.volumes and nodes.any():
+                check_verdicts += self._check_node_group(volumes_to_attach, nodes, rows)
+        return first_failures(*check_verdicts)
 
-    def _check_node_group(self, to_attach: _VolumesToAttach, nodes: Mask, rows: Rows) -> list[Verdicts]:
+    def _check_node_group(
+        self, volumes_to_attach: _VolumesToAttach, nodes: Mask, rows: Rows
+    ) -> list[Verdicts]:
         storage = ClusterStorage.of(rows.cluster)
-        checks = (
-            [self._reject_missing_drivers(to_attach, nodes, rows)] if self._checks_driver_installed else []
+        check_verdicts = (
+            [self._reject_missing_drivers(volumes_to_attach, nodes, rows)]
+            if self._checks_driver_installed
+            else []
         )
-        limited = nodes & rows.column(storage.csi_nodes.has_attach_limit)
-        if limited.any():
+        nodes_with_limit = nodes & rows.column(storage.csi_nodes.has_attach_limit)
+        if nodes_with_limit.any():
             attachments = self._row_attachments(rows, self._attached_volumes(rows.cluster))
-            checks += [
-                _reject_attachment_errors(limited, rows, attachments),
-                _reject_over_limit(to_attach, limited, rows, attachments),
+            check_verdicts += [
+                _reject_attachment_errors(nodes_with_limit, rows, attachments),
+                _reject_over_limit(volumes_to_attach, nodes_with_limit, rows, attachments),
             ]
-        return checks
+        return check_verdicts
 
-    def _reject_missing_drivers(self, to_attach: _VolumesToAttach, nodes: Mask, rows: Rows) -> Verdicts:
+    def _reject_missing_drivers(
+        self, volumes_to_attach: _VolumesToAttach, nodes: Mask, rows: Rows
+    ) -> Verdicts:
         """Reject nodes that lack a required driver, reporting the first one by name."""
         storage = ClusterStorage.of(rows.cluster)
-        checks = []
-        for driver in sorted(set(to_attach.volumes.values())):
+        check_verdicts = []
+        for driver in sorted(set(volumes_to_attach.volumes.values())):
             csi_driver = storage.catalog.drivers.get(driver)
             if csi_driver is not None and (
                 self._requires_all_drivers or csi_driver.spec.prevent_pod_scheduling_if_missing
             ):
-                missing = nodes & ~rows.column(storage.csi_nodes.nodes_with_driver(driver))
+                lacks_driver = nodes & ~rows.column(storage.csi_nodes.nodes_with_driver(driver))
                 reason = f"{driver} CSI driver is not installed on the node"
-                checks.append(Verdicts.reject(missing, Code.UNSCHEDULABLE, reason))
-        return first_failures(*checks)
+                check_verdicts.append(Verdicts.reject(lacks_driver, Code.UNSCHEDULABLE, reason))
+        return first_failures(*check_verdicts)
 
     def _attached_volumes(self, cluster: ClusterState) -> AttachedVolumes:
         return ClusterStorage.of(cluster).attached_volumes(
@@ -154,12 +162,12 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
         assert isinstance(row_state, AttachmentOverlay)
         row_state.apply_pods(pods, sign)
 
-    def _row_attachments(self, rows: Rows, attached: AttachedVolumes) -> AttachmentOverlay:
+    def _row_attachments(self, rows: Rows, attached_volumes: AttachedVolumes) -> AttachmentOverlay:
         """Return the rows' attachments, rebuilt from their pods if the profile disables PreFilter."""
         row_state = rows.row_states.get(self.name) if rows.hypothetical else None
         if isinstance(row_state, AttachmentOverlay):
             return row_state
-        attachments = AttachmentOverlay(attached, rows.index)
+        attachments = AttachmentOverlay(attached_volumes, rows.index)
         if rows.hypothetical:
             for row in range(len(rows)):
                 row_pods, real_pods = (
@@ -178,23 +186,27 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
         """Yield the drivers whose limit the pod would exceed on a row, sorted by name."""
         csi_nodes = ClusterStorage.of(rows.cluster).csi_nodes
         attachments = self._row_attachments(rows, self._attached_volumes(rows.cluster))
-        (volumes,) = (to_attach.volumes for to_attach in state if to_attach.nodes[rows.index[row]])
+        (volumes,) = (
+            volumes_to_attach.volumes
+            for volumes_to_attach in state
+            if volumes_to_attach.nodes[rows.index[row]]
+        )
         for driver in sorted(set(volumes.values())):
-            limit = int(rows.column(csi_nodes.attach_limits(driver))[row])
-            used = int(attachments.attached_counts(driver)[row])
+            attach_limit = int(rows.column(csi_nodes.attach_limits(driver))[row])
+            attached_count = int(attachments.attached_counts(driver)[row])
             new_count = int(_count_new_volumes(volumes, driver, attachments, len(rows))[row])
-            if limit != NO_LIMIT and new_count and used + new_count > limit:
-                yield AttachLimitShortage(driver, limit, used, new_count)
+            if attach_limit != NO_LIMIT and new_count and attached_count + new_count > attach_limit:
+                yield AttachLimitShortage(driver, attach_limit, attached_count, new_count)
 
     def details(self, state: tuple[_VolumesToAttach, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Report the limit, usage and need of each driver that would exceed its limit."""
-        name = rows.node(row).name
+        node_name = rows.node(row).name
         return tuple(
             Detail(
                 self.name,
                 REASON,
                 f"{ATTACHMENTS_PREFIX}{shortage.driver}",
-                f"Volume attach limit for {shortage.driver}: {shortage.used} of {shortage.limit} used on {name}, "
+                f"Volume attach limit for {shortage.driver}: {shortage.used} of {shortage.limit} used on {node_name}, "
                 f"this pod needs {shortage.new_volumes} more",
                 shortage.new_volumes,
                 shortage.limit - shortage.used,
@@ -217,32 +229,32 @@ def _volumes_to_attach(
 
 
 def _reject_over_limit(
-    to_attach: _VolumesToAttach, limited: Mask, rows: Rows, attachments: AttachmentOverlay
+    volumes_to_attach: _VolumesToAttach, nodes_with_limit: Mask, rows: Rows, attachments: AttachmentOverlay
 ) -> Verdicts:
     """Reject rows on which the pod's new volumes would exceed a driver's limit."""
     csi_nodes = ClusterStorage.of(rows.cluster).csi_nodes
-    exceeded = np.zeros(len(rows), bool)
-    for driver in sorted(set(to_attach.volumes.values())):
-        limit = rows.column(csi_nodes.attach_limits(driver))
-        if (limit != NO_LIMIT).any():
-            new_counts = _count_new_volumes(to_attach.volumes, driver, attachments, len(rows))
-            exceeded |= (
-                (limit != NO_LIMIT)
+    exceeds_limit = np.zeros(len(rows), bool)
+    for driver in sorted(set(volumes_to_attach.volumes.values())):
+        attach_limit = rows.column(csi_nodes.attach_limits(driver))
+        if (attach_limit != NO_LIMIT).any():
+            new_counts = _count_new_volumes(volumes_to_attach.volumes, driver, attachments, len(rows))
+            exceeds_limit |= (
+                (attach_limit != NO_LIMIT)
                 & (new_counts > 0)
-                & (attachments.attached_counts(driver) + new_counts > limit)
+                & (attachments.attached_counts(driver) + new_counts > attach_limit)
             )
-    return Verdicts.reject(exceeded & limited, Code.UNSCHEDULABLE, REASON)
+    return Verdicts.reject(exceeds_limit & nodes_with_limit, Code.UNSCHEDULABLE, REASON)
 
 
-def _reject_attachment_errors(limited: Mask, rows: Rows, attachments: AttachmentOverlay) -> Verdicts:
+def _reject_attachment_errors(nodes_with_limit: Mask, rows: Rows, attachments: AttachmentOverlay) -> Verdicts:
     """Fail on nodes that have a limit and a pod with unresolvable attachments, reporting the first such pod."""
-    failures = attachments.pod_errors()
-    mask = np.zeros(len(limited), bool)
-    mask[list(failures)] = True
+    pod_errors_by_row = attachments.pod_errors()
+    has_attach_error = np.zeros(len(nodes_with_limit), bool)
+    has_attach_error[list(pod_errors_by_row)] = True
     first_error_by_row = {
-        row: next(pods[p] for p in rows.pods(row) if p in pods) for row, pods in failures.items()
+        row: next(pods[p] for p in rows.pods(row) if p in pods) for row, pods in pod_errors_by_row.items()
     }
-    return Verdicts.reject(mask & limited, Code.ERROR, first_error_by_row.__getitem__)
+    return Verdicts.reject(has_attach_error & nodes_with_limit, Code.ERROR, first_error_by_row.__getitem__)
 
 
 def _count_new_volumes(
@@ -250,7 +262,7 @@ def _count_new_volumes(
 ) -> Ints:
     """Return how many of the pod's volumes of a driver no pod on the row uses yet, int64 (R,)."""
     new_counts = np.zeros(row_count, np.int64)
-    for name, volume_driver in volumes.items():
+    for volume_name, volume_driver in volumes.items():
         if volume_driver == driver:
-            new_counts += ~attachments.nodes_using(name)
+            new_counts += ~attachments.nodes_using(volume_name)
     return new_counts

@@ -29,7 +29,7 @@ class PodGroupPodsCount(Plugin[None, None]):
 
     def normalize_placements(self, scores: Scores) -> Scores | Status:
         """Scale scores so that the best is 100."""
-        best = int(scores.max())
-        if best == 0:
+        max_score = int(scores.max())
+        if max_score == 0:
             return Status(Code.ERROR, (REASON_NO_PODS_PLACED,))
-        return np.asarray(scores * MAX_NODE_SCORE // best)
+        return np.asarray(scores * MAX_NODE_SCORE // max_score)

@@ -65,18 +65,18 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
 
     def __init__(self, context: PluginContext) -> None:
         super().__init__(context)
-        self._constraints = ConstraintBuilder(context)
+        self._constraint_builder = ConstraintBuilder(context)
 
     def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments | None:
         """Return an empty signature, or None if the pod's own or default constraints may apply."""
-        return None if self._constraints.may_apply(pod) else {}
+        return None if self._constraint_builder.may_apply(pod) else {}
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on changes to the pods and nodes that a constraint counts."""
         from kschedctl.scheduler.plugins.queueing_hints.spread import SpreadHints
 
         return SpreadHints(
-            partial(self._constraints.applicable_constraints, action=DO_NOT_SCHEDULE),
+            partial(self._constraint_builder.applicable_constraints, when_unsatisfiable=DO_NOT_SCHEDULE),
             nominations=self.context.facts.nominations_wake_by_topology,
         ).interests()
 
@@ -85,31 +85,39 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
     ) -> PreFilterResult[tuple[HardConstraintCounts, ...]]:
         """Compute the hard constraints with their counts. Skip if there are none."""
         try:
-            topology = self._constraints.filter_topology(pod, cluster)
+            topology = self._constraint_builder.filter_topology(pod, cluster)
         except SelectorError as error:
-            text = f"get constraints from pod: obtaining pod's hard topology spread constraints: {error}"
-            return PreFilterResult(status=Status(Code.ERROR, (text,)))
+            error_message = (
+                f"get constraints from pod: obtaining pod's hard topology spread constraints: {error}"
+            )
+            return PreFilterResult(status=Status(Code.ERROR, (error_message,)))
         if topology is None:
             return PreFilterResult(skip=True, for_good=True)
         per_constraint = zip(topology.constraints, topology.eligible, topology.domains, strict=True)
         return PreFilterResult(
             tuple(
-                _count_hard_constraint(constraint, eligible, domains, topology.has_all_keys, pod, cluster)
-                for constraint, eligible, domains in per_constraint
+                _count_hard_constraint(
+                    constraint, eligible_nodes, domains, topology.has_all_keys, pod, cluster
+                )
+                for constraint, eligible_nodes, domains in per_constraint
             )
         )
 
     def filter(self, state: tuple[HardConstraintCounts, ...], rows: Rows) -> Verdicts:
         """Check each constraint in order: the node must have the label and stay within maxSkew."""
         row_counts: SpreadRowCounts | None = rows.row_states.get(self.name)
-        checks: list[Verdicts] = []
-        for i, hard in enumerate(state):
-            if not hard.constraint.column.is_on_every_node:
-                missing = rows.column(hard.constraint.column.codes) < 0
-                checks.append(Verdicts.reject(missing, Code.UNRESOLVABLE, REASON_MISSING_LABEL))
-            skewed = hard.is_skewed(rows, None if row_counts is None else row_counts.deltas[:, i])
-            checks.append(Verdicts.reject(skewed, Code.UNSCHEDULABLE, REASON_SKEW))
-        return first_failures(*checks)
+        check_verdicts: list[Verdicts] = []
+        for i, hard_counts in enumerate(state):
+            if not hard_counts.constraint.column.is_on_every_node:
+                lacks_topology_label = rows.column(hard_counts.constraint.column.codes) < 0
+                check_verdicts.append(
+                    Verdicts.reject(lacks_topology_label, Code.UNRESOLVABLE, REASON_MISSING_LABEL)
+                )
+            exceeds_max_skew = hard_counts.is_skewed(
+                rows, None if row_counts is None else row_counts.deltas[:, i]
+            )
+            check_verdicts.append(Verdicts.reject(exceeds_max_skew, Code.UNSCHEDULABLE, REASON_SKEW))
+        return first_failures(*check_verdicts)
 
     def row_state(self, state: tuple[HardConstraintCounts, ...], rows: Rows) -> SpreadRowCounts:
         """Start with zero deltas."""
@@ -122,57 +130,71 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
         assert isinstance(row_state, SpreadRowCounts)
         changed_rows = np.flatnonzero(pods >= 0)
         pod_class = rows.cluster.pods.pod_class[pods[changed_rows]]
-        for i, hard in enumerate(state):
-            counted = (hard.weights[pod_class] != 0) & hard.eligible[rows.index[changed_rows]]
-            row_state.deltas[changed_rows, i] += sign * counted
+        for i, hard_counts in enumerate(state):
+            is_counted = (hard_counts.weights[pod_class] != 0) & hard_counts.eligible[
+                rows.index[changed_rows]
+            ]
+            row_state.deltas[changed_rows, i] += sign * is_counted
 
     def pre_score(
         self, pod: PodRecord, cluster: ClusterState, feasible: Ints
     ) -> PreScoreResult[SpreadScoreState]:
         """Compute the soft constraints with their weights and counts. Skip if there are none."""
         try:
-            topology = self._constraints.score_topology(pod, cluster)
+            topology = self._constraint_builder.score_topology(pod, cluster)
         except SelectorError as error:
-            text = f"calculating preScoreState: obtaining pod's soft topology spread constraints: {error}"
-            return PreScoreResult(status=Status(Code.ERROR, (text,)))
+            error_message = (
+                f"calculating preScoreState: obtaining pod's soft topology spread constraints: {error}"
+            )
+            return PreScoreResult(status=Status(Code.ERROR, (error_message,)))
         if topology is None:
             return PreScoreResult(skip=True, for_good=True)
-        weights = topology.topology_normalizing_weights(feasible)
-        per_constraint = zip(topology.constraints, weights, topology.counted_nodes, strict=True)
-        counts = tuple(
+        normalizing_weights = topology.topology_normalizing_weights(feasible)
+        per_constraint = zip(topology.constraints, normalizing_weights, topology.counted_nodes, strict=True)
+        pod_counts = tuple(
             SoftConstraintCounts(
-                constraint, weight, _count_soft_constraint(constraint, counted, pod, cluster)
+                constraint, weight, _count_soft_constraint(constraint, counted_nodes, pod, cluster)
             )
-            for constraint, weight, counted in per_constraint
+            for constraint, weight, counted_nodes in per_constraint
         )
-        return PreScoreResult(SpreadScoreState(counts, topology.ignored_nodes, topology.has_ignored_nodes))
+        return PreScoreResult(
+            SpreadScoreState(pod_counts, topology.ignored_nodes, topology.has_ignored_nodes)
+        )
 
     def score(self, state: SpreadScoreState, rows: Rows) -> Scores:
         """Return raw scores, for which lower is better. Ignored rows get 0."""
-        total: Floats = np.zeros(len(rows))
-        for soft in state.counts:
-            counts = rows.column(soft.counts)
-            if rows.emptied and soft.constraint.topology_key == HOSTNAME:
-                counts = np.zeros_like(counts)  # this would count the node's own pods, which are unknown
-            added = counts * soft.weight + float(soft.constraint.max_skew - 1)
-            column = soft.constraint.column
-            total += (
-                added if column.is_on_every_node else np.where(rows.column(column.codes) >= 0, added, 0.0)
+        raw_scores: Floats = np.zeros(len(rows))
+        for soft_counts in state.counts:
+            pod_counts = rows.column(soft_counts.counts)
+            if rows.emptied and soft_counts.constraint.topology_key == HOSTNAME:
+                pod_counts = np.zeros_like(
+                    pod_counts
+                )  # this would count the node's own pods, which are unknown
+            constraint_scores = pod_counts * soft_counts.weight + float(soft_counts.constraint.max_skew - 1)
+            column = soft_counts.constraint.column
+            raw_scores += (
+                constraint_scores
+                if column.is_on_every_node
+                else np.where(rows.column(column.codes) >= 0, constraint_scores, 0.0)
             )
-        rounded: Scores = (total + np.copysign(0.5, total)).astype(np.int64)
-        return np.where(rows.column(state.ignored_nodes), 0, rounded) if state.has_ignored_nodes else rounded
+        rounded_scores: Scores = (raw_scores + np.copysign(0.5, raw_scores)).astype(np.int64)
+        return (
+            np.where(rows.column(state.ignored_nodes), 0, rounded_scores)
+            if state.has_ignored_nodes
+            else rounded_scores
+        )
 
     def normalize(self, state: SpreadScoreState, scores: Scores, feasible: Ints) -> Scores:
         """Invert and scale scores so that the best is 100. Ignored nodes get 0."""
-        ignored = state.ignored_nodes[feasible]
-        counted = scores[~ignored] if state.has_ignored_nodes else scores
-        if not len(counted):
+        is_ignored = state.ignored_nodes[feasible]
+        counted_scores = scores[~is_ignored] if state.has_ignored_nodes else scores
+        if not len(counted_scores):
             return np.zeros(len(scores), np.int64)
-        lowest, highest = min_and_max(counted)
-        if highest <= 0:
-            return np.where(ignored, 0, MAX_NODE_SCORE)
-        normalized: Scores = MAX_NODE_SCORE * (highest + lowest - scores) // highest
-        return np.where(ignored, 0, normalized) if state.has_ignored_nodes else normalized
+        min_score, max_score = min_and_max(counted_scores)
+        if max_score <= 0:
+            return np.where(is_ignored, 0, MAX_NODE_SCORE)
+        normalized_scores: Scores = MAX_NODE_SCORE * (max_score + min_score - scores) // max_score
+        return np.where(is_ignored, 0, normalized_scores) if state.has_ignored_nodes else normalized_scores
 
     def details(self, state: tuple[HardConstraintCounts, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return the count of the node's domain, the minimum, and the skew that would follow."""
@@ -186,10 +208,10 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
         """Return details for many rows, sharing them between real rows in the same domains."""
         if rows.row_states or not state:
             return super().details_of(state, rows, index)
-        columns = [rows.column(hard.constraint.column.codes)[index].tolist() for hard in state]
+        columns = [rows.column(hard_counts.constraint.column.codes)[index].tolist() for hard_counts in state]
         domains = list(zip(*columns, strict=True))
         first_rows = dict(zip(reversed(domains), index[::-1].tolist(), strict=True))
-        details = {key: self.details(state, rows, row) for key, row in first_rows.items()}
+        details = {domain_codes: self.details(state, rows, row) for domain_codes, row in first_rows.items()}
         return list(map(details.__getitem__, domains))
 
     def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
@@ -213,18 +235,20 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
             soft_constraint_tables,
         )
 
-        tolerated = self._constraints.tolerated_nodes(pod, cluster)
-        tables = [hard_constraint_table(hard, pod, cluster, tolerated) for hard in state or ()]
+        tolerated_nodes = self._constraint_builder.tolerated_nodes(pod, cluster)
+        background_tables = [
+            hard_constraint_table(hard_counts, pod, cluster, tolerated_nodes) for hard_counts in state or ()
+        ]
         if feasible is not None:
-            scoring = self.pre_score(pod, cluster, feasible)
-            if scoring.state is not None:
-                tables += soft_constraint_tables(scoring.state, pod, cluster)
-        return tuple(tables)
+            pre_score_result = self.pre_score(pod, cluster, feasible)
+            if pre_score_result.state is not None:
+                background_tables += soft_constraint_tables(pre_score_result.state, pod, cluster)
+        return tuple(background_tables)
 
 
 def _count_hard_constraint(
     constraint: SpreadConstraint,
-    eligible: Mask,
+    eligible_nodes: Mask,
     domains: Mask,
     has_all_keys: Mask,
     pod: PodRecord,
@@ -236,27 +260,27 @@ def _count_hard_constraint(
         constraint=constraint,
         counts=np.zeros(len(domains), np.int64)
         if counts_nothing
-        else pods.by_domain(constraint.column, eligible),
+        else pods.by_domain(constraint.column, eligible_nodes),
         eligible_domains=domains,
         has_all_keys=has_all_keys,
-        eligible=eligible,
+        eligible=eligible_nodes,
         weights=pods.weights,
         self_match=int(constraint.selector.matches(pod.pod.labels)),
     )
 
 
 def _count_soft_constraint(
-    constraint: SpreadConstraint, counted: Mask, pod: PodRecord, cluster: ClusterState
+    constraint: SpreadConstraint, counted_nodes: Mask, pod: PodRecord, cluster: ClusterState
 ) -> Ints:
     """Count matching pods in each node's domain, or on the node itself for the hostname key, int64 (N,)."""
-    column, count = constraint.column, cluster.nodes.count
+    column, node_count = constraint.column, cluster.nodes.count
     if constraint.counts_nothing:
-        return np.zeros(count, np.int64)
+        return np.zeros(node_count, np.int64)
     pods = constraint.pods(pod, cluster)
     if constraint.topology_key == HOSTNAME:
         return pods.by_node
-    sums = pods.by_domain(column, counted)
+    counts_by_domain = pods.by_domain(column, counted_nodes)
     # Upstream reads a missing label as the empty value, so such nodes count toward that domain.
     if (empty_value_domain := column.code_of.get("")) is not None:
-        sums[empty_value_domain] += pods.by_node[counted & (column.codes < 0)].sum()
-    return domain_values_by_node(column, sums)
+        counts_by_domain[empty_value_domain] += pods.by_node[counted_nodes & (column.codes < 0)].sum()
+    return domain_values_by_node(column, counts_by_domain)

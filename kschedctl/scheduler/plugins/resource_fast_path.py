@@ -50,14 +50,16 @@ SCALAR_OPS: Final = Arithmetic(lambda a, b: a if a < b else b, math.floor, 0.5, 
 ARRAY_OPS: Final = Arithmetic(np.minimum, np.floor, np.array(0.5), np.array(1.0), np.array(100.0))
 
 
-def _balance_score(cpu: Any, memory: Any, ops: Arithmetic) -> Any:
+def _balance_score(cpu: Any, memory: Any, arithmetic: Arithmetic) -> Any:
     """Score two utilization fractions. The order of the operations is upstream's, and decides the last bit."""
-    minimum, unity = ops.minimum, ops.unity
-    return ops.floor((unity - abs(minimum(cpu, unity) - minimum(memory, unity)) * ops.half) * ops.hundred)
+    minimum, unity = arithmetic.minimum, arithmetic.unity
+    return arithmetic.floor(
+        (unity - abs(minimum(cpu, unity) - minimum(memory, unity)) * arithmetic.half) * arithmetic.hundred
+    )
 
 
 def _node_terms(
-    allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, ops: Arithmetic
+    allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, arithmetic: Arithmetic
 ) -> list[Any]:
     cpu, memory, used_cpu, used_memory = (
         allocatable[CPU],
@@ -65,9 +67,9 @@ def _node_terms(
         requested[CPU],
         requested[MEMORY],
     )
-    balance = _balance_score(used_cpu / cpu, used_memory / memory, ops)
-    free = map(sub, allocatable, requested)
-    return [cpu, memory, used_cpu, used_memory, *non_zero, balance - 150, free_pods, *free]
+    balance_score = _balance_score(used_cpu / cpu, used_memory / memory, arithmetic)
+    free_amounts = map(sub, allocatable, requested)
+    return [cpu, memory, used_cpu, used_memory, *non_zero, balance_score - 150, free_pods, *free_amounts]
 
 
 class ResourceTable:
@@ -89,24 +91,25 @@ class ResourceTable:
     @classmethod
     def for_cluster(cls, cluster: ClusterState) -> ResourceTable | None:
         """Return the cluster's up-to-date table, or None if its amounts need the plugins."""
-        table = cluster.extension(cls, cls)
+        resource_table = cluster.extension(cls, cls)
         if (
-            table._generation is not cluster.nodes.generation
-            or table._cursor.log is not cluster.changes
-            or table._resource_count != len(cluster.resources.names)
+            resource_table._generation is not cluster.nodes.generation
+            or resource_table._move_cursor.log is not cluster.changes
+            or resource_table._resource_count != len(cluster.resources.names)
         ):
-            table._rebuild(cluster)
-        elif table.is_exact and table._cursor.position != cluster.changes.end:
-            table._update(cluster)
-        return table if table.is_exact else None
+            resource_table._rebuild(cluster)
+        elif resource_table.is_exact and resource_table._move_cursor.position != cluster.changes.end:
+            resource_table._apply_pod_moves(cluster)
+        return resource_table if resource_table.is_exact else None
 
     def _rebuild(self, cluster: ClusterState) -> None:
         nodes, usage = cluster.nodes, cluster.usage
         requested, allocatable, non_zero = usage.requested, nodes.allocatable, usage.non_zero
         self._generation, self._resource_count = nodes.generation, len(cluster.resources.names)
-        self._cursor = cluster.changes.cursor()
+        self._move_cursor = cluster.changes.cursor()
         self.is_exact = bool(nodes.count and allocatable[:, : MEMORY + 1].all()) and all(
-            amounts.view(np.uint64).max() < _MAX_EXACT for amounts in (allocatable, requested, non_zero)
+            resource_amounts.view(np.uint64).max() < _MAX_EXACT
+            for resource_amounts in (allocatable, requested, non_zero)
         )
         if self.is_exact:
             terms = _node_terms(
@@ -115,15 +118,15 @@ class ResourceTable:
             self.terms: npt.NDArray[np.float64] = np.array(terms, np.float64)
             self.columns = list(self.terms)
 
-    def _update(self, cluster: ClusterState) -> None:
-        moves, nodes, usage = self._cursor.read_new(), cluster.nodes, cluster.usage
-        rows, requests = {move.row for move in moves or ()}, usage.requested
+    def _apply_pod_moves(self, cluster: ClusterState) -> None:
+        pod_moves, nodes, usage = self._move_cursor.read_new(), cluster.nodes, cluster.usage
+        rows, requests = {move.row for move in pod_moves or ()}, usage.requested
         if not 0 < len(rows) <= _MAX_SINGLE_UPDATES or requests.shape[1] != self._resource_count:
             self._rebuild(cluster)
             return
         for row in rows:
             requested, non_zero = requests[row].tolist(), usage.non_zero[row].tolist()
-            if min(amounts := requested + non_zero) < 0 or max(amounts) >= _MAX_EXACT:
+            if min(resource_amounts := requested + non_zero) < 0 or max(resource_amounts) >= _MAX_EXACT:
                 self.is_exact = False
                 return
             free_pods = nodes.allowed_pods.item(row) - len(usage.pods[row])
@@ -154,66 +157,81 @@ class ResourceFormula(Struct, frozen=True, dict=True):
         cls, filters: Sequence[tuple[AnyPlugin, Any]], scorers: Sequence[tuple[AnyPlugin, int, Any]]
     ) -> ResourceFormula | None:
         """Return the formula for these plugins and states, or None if it does not cover them."""
-        scored = {
+        scoring_by_plugin = {
             type(plugin): _scored_cpu_and_memory(weight, state)
             for plugin, weight, state in scorers
             if _is_supported_plugin(plugin)
         }
-        fit = scored.get(NodeResourcesFit)
-        if len(filters) != 1 or fit is None or len(scored) < len(scorers) or None in scored.values():
+        fit_scoring = scoring_by_plugin.get(NodeResourcesFit)
+        if (
+            len(filters) != 1
+            or fit_scoring is None
+            or len(scoring_by_plugin) < len(scorers)
+            or None in scoring_by_plugin.values()
+        ):
             return None
         ((plugin, requests),) = filters
         if type(plugin) is not NodeResourcesFit or any(
-            n.delegated_to_dra or n.current_node_row >= 0 for n in requests
+            resource_request.delegated_to_dra or resource_request.current_node_row >= 0
+            for resource_request in requests
         ):
             return None
-        strategy, balanced = (
+        strategy, balanced_scoring = (
             plugin.context.args.scoring_strategy.type,
-            scored.get(NodeResourcesBalancedAllocation),
+            scoring_by_plugin.get(NodeResourcesBalancedAllocation),
         )
         if strategy not in ("LeastAllocated", "MostAllocated"):
             return None
         return cls(
             [(_FREE_RESOURCES_START + request.column, float(request.amount)) for request in requests],
-            fit,
-            balanced if balanced and any(balanced[1:]) else None,
+            fit_scoring,
+            balanced_scoring if balanced_scoring and any(balanced_scoring[1:]) else None,
             is_most_allocated=strategy == "MostAllocated",
             is_relative=plugin.context.facts.balance_is_relative,
         )
 
     @cached_property
     def _as_arrays(self) -> tuple[Any, Any, Any]:
-        """`requests`, `fit` and `balanced` with their amounts as 0-d arrays; see `Arithmetic`."""
-        parts = (*self.requests, self.fit, self.balanced)
-        *requests, fit, balanced = (part and (part[0], *map(np.array, part[1:])) for part in parts)
-        return requests, fit, balanced
-
-    def evaluate(self, terms: Any, ops: Arithmetic) -> tuple[Any, Any]:
-        """Return whether the pod fits, and its weighted score, from the terms of one node or of many."""
-        requests, fit, balanced = (
-            self._as_arrays if ops is ARRAY_OPS else (self.requests, self.fit, self.balanced)
+        """`requests`, `fit_scoring` and `balanced_scoring` with their amounts as 0-d arrays; see `Arithmetic`."""
+        formula_terms = (*self.requests, self.fit, self.balanced)
+        *requests, fit_scoring, balanced_scoring = (
+            formula_term and (formula_term[0], *map(np.array, formula_term[1:]))
+            for formula_term in formula_terms
         )
-        fits = terms[_FREE_PODS] >= ops.unity
+        return requests, fit_scoring, balanced_scoring
+
+    def evaluate(self, terms: Any, arithmetic: Arithmetic) -> tuple[Any, Any]:
+        """Return whether the pod fits, and its weighted score, from the terms of one node or of many."""
+        requests, fit_scoring, balanced_scoring = (
+            self._as_arrays if arithmetic is ARRAY_OPS else (self.requests, self.fit, self.balanced)
+        )
+        has_capacity = terms[_FREE_PODS] >= arithmetic.unity
         for position, amount in requests:
-            fits &= terms[position] >= amount
+            has_capacity &= terms[position] >= amount
         cpu, memory, used_cpu, used_memory, scored_cpu, scored_memory, balance_offset = _scored_terms(terms)
-        (weight, added_cpu, added_memory), floor = fit, ops.floor
-        cpu_part = ops.minimum(scored_cpu + added_cpu, cpu)
-        memory_part = ops.minimum(scored_memory + added_memory, memory)
+        (weight, added_cpu, added_memory), floor = fit_scoring, arithmetic.floor
+        cpu_numerator = arithmetic.minimum(scored_cpu + added_cpu, cpu)
+        memory_numerator = arithmetic.minimum(scored_memory + added_memory, memory)
         if not self.is_most_allocated:
-            cpu_part, memory_part = cpu - cpu_part, memory - memory_part
-        total = floor(
-            (floor(cpu_part * ops.hundred / cpu) + floor(memory_part * ops.hundred / memory)) * ops.half
+            cpu_numerator, memory_numerator = cpu - cpu_numerator, memory - memory_numerator
+        total_score = floor(
+            (
+                floor(cpu_numerator * arithmetic.hundred / cpu)
+                + floor(memory_numerator * arithmetic.hundred / memory)
+            )
+            * arithmetic.half
         )
         if weight != 1:
-            total *= weight
-        if balanced is not None:
-            weight, added_cpu, added_memory = balanced
-            score = _balance_score((used_cpu + added_cpu) / cpu, (used_memory + added_memory) / memory, ops)
+            total_score *= weight
+        if balanced_scoring is not None:
+            weight, added_cpu, added_memory = balanced_scoring
+            score = _balance_score(
+                (used_cpu + added_cpu) / cpu, (used_memory + added_memory) / memory, arithmetic
+            )
             if self.is_relative:  # 50 + (50 + after - before) / 2
-                score = floor((score - balance_offset) * ops.half)
-            total += score if weight == 1 else weight * score
-        return fits, total
+                score = floor((score - balance_offset) * arithmetic.half)
+            total_score += score if weight == 1 else weight * score
+        return has_capacity, total_score
 
 
 def _is_supported_plugin(plugin: AnyPlugin) -> bool:
@@ -223,7 +241,14 @@ def _is_supported_plugin(plugin: AnyPlugin) -> bool:
 def _scored_cpu_and_memory(weight: int, state: Sequence[ScoredResource]) -> tuple[int, float, float] | None:
     """Return the weight with the pod's cpu and memory, if only those two are scored, and equally."""
     match [resource for resource in state if resource.is_scored]:
-        case [ScoredResource(first, 1, cpu, None, None), ScoredResource(second, 1, memory, None, None)]:
-            if (first, second) == (CPU, MEMORY) and 0 <= cpu < _MAX_EXACT and 0 <= memory < _MAX_EXACT:
+        case [
+            ScoredResource(first_column, 1, cpu, None, None),
+            ScoredResource(second_column, 1, memory, None, None),
+        ]:
+            if (
+                (first_column, second_column) == (CPU, MEMORY)
+                and 0 <= cpu < _MAX_EXACT
+                and 0 <= memory < _MAX_EXACT
+            ):
                 return weight, float(cpu), float(memory)
     return None

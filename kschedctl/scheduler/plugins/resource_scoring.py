@@ -24,9 +24,9 @@ _SHAPE_SCALE = 10
 """The factor from shape scores (0 to 10) to node scores (0 to 100)."""
 
 
-def scored_requests(demand: PodDemand, facts: VersionBehavior) -> dict[str, int]:
+def scored_requests(demand: PodDemand, version_behavior: VersionBehavior) -> dict[str, int]:
     """Return the requests that NodeResourcesFit scores for an incoming pod, in scheduler units."""
-    if facts.fit_scores_effective_requests:
+    if version_behavior.fit_scores_effective_requests:
         return {**demand.requests, "cpu": demand.non_zero_requests[0], "memory": demand.non_zero_requests[1]}
     return demand.scoring_requests
 
@@ -54,29 +54,39 @@ class ScoredResource(Struct, frozen=True):
 
         `usage`, int64 (R, columns), is the usage table that the calling plugin scores by.
         """
-        total, used = rows.allocatable[:, self.column], usage[:, self.column]
+        allocatable_amounts, used_amounts = rows.allocatable[:, self.column], usage[:, self.column]
         if self.pod_request_by_node is not None and self.column > EPHEMERAL_STORAGE:
-            total = np.where(self.pod_request_by_node[rows.index] == 0, 0, total)
+            allocatable_amounts = np.where(self.pod_request_by_node[rows.index] == 0, 0, allocatable_amounts)
         if self.devices is None:
-            return total, used
-        not_provided = total == 0
+            return allocatable_amounts, used_amounts
+        not_provided = allocatable_amounts == 0
         return (
-            np.where(not_provided, self.devices.total[rows.index], total),
-            np.where(not_provided, self.devices.allocated_counts()[rows.index], used),
+            np.where(not_provided, self.devices.total[rows.index], allocatable_amounts),
+            np.where(not_provided, self.devices.allocated_counts()[rows.index], used_amounts),
         )
 
-    def with_pod(self, used: Ints, rows: Rows) -> Ints:
+    def with_pod(self, used_amounts: Ints, rows: Rows) -> Ints:
         """Add the incoming pod to each row's usage, int64 (R,)."""
-        added = self.pod_request if self.pod_request_by_node is None else self.pod_request_by_node[rows.index]
-        return saturating_add(used, added) if rows.cluster.resources.may_saturate else used + added
+        pod_request = (
+            self.pod_request if self.pod_request_by_node is None else self.pod_request_by_node[rows.index]
+        )
+        return (
+            saturating_add(used_amounts, pod_request)
+            if rows.cluster.resources.may_saturate
+            else used_amounts + pod_request
+        )
 
 
-def _percent(part: Ints, total: Ints, rows: Rows) -> Ints:
+def _percent(partial_amounts: Ints, allocatable_amounts: Ints, rows: Rows) -> Ints:
     """Return `part * 100 / total`, rounded down. Versions that saturate keep it exact and within 0 to 100."""
     if not rows.cluster.resources.may_saturate:
-        return truncated_divide(part * MAX_NODE_SCORE, total)
-    exact = np.clip(part.astype(object) * MAX_NODE_SCORE // total.astype(object), 0, MAX_NODE_SCORE)
-    return np.where(total > 0, exact, 0).astype(np.int64)
+        return truncated_divide(partial_amounts * MAX_NODE_SCORE, allocatable_amounts)
+    exact_percent = np.clip(
+        partial_amounts.astype(object) * MAX_NODE_SCORE // allocatable_amounts.astype(object),
+        0,
+        MAX_NODE_SCORE,
+    )
+    return np.where(allocatable_amounts > 0, exact_percent, 0).astype(np.int64)
 
 
 class ScoredAmounts(Struct, frozen=True):
@@ -101,29 +111,31 @@ class ScoredAmounts(Struct, frozen=True):
     @classmethod
     def for_rows(cls, state: Sequence[ScoredResource], rows: Rows) -> ScoredAmounts:
         """Collect the amounts for `rows`."""
-        scored = [resource for resource in state if resource.is_scored]
-        amounts = np.array(
+        scored_resources = [resource for resource in state if resource.is_scored]
+        scored_amounts = np.array(
             [
-                p.allocatable_and_used(rows, rows.non_zero if p.column in (CPU, MEMORY) else rows.requested)
-                for p in scored
+                scored_resource.allocatable_and_used(
+                    rows, rows.non_zero if scored_resource.column in (CPU, MEMORY) else rows.requested
+                )
+                for scored_resource in scored_resources
             ],
             np.int64,
-        ).reshape(len(scored), 2, len(rows))
-        weights = np.array([resource.weight for resource in scored], np.int64)[:, None]
-        total = amounts[:, 0]
-        has_resource = total != 0
+        ).reshape(len(scored_resources), 2, len(rows))
+        weights = np.array([resource.weight for resource in scored_resources], np.int64)[:, None]
+        allocatable_amounts = scored_amounts[:, 0]
+        has_resource = allocatable_amounts != 0
         on_every_row = np.count_nonzero(has_resource) == has_resource.size
         if not on_every_row:
-            total = np.where(has_resource, total, 1)
-        used = amounts[:, 1]
-        for position, resource in enumerate(scored):
-            used[position] = resource.with_pod(used[position], rows)
-        return cls(scored, weights, has_resource, on_every_row, total, used)
+            allocatable_amounts = np.where(has_resource, allocatable_amounts, 1)
+        used_amounts = scored_amounts[:, 1]
+        for position, resource in enumerate(scored_resources):
+            used_amounts[position] = resource.with_pod(used_amounts[position], rows)
+        return cls(scored_resources, weights, has_resource, on_every_row, allocatable_amounts, used_amounts)
 
-    def weighted_sums(self, scores: Ints, included: Mask) -> tuple[Ints, Ints]:
-        """Sum weighted `scores` and weights over the entries in `included`, both (K, R), giving int64 (R,) each."""
-        total = np.where(included, scores * self.weights, 0).sum(axis=0)
-        return total, np.where(included, self.weights, 0).sum(axis=0)
+    def weighted_sums(self, scores: Ints, is_included: Mask) -> tuple[Ints, Ints]:
+        """Sum weighted `scores` and weights over the entries in `is_included`, both (K, R), giving int64 (R,) each."""
+        weighted_score_sum = np.where(is_included, scores * self.weights, 0).sum(axis=0)
+        return weighted_score_sum, np.where(is_included, self.weights, 0).sum(axis=0)
 
 
 def least_allocated(state: Sequence[ScoredResource], rows: Rows, strategy: ScoringStrategy) -> Ints:
@@ -139,21 +151,26 @@ def most_allocated(state: Sequence[ScoredResource], rows: Rows, strategy: Scorin
 def _weighted_mean_percent(state: Sequence[ScoredResource], rows: Rows, *, free: bool) -> Ints:
     """Return the weighted mean of the free or used percentages, over the resources that each row has."""
     scores = np.zeros(len(rows), np.int64)
-    weights: Ints | int = 0
+    weight_sum: Ints | int = 0
     for resource in state:
         if not resource.is_scored:
             continue
-        total, used = resource.allocatable_and_used(
+        allocatable_amounts, used_amounts = resource.allocatable_and_used(
             rows, rows.non_zero if resource.column in (CPU, MEMORY) else rows.requested
         )
         weight: Ints | int = resource.weight
-        if np.count_nonzero(total) < len(total):
-            weight, total = np.where(total, weight, 0), np.where(total, total, 1)
-        used = np.minimum(resource.with_pod(used, rows), total)
-        percent = _percent(total - used if free else used, total, rows)
+        if np.count_nonzero(allocatable_amounts) < len(allocatable_amounts):
+            weight, allocatable_amounts = (
+                np.where(allocatable_amounts, weight, 0),
+                np.where(allocatable_amounts, allocatable_amounts, 1),
+            )
+        used_amounts = np.minimum(resource.with_pod(used_amounts, rows), allocatable_amounts)
+        percent = _percent(
+            allocatable_amounts - used_amounts if free else used_amounts, allocatable_amounts, rows
+        )
         scores += percent if isinstance(weight, int) and weight == 1 else percent * weight
-        weights = weights + weight
-    return truncated_divide(scores, weights + (weights == 0))
+        weight_sum = weight_sum + weight
+    return truncated_divide(scores, weight_sum + (weight_sum == 0))
 
 
 def requested_to_capacity_ratio(
@@ -168,24 +185,31 @@ def requested_to_capacity_ratio(
         (point.utilization, point.score * _SHAPE_SCALE)
         for point in strategy.requested_to_capacity_ratio.shape
     ]
-    amounts = ScoredAmounts.for_rows(state, rows)
-    utilization = _percent(amounts.used, amounts.total, rows)
+    scored_amounts = ScoredAmounts.for_rows(state, rows)
+    utilization = _percent(scored_amounts.used, scored_amounts.total, rows)
     scores = broken_linear_function(
-        shape, np.where(amounts.used > amounts.total, MAX_NODE_SCORE, utilization)
+        shape, np.where(scored_amounts.used > scored_amounts.total, MAX_NODE_SCORE, utilization)
     )
-    total, weights = amounts.weighted_sums(scores, amounts.has_resource & (scores > 0))
-    mean = total.astype(np.float64) / np.where(weights == 0, 1, weights)
-    return np.where(weights == 0, 0, np.floor(mean + 0.5)).astype(np.int64)
+    weighted_score_sum, weight_sum = scored_amounts.weighted_sums(
+        scores, scored_amounts.has_resource & (scores > 0)
+    )
+    mean_score = weighted_score_sum.astype(np.float64) / np.where(weight_sum == 0, 1, weight_sum)
+    return np.where(weight_sum == 0, 0, np.floor(mean_score + 0.5)).astype(np.int64)
 
 
 def broken_linear_function(shape: Sequence[tuple[int, int]], utilizations: Ints) -> Ints:
     """Evaluate a piecewise linear function with truncating division (upstream `BuildBrokenLinearFunction`)."""
-    values = np.full(utilizations.shape, shape[-1][1], np.int64)
+    shape_scores = np.full(utilizations.shape, shape[-1][1], np.int64)
     # Iterate right to left, so that each point ends up with the first segment that covers it.
-    for (u0, s0), (u1, s1) in zip(reversed(shape[:-1]), reversed(shape[1:]), strict=True):
-        interpolated = s0 + truncated_divide((s1 - s0) * (utilizations - u0), u1 - u0)
-        values = np.where(utilizations <= u1, interpolated, values)
-    return np.where(utilizations <= shape[0][0], shape[0][1], values)
+    for (left_utilization, left_score), (right_utilization, right_score) in zip(
+        reversed(shape[:-1]), reversed(shape[1:]), strict=True
+    ):
+        interpolated_scores = left_score + truncated_divide(
+            (right_score - left_score) * (utilizations - left_utilization),
+            right_utilization - left_utilization,
+        )
+        shape_scores = np.where(utilizations <= right_utilization, interpolated_scores, shape_scores)
+    return np.where(utilizations <= shape[0][0], shape[0][1], shape_scores)
 
 
 SCORERS: dict[str, Callable[[Sequence[ScoredResource], Rows, ScoringStrategy], Ints]] = {

@@ -20,32 +20,46 @@ SignatureFragments = Mapping[str, object]
 
 def tolerations_signature(spec: PodSpec) -> SignatureFragments:
     """Return the tolerations in order of key and value."""
-    return {"Tolerations": sorted(spec.tolerations, key=lambda t: (t.key, t.value))}
+    return {
+        "Tolerations": sorted(spec.tolerations, key=lambda toleration: (toleration.key, toleration.value))
+    }
 
 
 def volumes_signature(pod: PodRecord) -> SignatureFragments:
     """Return the volumes without their names; those that hold configuration or secrets are left out."""
     volumes = pod.pod.source.spec.volumes if pod.pod.source is not None else pod.pod.spec.volumes
-    sources = [replace(volume, name="") for volume in volumes if not volume.is_configuration]
-    return {"Volumes": sorted(sources, key=repr)}
+    volume_sources = [replace(volume, name="") for volume in volumes if not volume.is_configuration]
+    return {"Volumes": sorted(volume_sources, key=repr)}
 
 
 def requests_signature(spec: PodSpec) -> SignatureFragments:
     """Return the nonzero requests in scheduler units."""
     requests = pod_requests(spec)
-    amounts = {name: wrap_int64(to_resource_units(name, amount)) for name, amount in requests.items()}
-    return {"Resources": {name: amount for name, amount in sorted(amounts.items()) if amount}}
+    request_amounts = {
+        resource_name: wrap_int64(to_resource_units(resource_name, amount))
+        for resource_name, amount in requests.items()
+    }
+    return {
+        "Resources": {
+            resource_name: amount for resource_name, amount in sorted(request_amounts.items()) if amount
+        }
+    }
 
 
 def node_affinity_signature(spec: PodSpec) -> SignatureFragments:
     """Return the node selector and affinity terms in an order-independent form."""
     affinity = spec.affinity.node_affinity if spec.affinity else None
-    fragments: dict[str, object] = {"NodeSelector": dict(sorted((spec.node_selector or {}).items()))}
+    signature_fragments: dict[str, object] = {
+        "NodeSelector": dict(sorted((spec.node_selector or {}).items()))
+    }
     if affinity is not None:
-        required = affinity.required.node_selector_terms if affinity.required is not None else ()
-        preferred = [(term.weight, _term_signature(term.preference)) for term in affinity.preferred]
-        fragments["NodeAffinity"] = (sorted(map(_term_signature, required)), sorted(preferred))
-    return fragments
+        required_terms = affinity.required.node_selector_terms if affinity.required is not None else ()
+        preferred_terms = [(term.weight, _term_signature(term.preference)) for term in affinity.preferred]
+        signature_fragments["NodeAffinity"] = (
+            sorted(map(_term_signature, required_terms)),
+            sorted(preferred_terms),
+        )
+    return signature_fragments
 
 
 def _term_signature(term: NodeSelectorTerm) -> tuple[list[str], list[str]]:
@@ -53,4 +67,7 @@ def _term_signature(term: NodeSelectorTerm) -> tuple[list[str], list[str]]:
 
 
 def _requirements_signature(requirements: tuple[NodeSelectorRequirement, ...]) -> list[str]:
-    return sorted(repr((r.key, r.operator, sorted(r.values))) for r in requirements)
+    return sorted(
+        repr((requirement.key, requirement.operator, sorted(requirement.values)))
+        for requirement in requirements
+    )

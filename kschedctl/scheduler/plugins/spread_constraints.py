@@ -70,8 +70,10 @@ class SpreadConstraint(Struct, frozen=True):
         """Return the pods of the candidate's namespace that the selector matches and that are not terminating."""
         namespace, selector = pod.namespace, self.selector
 
-        def class_weights(start: int) -> dict[int, int]:
-            return dict.fromkeys(cluster.pods.classes.matching_indexes(selector, (namespace,), start), 1)
+        def class_weights(first_class: int) -> dict[int, int]:
+            return dict.fromkeys(
+                cluster.pods.classes.matching_indexes(selector, (namespace,), first_class), 1
+            )
 
         return cluster.counts.count(("spread", namespace, selector), class_weights, live_only=True)
 
@@ -97,12 +99,14 @@ class FilterTopology(Struct, frozen=True, eq=False):
     def build(cls, constraints: tuple[SpreadConstraint, ...], nodes: PresentNodes) -> FilterTopology:
         """Compute the eligible nodes and domains."""
         has_all_keys = nodes_with_all_keys(constraints, len(nodes.mask))
-        eligible = tuple(has_all_keys & c.included_nodes & nodes.mask for c in constraints)
-        domains = tuple(
-            domain_sums(c.column, mask.astype(np.int64)) > 0
-            for c, mask in zip(constraints, eligible, strict=True)
+        eligible_nodes = tuple(
+            has_all_keys & spread_constraint.included_nodes & nodes.mask for spread_constraint in constraints
         )
-        return cls(constraints, nodes, has_all_keys, eligible, domains)
+        domains = tuple(
+            domain_sums(spread_constraint.column, mask.astype(np.int64)) > 0
+            for spread_constraint, mask in zip(constraints, eligible_nodes, strict=True)
+        )
+        return cls(constraints, nodes, has_all_keys, eligible_nodes, domains)
 
 
 class ScoreTopology(Struct, eq=False):
@@ -119,7 +123,7 @@ class ScoreTopology(Struct, eq=False):
     ignored_nodes: Mask
     has_ignored_nodes: bool
     counted_nodes: tuple[Mask, ...]
-    _weights: dict[bytes, tuple[float, ...]] = field(default_factory=dict)
+    _weights_by_feasible_set: dict[bytes, tuple[float, ...]] = field(default_factory=dict)
 
     @classmethod
     def build(
@@ -131,16 +135,21 @@ class ScoreTopology(Struct, eq=False):
             if require_all_topologies
             else np.ones(node_count, bool)
         )
-        counted = tuple(has_all_keys & c.included_nodes for c in constraints)
-        return cls(constraints, ~has_all_keys, not has_all_keys.all(), counted)
+        counted_nodes = tuple(
+            has_all_keys & spread_constraint.included_nodes for spread_constraint in constraints
+        )
+        return cls(constraints, ~has_all_keys, not has_all_keys.all(), counted_nodes)
 
     def topology_normalizing_weights(self, feasible: Ints) -> tuple[float, ...]:
         """Weight each constraint by its domain count among `feasible`, int64 (F,). The last result is cached."""
-        if (key := feasible.tobytes()) not in self._weights:
-            scored = feasible[~self.ignored_nodes[feasible]] if self.has_ignored_nodes else feasible
-            self._weights.clear()
-            self._weights[key] = tuple(math.log(_count_domains(c, scored) + 2) for c in self.constraints)
-        return self._weights[key]
+        if (cache_key := feasible.tobytes()) not in self._weights_by_feasible_set:
+            scored_rows = feasible[~self.ignored_nodes[feasible]] if self.has_ignored_nodes else feasible
+            self._weights_by_feasible_set.clear()
+            self._weights_by_feasible_set[cache_key] = tuple(
+                math.log(_count_domains(spread_constraint, scored_rows) + 2)
+                for spread_constraint in self.constraints
+            )
+        return self._weights_by_feasible_set[cache_key]
 
 
 def _count_domains(constraint: SpreadConstraint, rows: Ints) -> int:
@@ -150,12 +159,12 @@ def _count_domains(constraint: SpreadConstraint, rows: Ints) -> int:
         is_scored[rows] = True
         return int(np.count_nonzero(is_scored))
     column = constraint.column
-    seen = np.zeros(len(column.values) + 1, bool)
-    seen[column.codes[rows]] = True
-    if seen[-1]:  # a missing label is treated as the empty value, which may be its own domain
-        seen[column.code_of.get("", -1)] = True
-        seen[-1] = "" not in column.code_of
-    return int(np.count_nonzero(seen))
+    seen_domains = np.zeros(len(column.values) + 1, bool)
+    seen_domains[column.codes[rows]] = True
+    if seen_domains[-1]:  # a missing label is treated as the empty value, which may be its own domain
+        seen_domains[column.code_of.get("", -1)] = True
+        seen_domains[-1] = "" not in column.code_of
+    return int(np.count_nonzero(seen_domains))
 
 
 def nodes_with_all_keys(constraints: Sequence[SpreadConstraint], node_count: int) -> Mask:
@@ -190,7 +199,7 @@ class _ConstraintCache:
     """
 
     def __init__(self, cluster: ClusterState) -> None:
-        self._labels = cluster.nodes.label_columns
+        self._label_columns = cluster.nodes.label_columns
         self.by_class: dict[tuple[ConstraintBuilder, int, str], _ResolvedConstraints] = {}
         self.interned_masks: BoundedCache[bytes, tuple[bytes, Mask]] = BoundedCache(_MAX_CACHE_BYTES)
         self.topologies: BoundedCache[Hashable, FilterTopology | ScoreTopology] = BoundedCache(
@@ -199,16 +208,16 @@ class _ConstraintCache:
 
     def refresh(self, nodes: NodeTable) -> _ConstraintCache:
         """Return this cache, cleared if node labels have changed."""
-        if nodes.label_columns is not self._labels:
-            self._labels, self.by_class = nodes.label_columns, {}
+        if nodes.label_columns is not self._label_columns:
+            self._label_columns, self.by_class = nodes.label_columns, {}
             self.topologies.clear()
         return self
 
     def intern(self, mask: Mask) -> tuple[bytes, Mask]:
-        key = mask.tobytes()
-        if (entry := self.interned_masks.get(key)) is None:
-            self.interned_masks.put(key, entry := (key, mask), 2 * len(key))
-        return entry
+        cache_key = mask.tobytes()
+        if (interned_mask := self.interned_masks.get(cache_key)) is None:
+            self.interned_masks.put(cache_key, interned_mask := (cache_key, mask), 2 * len(cache_key))
+        return interned_mask
 
 
 class ConstraintBuilder:
@@ -217,16 +226,18 @@ class ConstraintBuilder:
     def __init__(self, context: PluginContext) -> None:
         args: PodTopologySpreadArgs = context.args
         self.system_defaults = args.defaulting_type == SYSTEM_DEFAULTING
-        self._defaults = _SYSTEM_DEFAULTS if self.system_defaults else args.default_constraints
+        self._default_constraints = _SYSTEM_DEFAULTS if self.system_defaults else args.default_constraints
         self._match_label_keys = context.gates.enabled("MatchLabelKeysInPodTopologySpread")
         self._empty_selector_counts = context.facts.empty_spread_selector_counts
         self._comparison_operators = context.gates.enabled("TaintTolerationComparisonOperators")
 
     def may_apply(self, pod: PodRecord) -> bool:
         """Return whether the pod has constraints or the profile has default ones."""
-        return bool(pod.pod.spec.topology_spread_constraints or self._defaults)
+        return bool(pod.pod.spec.topology_spread_constraints or self._default_constraints)
 
-    def build(self, pod: PodRecord, cluster: ClusterState, action: str) -> tuple[SpreadConstraint, ...]:
+    def build(
+        self, pod: PodRecord, cluster: ClusterState, when_unsatisfiable: str
+    ) -> tuple[SpreadConstraint, ...]:
         """Return the pod's HARD or SOFT constraints in order, or the defaults if it has none of either.
 
         The result is cached per pod class, since it does not depend on other pods.
@@ -234,17 +245,21 @@ class ConstraintBuilder:
         Raises:
             SelectorError: A selector cannot be parsed.
         """
-        return self._resolved(pod, cluster, action).constraints
+        return self._resolved_constraints(pod, cluster, when_unsatisfiable).constraints
 
-    def _resolved(self, pod: PodRecord, cluster: ClusterState, action: str) -> _ResolvedConstraints:
-        cache = cluster.extension(_ConstraintCache, _ConstraintCache).refresh(cluster.nodes)
-        key = (self, pod.pod_class.index, action)
-        resolved = cache.by_class.get(key)
-        if resolved is None or not (resolved.taints is None or resolved.taints is cluster.nodes.taint_counts):
-            resolved = cache.by_class[key] = self._resolve_against_nodes(
-                pod, cluster, *self.applicable_constraints(pod, cluster, action)
+    def _resolved_constraints(
+        self, pod: PodRecord, cluster: ClusterState, when_unsatisfiable: str
+    ) -> _ResolvedConstraints:
+        constraint_cache = cluster.extension(_ConstraintCache, _ConstraintCache).refresh(cluster.nodes)
+        cache_key = (self, pod.pod_class.index, when_unsatisfiable)
+        resolved_constraints = constraint_cache.by_class.get(cache_key)
+        if resolved_constraints is None or not (
+            resolved_constraints.taints is None or resolved_constraints.taints is cluster.nodes.taint_counts
+        ):
+            resolved_constraints = constraint_cache.by_class[cache_key] = self._resolve_against_nodes(
+                pod, cluster, *self.applicable_constraints(pod, cluster, when_unsatisfiable)
             )
-        return resolved
+        return resolved_constraints
 
     def filter_topology(self, pod: PodRecord, cluster: ClusterState) -> FilterTopology | None:
         """Return the eligible nodes and domains for the pod's hard constraints, if it has any.
@@ -252,15 +267,15 @@ class ConstraintBuilder:
         Raises:
             SelectorError: A selector cannot be parsed.
         """
-        resolved = self._resolved(pod, cluster, DO_NOT_SCHEDULE)
-        if not resolved.constraints:
+        resolved_constraints = self._resolved_constraints(pod, cluster, DO_NOT_SCHEDULE)
+        if not resolved_constraints.constraints:
             return None
         topologies = cluster.extension(_ConstraintCache, _ConstraintCache).topologies
-        topology = topologies.get(resolved.topology)
+        topology = topologies.get(resolved_constraints.topology)
         if not isinstance(topology, FilterTopology) or topology.nodes is not cluster.present:
-            topology = FilterTopology.build(resolved.constraints, cluster.present)
-            topologies.put(resolved.topology, topology, 2 * cluster.nodes.rows.nbytes)
-        return replace(topology, constraints=resolved.constraints)
+            topology = FilterTopology.build(resolved_constraints.constraints, cluster.present)
+            topologies.put(resolved_constraints.topology, topology, 2 * cluster.nodes.rows.nbytes)
+        return replace(topology, constraints=resolved_constraints.constraints)
 
     def score_topology(self, pod: PodRecord, cluster: ClusterState) -> ScoreTopology | None:
         """Return the counted nodes for the pod's soft constraints, if it has any.
@@ -268,41 +283,60 @@ class ConstraintBuilder:
         Raises:
             SelectorError: A selector cannot be parsed.
         """
-        resolved = self._resolved(pod, cluster, SCHEDULE_ANYWAY)
-        if not resolved.constraints:
+        resolved_constraints = self._resolved_constraints(pod, cluster, SCHEDULE_ANYWAY)
+        if not resolved_constraints.constraints:
             return None
         topologies = cluster.extension(_ConstraintCache, _ConstraintCache).topologies
         # Upstream scores nodes that lack a topology label only under the system default constraints.
         require_all = bool(pod.pod.spec.topology_spread_constraints) or not self.system_defaults
-        topology = topologies.get(key := (resolved.topology, require_all))
+        topology = topologies.get(cache_key := (resolved_constraints.topology, require_all))
         if not isinstance(topology, ScoreTopology):
             topology = ScoreTopology.build(
-                resolved.constraints, cluster.nodes.count, require_all_topologies=require_all
+                resolved_constraints.constraints, cluster.nodes.count, require_all_topologies=require_all
             )
-            topologies.put(key, topology, 2 * cluster.nodes.rows.nbytes)
-        return replace(topology, constraints=resolved.constraints)
+            topologies.put(cache_key, topology, 2 * cluster.nodes.rows.nbytes)
+        return replace(topology, constraints=resolved_constraints.constraints)
 
     def applicable_constraints(
-        self, pod: PodRecord, cluster: ClusterState, action: str
+        self, pod: PodRecord, cluster: ClusterState, when_unsatisfiable: str
     ) -> tuple[Sequence[TopologySpreadConstraint], tuple[Selector, ...]]:
         """Return the constraints of the pod, or the defaults, with what each selects."""
         pod_constraints = pod.pod.spec.topology_spread_constraints
         if pod_constraints:
-            constraints = [c for c in pod_constraints if c.when_unsatisfiable == action]
-            return constraints, tuple(self._selector(c, pod.pod.labels) for c in constraints)
-        constraints = [c for c in self._defaults if c.when_unsatisfiable == action]
-        default = default_selector(pod, cluster) if constraints else Selector()
+            constraints = [
+                spread_constraint
+                for spread_constraint in pod_constraints
+                if spread_constraint.when_unsatisfiable == when_unsatisfiable
+            ]
+            return constraints, tuple(
+                self._constraint_selector(spread_constraint, pod.pod.labels)
+                for spread_constraint in constraints
+            )
+        constraints = [
+            spread_constraint
+            for spread_constraint in self._default_constraints
+            if spread_constraint.when_unsatisfiable == when_unsatisfiable
+        ]
+        fallback_selector = default_selector(pod, cluster) if constraints else Selector()
         # Upstream applies no default constraints if no Service or controller selects the pod.
-        return ([], ()) if default.matches_everything else (constraints, (default,) * len(constraints))
+        return (
+            ([], ())
+            if fallback_selector.matches_everything
+            else (constraints, (fallback_selector,) * len(constraints))
+        )
 
-    def _selector(self, constraint: TopologySpreadConstraint, labels: Mapping[str, str]) -> Selector:
+    def _constraint_selector(
+        self, constraint: TopologySpreadConstraint, labels: Mapping[str, str]
+    ) -> Selector:
         selector = parse_label_selector(constraint.label_selector)
         if not self._match_label_keys or selector.matches_nothing:
             return selector
-        added = tuple(
-            Requirement(key, "In", (labels[key],)) for key in constraint.match_label_keys if key in labels
+        added_requirements = tuple(
+            Requirement(label_key, "In", (labels[label_key],))
+            for label_key in constraint.match_label_keys
+            if label_key in labels
         )
-        return Selector((*selector.requirements, *added))
+        return Selector((*selector.requirements, *added_requirements))
 
     def _resolve_against_nodes(
         self,
@@ -314,32 +348,43 @@ class ConstraintBuilder:
         if not constraints:
             return _ResolvedConstraints((), (), None)
         all_nodes = np.ones(cluster.nodes.count, bool)
-        any_honors_affinity = any(c.node_affinity_policy != "Ignore" for c in constraints)
-        matching = required_node_mask(pod.pod.spec, cluster) if any_honors_affinity else all_nodes
-        any_honors_taints = any(c.node_taints_policy == "Honor" for c in constraints)
-        tolerated = self.tolerated_nodes(pod, cluster) if any_honors_taints else all_nodes
-        built, topology, intern = [], [], cluster.extension(_ConstraintCache, _ConstraintCache).intern
+        any_honors_affinity = any(
+            spread_constraint.node_affinity_policy != "Ignore" for spread_constraint in constraints
+        )
+        matching_nodes = required_node_mask(pod.pod.spec, cluster) if any_honors_affinity else all_nodes
+        any_honors_taints = any(
+            spread_constraint.node_taints_policy == "Honor" for spread_constraint in constraints
+        )
+        tolerated_nodes = self.tolerated_nodes(pod, cluster) if any_honors_taints else all_nodes
+        built_constraints, topology, intern_mask = (
+            [],
+            [],
+            cluster.extension(_ConstraintCache, _ConstraintCache).intern,
+        )
         for constraint, selector in zip(constraints, selectors, strict=True):
             honors_affinity = constraint.node_affinity_policy != "Ignore"
             honors_taints = constraint.node_taints_policy == "Honor"
-            key, included = intern(
-                (matching if honors_affinity else all_nodes) & (tolerated if honors_taints else all_nodes)
+            cache_key, included_nodes = intern_mask(
+                (matching_nodes if honors_affinity else all_nodes)
+                & (tolerated_nodes if honors_taints else all_nodes)
             )
-            topology.append((constraint.topology_key, key))
-            built.append(
+            topology.append((constraint.topology_key, cache_key))
+            built_constraints.append(
                 SpreadConstraint(
                     topology_key=constraint.topology_key,
                     max_skew=constraint.max_skew,
                     min_domains=constraint.min_domains if constraint.min_domains is not None else 1,
                     selector=selector,
                     column=cluster.nodes.column(constraint.topology_key),
-                    included_nodes=included,
+                    included_nodes=included_nodes,
                     honored_policies=("nodeAffinity",) * honors_affinity + ("nodeTaints",) * honors_taints,
                     empty_selector_counts=self._empty_selector_counts,
                 )
             )
         return _ResolvedConstraints(
-            tuple(built), tuple(topology), cluster.nodes.taint_counts if any_honors_taints else None
+            tuple(built_constraints),
+            tuple(topology),
+            cluster.nodes.taint_counts if any_honors_taints else None,
         )
 
     def tolerated_nodes(self, pod: PodRecord, cluster: ClusterState) -> Mask:

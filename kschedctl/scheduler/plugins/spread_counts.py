@@ -53,38 +53,44 @@ class HardConstraintCounts(Struct, frozen=True):
 
     def minimum_of_other_domains(self) -> Ints:
         """Return, for each domain, the smallest count among the other domains, int64 (D,)."""
-        counts = np.where(self.eligible_domains, self.counts, _NO_MINIMUM)
-        if len(counts) < 2:
-            return np.full(len(counts), _NO_MINIMUM)
-        lowest = int(counts.argmin())
-        others = np.full(len(counts), counts[lowest])
-        others[lowest] = np.delete(counts, lowest).min()
-        return others
+        counts_by_domain = np.where(self.eligible_domains, self.counts, _NO_MINIMUM)
+        if len(counts_by_domain) < 2:
+            return np.full(len(counts_by_domain), _NO_MINIMUM)
+        emptiest_domain = int(counts_by_domain.argmin())
+        min_of_other_domains = np.full(len(counts_by_domain), counts_by_domain[emptiest_domain])
+        min_of_other_domains[emptiest_domain] = np.delete(counts_by_domain, emptiest_domain).min()
+        return min_of_other_domains
 
-    def is_skewed(self, rows: Rows, delta: Ints | None) -> Mask:
-        """Return the rows on which the pod would exceed maxSkew, bool (R,). See `skew` for `delta`."""
-        if delta is not None:
-            return self.skew(rows, delta) > self.constraint.max_skew
+    def is_skewed(self, rows: Rows, count_delta: Ints | None) -> Mask:
+        """Return the rows on which the pod would exceed maxSkew, bool (R,). See `skew` for `count_delta`."""
+        if count_delta is not None:
+            return self.skew(rows, count_delta) > self.constraint.max_skew
         # Evaluate once per domain, since there are few of them.
-        counts = self.counts if self.constraint.column.is_on_every_node else np.append(self.counts, 0)
-        skewed: Mask = counts > self.constraint.max_skew + self.minimum - self.self_match
-        return skewed[rows.column(self.constraint.column.codes)]
+        counts_by_domain = (
+            self.counts if self.constraint.column.is_on_every_node else np.append(self.counts, 0)
+        )
+        exceeds_max_skew: Mask = counts_by_domain > self.constraint.max_skew + self.minimum - self.self_match
+        return exceeds_max_skew[rows.column(self.constraint.column.codes)]
 
-    def skew(self, rows: Rows, delta: Ints | None) -> Ints:
+    def skew(self, rows: Rows, count_delta: Ints | None) -> Ints:
         """Return the skew if the pod were placed on each row, int64 (R,). Meaningless without the label.
 
-        `delta`, int64 (R,), is the hypothetical change in each row's own domain, or None for real rows.
+        `count_delta`, int64 (R,), is the hypothetical change in each row's own domain, or None for real rows.
         """
-        codes = rows.column(self.constraint.column.codes)
-        count: Ints = np.append(self.counts, 0)[codes]
-        if delta is None:
-            return count + self.self_match - self.minimum
-        count = count + delta
+        domain_codes = rows.column(self.constraint.column.codes)
+        domain_pod_count: Ints = np.append(self.counts, 0)[domain_codes]
+        if count_delta is None:
+            return domain_pod_count + self.self_match - self.minimum
+        domain_pod_count = domain_pod_count + count_delta
         if int(self.eligible_domains.sum()) < max(self.constraint.min_domains, 1):
-            return count + self.self_match
-        others = np.append(self.minimum_of_other_domains(), self.minimum)[codes]
-        counted = np.append(self.eligible_domains, False)[codes]
-        return count + self.self_match - np.where(counted, np.minimum(count, others), self.minimum)
+            return domain_pod_count + self.self_match
+        min_of_other_domains = np.append(self.minimum_of_other_domains(), self.minimum)[domain_codes]
+        in_eligible_domain = np.append(self.eligible_domains, False)[domain_codes]
+        return (
+            domain_pod_count
+            + self.self_match
+            - np.where(in_eligible_domain, np.minimum(domain_pod_count, min_of_other_domains), self.minimum)
+        )
 
 
 class SpreadRowCounts(Struct, frozen=True):

@@ -64,20 +64,22 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[_UntoleratedTaints]:
         """Compute the hard taints that the pod does not tolerate."""
-        return PreFilterResult(self._untolerated(cluster, pod, lambda taint: taint.is_hard))
+        return PreFilterResult(self._untolerated_taints(cluster, pod, lambda taint: taint.is_hard))
 
-    def _untolerated(
+    def _untolerated_taints(
         self, cluster: ClusterState, pod: PodRecord, is_relevant: Callable[[Taint], bool]
     ) -> _UntoleratedTaints:
-        comparison = self.context.gates.enabled("TaintTolerationComparisonOperators")
+        allow_comparison = self.context.gates.enabled("TaintTolerationComparisonOperators")
         tolerations = pod.pod.spec.tolerations
         taints = cluster.nodes.taints
-        columns = [
+        taint_columns = [
             i
             for i, taint in enumerate(taints)
-            if is_relevant(taint) and not is_tolerated(tolerations, taint, allow_comparison=comparison)
+            if is_relevant(taint) and not is_tolerated(tolerations, taint, allow_comparison=allow_comparison)
         ]
-        return _UntoleratedTaints(frozenset(taints[i] for i in columns), tuple(columns), tolerations)
+        return _UntoleratedTaints(
+            frozenset(taints[i] for i in taint_columns), tuple(taint_columns), tolerations
+        )
 
     def filter(self, state: _UntoleratedTaints, rows: Rows) -> Verdicts:
         """Reject rows that carry any of the untolerated taints."""
@@ -85,10 +87,10 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
             return PASS
         taint_counts = rows.column(rows.cluster.nodes.taint_counts).T.take(state.columns, axis=0)
         return Verdicts.reject(
-            np.logical_or.reduce(taint_counts), Code.UNRESOLVABLE, self._reason(state, rows)
+            np.logical_or.reduce(taint_counts), Code.UNRESOLVABLE, self._rejection_reason(state, rows)
         )
 
-    def _reason(self, state: _UntoleratedTaints, rows: Rows) -> Reason:
+    def _rejection_reason(self, state: _UntoleratedTaints, rows: Rows) -> Reason:
         return _first_taint_reason(state, rows) if self.context.facts.taint_reason_names_the_taint else REASON
 
     def pre_score(
@@ -96,7 +98,7 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
     ) -> PreScoreResult[_UntoleratedTaints]:
         """Compute the soft taints that the pod does not tolerate. Never skip."""
         return PreScoreResult(
-            self._untolerated(cluster, pod, lambda taint: taint.effect == _PREFER_NO_SCHEDULE)
+            self._untolerated_taints(cluster, pod, lambda taint: taint.effect == _PREFER_NO_SCHEDULE)
         )
 
     def score(self, state: _UntoleratedTaints, rows: Rows) -> Scores:
@@ -111,12 +113,18 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
     def details(self, state: _UntoleratedTaints, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return every untolerated taint of the node."""
         taints = [taint for taint in rows.node(row).spec.taints if taint in state.untolerated]
-        reason = self._reason(state, rows)
+        reason = self._rejection_reason(state, rows)
         reason_text = reason if isinstance(reason, str) else reason(row)
-        texts = [untolerated_text(taint, state.tolerations) for taint in taints]
+        detail_texts = [untolerated_text(taint, state.tolerations) for taint in taints]
         return tuple(
-            Detail(self.name, reason_text, text, text, cause=Cause(CauseCode.UNTOLERATED_TAINT, taint.key))
-            for taint, text in zip(taints, texts, strict=True)
+            Detail(
+                self.name,
+                reason_text,
+                detail_text,
+                detail_text,
+                cause=Cause(CauseCode.UNTOLERATED_TAINT, taint.key),
+            )
+            for taint, detail_text in zip(taints, detail_texts, strict=True)
         )
 
     def details_of(
@@ -134,15 +142,17 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
     ) -> str:
         """Return the soft taints that count against either node."""
         return soft_taint_score_gap(
-            pod.pod.spec.tolerations, [cluster.nodes.objects[r] for r in (other, row)]
+            pod.pod.spec.tolerations, [cluster.nodes.objects[node_row] for node_row in (other, row)]
         )
 
 
 def _first_taint_reason(state: _UntoleratedTaints, rows: Rows) -> Callable[[int], str]:
     """Build the 1.34 reason, which names each node's first untolerated taint."""
 
-    def text(row: int) -> str:
-        taint = next(t for t in rows.node(row).spec.taints if t in state.untolerated)
+    def reason_for_row(row: int) -> str:
+        taint = next(
+            node_taint for node_taint in rows.node(row).spec.taints if node_taint in state.untolerated
+        )
         return f"node(s) had untolerated taint {{{taint.key}: {taint.value}}}"
 
-    return text
+    return reason_for_row

@@ -30,43 +30,48 @@ class TopologyPlacementGenerator(Plugin[None, None]):
         self, group: PodGroupInfo, cluster: ClusterState, rows: npt.NDArray[np.int64]
     ) -> tuple[Placement, ...] | Status:
         """Return one placement per domain, or only the domain of any already scheduled members."""
-        key = group.topology_key
-        if key is None:
+        topology_key = group.topology_key
+        if topology_key is None:
             return (Placement("", rows),)
         ignores_empty = self.context.facts.groups.ignores_empty_domains
         scheduled_domain = _scheduled_pods_domain(
-            group.scheduled_pods, key, cluster, ignores_empty=ignores_empty
+            group.scheduled_pods, topology_key, cluster, ignores_empty=ignores_empty
         )
         if isinstance(scheduled_domain, Status):
             return scheduled_domain
-        domains: dict[str, list[int]] = {}
+        rows_by_domain: dict[str, list[int]] = {}
         for row in rows.tolist():
-            domain = cluster.nodes.labels(row).get(key)
+            domain = cluster.nodes.labels(row).get(topology_key)
             if domain is not None and scheduled_domain in (None, domain) and (domain or not ignores_empty):
-                domains.setdefault(domain, []).append(row)
-        return tuple(Placement(name, np.array(domains[name], np.int64)) for name in sorted(domains))
+                rows_by_domain.setdefault(domain, []).append(row)
+        return tuple(
+            Placement(domain_name, np.array(rows_by_domain[domain_name], np.int64))
+            for domain_name in sorted(rows_by_domain)
+        )
 
 
 def _scheduled_pods_domain(
-    pods: Sequence[PodRecord], key: str, cluster: ClusterState, *, ignores_empty: bool
+    pods: Sequence[PodRecord], topology_key: str, cluster: ClusterState, *, ignores_empty: bool
 ) -> str | Status | None:
     common_domain: str | None = None
     for pod in pods:
         row = int(cluster.pods.node[pod.id])
         if row < 0:
-            name = pod.pod.node_name
-            return _error(f'getting node for pod {pod.full_name}: nodeinfo not found for node name "{name}"')
-        domain = cluster.nodes.labels(row).get(key)
+            node_name = pod.pod.node_name
+            return _unknown_domain_status(
+                f'getting node for pod {pod.full_name}: nodeinfo not found for node name "{node_name}"'
+            )
+        domain = cluster.nodes.labels(row).get(topology_key)
         if domain is None:
-            return _error(f"no topology domain found for pod {pod.full_name}")
+            return _unknown_domain_status(f"no topology domain found for pod {pod.full_name}")
         if ignores_empty and not domain:
-            return _error(f"empty topology domain found for pod {pod.full_name}")
+            return _unknown_domain_status(f"empty topology domain found for pod {pod.full_name}")
         if common_domain and common_domain != domain:
             domains_text = f'"{common_domain}", "{domain}"' if ignores_empty else f"{common_domain}, {domain}"
-            return _error(f"more than 1 domain found for pod group: {domains_text}")
+            return _unknown_domain_status(f"more than 1 domain found for pod group: {domains_text}")
         common_domain = domain
     return common_domain
 
 
-def _error(text: str) -> Status:
-    return Status(Code.ERROR, (_UNKNOWN_DOMAIN_PREFIX + text,))
+def _unknown_domain_status(error_detail: str) -> Status:
+    return Status(Code.ERROR, (_UNKNOWN_DOMAIN_PREFIX + error_detail,))

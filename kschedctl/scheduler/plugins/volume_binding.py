@@ -119,11 +119,11 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
         self._attributes_classes = context.gates.enabled("VolumeAttributesClass")
         self._is_filter_enabled = ExtensionPoint.FILTER in context.points
         self._scores_capacity = context.gates.enabled("StorageCapacityScoring")
-        points = context.args.shape if context.args is not None else None
+        shape_points = context.args.shape if context.args is not None else None
         self._is_pre_filter_enabled = ExtensionPoint.PRE_FILTER in context.points
         if self._scores_capacity and not self._is_pre_filter_enabled:
             self.score_state_missing = STATE_MISSING
-        self._shape = [(point.utilization, point.score * _SHAPE_SCALE) for point in points or ()]
+        self._score_shape = [(point.utilization, point.score * _SHAPE_SCALE) for point in shape_points or ()]
 
     def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
         """Return the volumes."""
@@ -139,7 +139,7 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
         volumes = classify_claims(pod.pod, storage.catalog)
         if isinstance(volumes, UnusableClaim):
             return PreFilterResult(status=Status(Code.UNRESOLVABLE, (_unusable_claim_message(volumes, pod),)))
-        return PreFilterResult(self._state(volumes, storage), skip=not volumes)
+        return PreFilterResult(self._binding_state(volumes, storage), skip=not volumes)
 
     def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
         """Name the PVC that blocks the pod."""
@@ -151,17 +151,20 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
 
     def filter(self, state: _BindingState, rows: Rows) -> Verdicts:
         """Reject rows for up to two reasons: one for bound PVCs and one for unbound PVCs."""
-        result: BindingResult = state.binding_result
-        count = rows.cluster.nodes.count
-        errors = [Verdicts.reject(rows.column(mask), Code.ERROR, text) for mask, text in result.errors]
-        masks = {
-            reason: rows.column(result.nodes_with_conflict(count, *obstacles))
+        binding_result: BindingResult = state.binding_result
+        node_count = rows.cluster.nodes.count
+        error_verdicts = [
+            Verdicts.reject(rows.column(mask), Code.ERROR, message_text)
+            for mask, message_text in binding_result.errors
+        ]
+        mask_by_reason = {
+            reason: rows.column(binding_result.nodes_with_conflict(node_count, *obstacles))
             for reason, obstacles in OBSTACLES_BY_REASON.items()
         }
-        rejected = np.logical_or.reduce(list(masks.values()))
-        reasons = tuple((mask, reason) for reason, mask in masks.items() if mask.any())
-        codes = rejected.astype(np.uint8) * np.uint8(Code.UNRESOLVABLE)
-        return first_failures(*errors, Verdicts(codes if reasons else None, reasons))
+        rejected_rows = np.logical_or.reduce(list(mask_by_reason.values()))
+        reasons = tuple((mask, reason) for reason, mask in mask_by_reason.items() if mask.any())
+        codes = rejected_rows.astype(np.uint8) * np.uint8(Code.UNRESOLVABLE)
+        return first_failures(*error_verdicts, Verdicts(codes if reasons else None, reasons))
 
     def pre_score(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
@@ -173,10 +176,10 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
             return PreScoreResult(status=Status(Code.ERROR, (STATE_MISSING,)))
         storage = ClusterStorage.of(cluster)
         volumes = classify_claims(pod.pod, storage.catalog)
-        usable = volumes if isinstance(volumes, PodVolumes) else PodVolumes()
-        return PreScoreResult(self._state(usable, storage))
+        usable_volumes = volumes if isinstance(volumes, PodVolumes) else PodVolumes()
+        return PreScoreResult(self._binding_state(usable_volumes, storage))
 
-    def _state(self, volumes: PodVolumes, storage: ClusterStorage) -> _BindingState:
+    def _binding_state(self, volumes: PodVolumes, storage: ClusterStorage) -> _BindingState:
         return _BindingState(volumes, storage, self._attributes_classes)
 
     def score(self, state: _BindingState, rows: Rows) -> Scores:
@@ -200,8 +203,8 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
     def _mean_shape_score(self, percentages: tuple[int, ...]) -> int:
         if not percentages:
             return 0
-        values = broken_linear_function(self._shape, np.array(percentages, np.int64))
-        return round_half_away(int(values.sum()) / len(percentages))
+        shape_scores = broken_linear_function(self._score_shape, np.array(percentages, np.int64))
+        return round_half_away(int(shape_scores.sum()) / len(percentages))
 
     def reserve(self, pod: PodRecord, state: _BindingState, cluster: ClusterState, row: int) -> Status | None:
         """Assume the PV bindings that Filter found, and select the node for PVCs to be provisioned."""
@@ -228,44 +231,51 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
 
         node, binder = int(rows.index[row]), state.storage.binder
         details = []
-        for finding in (f for f in state.binding_result.conflicts if f.mask[node]):
-            requested, free = capacity_shortfall(finding, binder, node) or (None, None)
-            subject_text, text = (
-                conflict_group_key(finding, binder, node),
-                describe_conflict(finding, binder, node),
+        for volume_conflict in (
+            conflict for conflict in state.binding_result.conflicts if conflict.mask[node]
+        ):
+            requested, free_capacity = capacity_shortfall(volume_conflict, binder, node) or (None, None)
+            subject_text, message_text = (
+                conflict_group_key(volume_conflict, binder, node),
+                describe_conflict(volume_conflict, binder, node),
             )
-            claim = finding.claim
+            claim = volume_conflict.claim
             cause = Cause.of_pvc(
-                _CAUSE_BY_OBSTACLE[finding.reason], claim.namespace, claim.name, claim_class_name(claim)
+                _CAUSE_BY_OBSTACLE[volume_conflict.reason],
+                claim.namespace,
+                claim.name,
+                claim_class_name(claim),
             )
             details.append(
                 Detail(
                     self.name,
-                    _REASON_BY_OBSTACLE[finding.reason],
+                    _REASON_BY_OBSTACLE[volume_conflict.reason],
                     subject_text,
-                    text,
+                    message_text,
                     requested,
-                    free,
+                    free_capacity,
                     cause=cause,
                 )
             )
         return tuple(details)
 
 
-def _unusable_claim_message(unusable: UnusableClaim, pod: PodRecord) -> str:
+def _unusable_claim_message(unusable_claim: UnusableClaim, pod: PodRecord) -> str:
     """Return upstream's message for an unusable PVC."""
-    name = quote(unusable.use.key.name)
-    match unusable.problem:
+    quoted_claim_name = quote(unusable_claim.use.key.name)
+    match unusable_claim.problem:
         case VolumeClaimProblem.MISSING:
-            return f"persistentvolumeclaim {name} not found"
+            return f"persistentvolumeclaim {quoted_claim_name} not found"
         case VolumeClaimProblem.EPHEMERAL_MISSING:
-            return f"waiting for ephemeral volume controller to create the persistentvolumeclaim {name}"
+            return f"waiting for ephemeral volume controller to create the persistentvolumeclaim {quoted_claim_name}"
         case VolumeClaimProblem.LOST:
-            volume = quote(unusable.claim.spec.volume_name if unusable.claim is not None else "")
-            return f"persistentvolumeclaim {name} bound to non-existent persistentvolume {volume}"
+            volume = quote(unusable_claim.claim.spec.volume_name if unusable_claim.claim is not None else "")
+            return (
+                f"persistentvolumeclaim {quoted_claim_name} bound to non-existent persistentvolume {volume}"
+            )
         case VolumeClaimProblem.DELETED:
-            return f"persistentvolumeclaim {name} is being deleted"
+            return f"persistentvolumeclaim {quoted_claim_name} is being deleted"
         case VolumeClaimProblem.NOT_OWNER:
-            return f"PVC {unusable.use.key} was not created for pod {pod.full_name} (pod is not owner)"
+            return f"PVC {unusable_claim.use.key} was not created for pod {pod.full_name} (pod is not owner)"
         case VolumeClaimProblem.UNBOUND:
             return "pod has unbound immediate PersistentVolumeClaims"

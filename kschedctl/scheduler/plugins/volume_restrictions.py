@@ -72,22 +72,22 @@ class VolumeRestrictions(Plugin[_PreFilterState, None]):
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[_PreFilterState]:
         """Compute the pod's disks and exclusive claims. Skip if nothing can conflict."""
         storage = ClusterStorage.of(cluster)
-        exclusive: dict[ClaimKey, None] = {}
-        for use in claim_uses(pod.pod):
-            if use.ephemeral:
+        exclusive_claims: dict[ClaimKey, None] = {}
+        for claim_use in claim_uses(pod.pod):
+            if claim_use.ephemeral:
                 continue
-            claim = storage.catalog.claims.get(use.key)
+            claim = storage.catalog.claims.get(claim_use.key)
             if claim is None:
-                reason = f"persistentvolumeclaim {quote(use.key.name)} not found"
+                reason = f"persistentvolumeclaim {quote(claim_use.key.name)} not found"
                 return PreFilterResult(status=Status(Code.UNRESOLVABLE, (reason,)))
             if READ_WRITE_ONCE_POD in claim.spec.access_modes:
-                exclusive[use.key] = None
+                exclusive_claims[claim_use.key] = None
         disks = legacy_disks(pod.pod.spec)
-        in_use = sum(1 for key in exclusive if storage.volume_users.pods_using(key))
+        claims_in_use = sum(1 for claim_key in exclusive_claims if storage.volume_users.pods_using(claim_key))
         return PreFilterResult(
-            _PreFilterState(disks, tuple(exclusive), in_use),
-            skip=not disks and not in_use,
-            for_good=not disks and not exclusive,
+            _PreFilterState(disks, tuple(exclusive_claims), claims_in_use),
+            skip=not disks and not claims_in_use,
+            for_good=not disks and not exclusive_claims,
         )
 
     def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
@@ -111,64 +111,69 @@ class VolumeRestrictions(Plugin[_PreFilterState, None]):
 
     def row_state(self, state: _PreFilterState, rows: Rows) -> _RowConflicts:
         """Start from the current disk conflicts and PVC usage."""
-        in_use = np.full(len(rows), state.in_use)
+        claims_in_use = np.full(len(rows), state.in_use)
         if not state.disks:
-            return _RowConflicts(np.zeros(len(rows), np.int64), in_use)
+            return _RowConflicts(np.zeros(len(rows), np.int64), claims_in_use)
         cluster = rows.cluster
-        weights = ClusterStorage.of(cluster).volume_users.conflicting_classes(state.disks)
-        return _RowConflicts(cluster.pods.sum_by_node(weights, cluster.nodes.count)[rows.index], in_use)
+        conflict_weights = ClusterStorage.of(cluster).volume_users.conflicting_classes(state.disks)
+        return _RowConflicts(
+            cluster.pods.sum_by_node(conflict_weights, cluster.nodes.count)[rows.index], claims_in_use
+        )
 
     def change(self, state: _PreFilterState, row_state: RowState, rows: Rows, pods: Ints, sign: int) -> None:
         """Update the counts per volume. As upstream, PVCs are matched by name regardless of namespace."""
         assert isinstance(row_state, _RowConflicts)
         cluster = rows.cluster
-        users = ClusterStorage.of(cluster).volume_users
-        changed = np.flatnonzero(pods >= 0)
-        pod_class = cluster.pods.pod_class[pods[changed]]
+        volume_users = ClusterStorage.of(cluster).volume_users
+        changed_rows = np.flatnonzero(pods >= 0)
+        pod_class = cluster.pods.pod_class[pods[changed_rows]]
         if state.disks:
-            row_state.conflicts[changed] += sign * users.conflicting_classes(state.disks)[pod_class]
-        for key in state.read_write_once_pod_pvcs:
-            for class_index, volume_count in users.volume_counts_for_claim(key.name).items():
-                row_state.in_use[changed[pod_class == class_index]] += sign * volume_count
+            row_state.conflicts[changed_rows] += (
+                sign * volume_users.conflicting_classes(state.disks)[pod_class]
+            )
+        for claim_key in state.read_write_once_pod_pvcs:
+            for class_index, volume_count in volume_users.volume_counts_for_claim(claim_key.name).items():
+                row_state.in_use[changed_rows[pod_class == class_index]] += sign * volume_count
 
     def details(self, state: _PreFilterState, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the pod that holds the disk or PVC."""
         cluster = rows.cluster
-        users = ClusterStorage.of(cluster).volume_users
+        volume_users = ClusterStorage.of(cluster).volume_users
         verdicts = self.filter(state, rows)
         reasons = verdicts.reasons_of(row) if verdicts.codes is not None else ()
         if REASON_DISK_CONFLICT in reasons:
-            conflicting = users.conflicting_classes(state.disks)
+            conflicting_classes = volume_users.conflicting_classes(state.disks)
             node_pods = (cluster.pods.records[pod] for pod in rows.pods(row))
-            names = [pod.full_name for pod in node_pods if conflicting[pod.pod_class.index]]
-            text = f"Disk is in use on this node by {', '.join(names)}"
+            pod_names = [pod.full_name for pod in node_pods if conflicting_classes[pod.pod_class.index]]
+            detail_text = f"Disk is in use on this node by {', '.join(pod_names)}"
             return (
                 Detail(
                     self.name,
                     REASON_DISK_CONFLICT,
                     "Disk is in use",
-                    text,
+                    detail_text,
                     cause=Cause(CauseCode.VOLUME_IN_USE),
                 ),
             )
         if REASON_READ_WRITE_ONCE_POD_CONFLICT in reasons:
             return tuple(
-                _claim_detail(key, cluster, users.pods_using(key)) for key in state.read_write_once_pod_pvcs
+                _claim_detail(claim_key, cluster, volume_users.pods_using(claim_key))
+                for claim_key in state.read_write_once_pod_pvcs
             )
         return ()
 
 
-def _claim_detail(key: ClaimKey, cluster: ClusterState, pods: list[int]) -> Detail:
-    names = [
+def _claim_detail(claim_key: ClaimKey, cluster: ClusterState, pods: list[int]) -> Detail:
+    pod_names = [
         f"{cluster.pods.records[pod].full_name} on {cluster.nodes.names[cluster.pods.node[pod]]}"
         for pod in pods
     ]
-    text = f"PVC {key.name} is ReadWriteOncePod and in use by {', '.join(names)}"
-    cause = Cause.of_pvc(CauseCode.VOLUME_IN_USE, key.namespace, key.name)
+    detail_text = f"PVC {claim_key.name} is ReadWriteOncePod and in use by {', '.join(pod_names)}"
+    cause = Cause.of_pvc(CauseCode.VOLUME_IN_USE, claim_key.namespace, claim_key.name)
     return Detail(
         VolumeRestrictions.spec.name,
         REASON_READ_WRITE_ONCE_POD_CONFLICT,
-        f"PVC {key.name} is in use",
-        text,
+        f"PVC {claim_key.name} is in use",
+        detail_text,
         cause=cause,
     )

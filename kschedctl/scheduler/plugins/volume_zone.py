@@ -77,21 +77,29 @@ class VolumeZone(Plugin[Sequence[ZoneConstraint], None]):
 
     def filter(self, state: Sequence[ZoneConstraint], rows: Rows) -> Verdicts:
         """Reject rows that violate any zone constraint."""
-        outside = np.zeros(rows.cluster.nodes.count, bool)
+        outside_zone = np.zeros(rows.cluster.nodes.count, bool)
         for constraint in state:
-            outside |= violating_nodes(constraint, rows.cluster.nodes)
-        return Verdicts.reject(rows.column(outside), Code.UNRESOLVABLE, REASON)
+            outside_zone |= violating_nodes(constraint, rows.cluster.nodes)
+        return Verdicts.reject(rows.column(outside_zone), Code.UNRESOLVABLE, REASON)
 
     def details(self, state: Sequence[ZoneConstraint], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return which volume belongs to which zone."""
         node = int(rows.index[row])
-        return tuple(_zone_detail(c) for c in state if violating_nodes(c, rows.cluster.nodes)[node])
+        return tuple(
+            _zone_detail(zone_constraint)
+            for zone_constraint in state
+            if violating_nodes(zone_constraint, rows.cluster.nodes)[node]
+        )
 
 
 def _zone_detail(constraint: ZoneConstraint) -> Detail:
     from kschedctl.scheduler.volumes.messages import describe_label_values
 
-    location = describe_label_values(constraint.key, constraint.values)
-    text = f"PVC {constraint.claim.name} is bound to PV {constraint.volume}, whose labels place it {location}"
+    zone_phrase = describe_label_values(constraint.key, constraint.values)
+    detail_text = (
+        f"PVC {constraint.claim.name} is bound to PV {constraint.volume}, whose labels place it {zone_phrase}"
+    )
     cause = Cause.of_pvc(CauseCode.VOLUME_TOPOLOGY, constraint.claim.namespace, constraint.claim.name)
-    return Detail(VolumeZone.spec.name, REASON, f"PV {constraint.volume} is {location}", text, cause=cause)
+    return Detail(
+        VolumeZone.spec.name, REASON, f"PV {constraint.volume} is {zone_phrase}", detail_text, cause=cause
+    )

@@ -34,7 +34,7 @@ class DryRunCache:
     """A cluster's cached dry runs, keyed by profile, priority and filter states."""
 
     def __init__(self) -> None:
-        self._entries: BoundedCache[Hashable, _CachedDryRuns] = BoundedCache(_MAX_CACHE_BYTES)
+        self._dry_runs_by_key: BoundedCache[Hashable, _CachedDryRuns] = BoundedCache(_MAX_CACHE_BYTES)
 
     def __reduce__(self) -> tuple[type[DryRunCache], tuple[()]]:
         """Pickle as an empty cache."""
@@ -55,32 +55,32 @@ class DryRunCache:
         run_uncached: Callable[[Ints], DryRunResult],
     ) -> DryRunResult:
         """Return the dry run for the `potential_rows` rows, int64 (R,), calling `run_uncached` for uncached rows."""
-        key = framework.filter_cache_key(pod, phase, cluster, _CACHEABLE_READS)
-        if key is None:
+        filter_cache_key = framework.filter_cache_key(pod, phase, cluster, _CACHEABLE_READS)
+        if filter_cache_key is None:
             return run_uncached(potential_rows)
-        entry = self._entries.get(key)
-        if entry is None or not entry.is_reusable_for(cluster):
-            entry = _CachedDryRuns.empty(cluster)
-        cacheable = _passes_node_filters(framework, phase, pod, cluster, potential_rows)
-        result = entry.dry_run(pod, cluster, potential_rows, cacheable, run_uncached)
-        self._entries.put(key, entry, entry.nbytes)
-        return result
+        cached_dry_runs = self._dry_runs_by_key.get(filter_cache_key)
+        if cached_dry_runs is None or not cached_dry_runs.is_reusable_for(cluster):
+            cached_dry_runs = _CachedDryRuns.empty(cluster)
+        cacheable_mask = _passes_node_filters(framework, phase, pod, cluster, potential_rows)
+        dry_run_result = cached_dry_runs.dry_run(pod, cluster, potential_rows, cacheable_mask, run_uncached)
+        self._dry_runs_by_key.put(filter_cache_key, cached_dry_runs, cached_dry_runs.nbytes)
+        return dry_run_result
 
 
 def _passes_node_filters(
     framework: Framework, phase: PreFilterPhase, pod: PodRecord, cluster: ClusterState, potential_rows: Ints
 ) -> Mask:
     """Return the nodes that pass the node-only filters, bool (R,). Only their results are cached."""
-    rows, passes = Rows(cluster, potential_rows), np.ones(len(potential_rows), bool)
+    rows, passing_mask = Rows(cluster, potential_rows), np.ones(len(potential_rows), bool)
     for plugin in framework.plugins_at(ExtensionPoint.FILTER):
         if plugin.name in phase.skipped or plugin.spec.reads is not Reads.NODES:
             continue
         if not framework.can_run_filter(plugin):
             return np.zeros(len(potential_rows), bool)
-        codes = plugin.filter(framework.filter_state(plugin, pod, phase, cluster), rows).codes
-        if codes is not None:
-            passes &= codes == 0
-    return passes
+        filter_codes = plugin.filter(framework.filter_state(plugin, pod, phase, cluster), rows).codes
+        if filter_codes is not None:
+            passing_mask &= filter_codes == 0
+    return passing_mask
 
 
 class _CachedDryRuns(Struct):
@@ -132,10 +132,10 @@ class _CachedDryRuns(Struct):
         pod: PodRecord,
         cluster: ClusterState,
         potential_rows: Ints,
-        cacheable: Mask,
+        cacheable_mask: Mask,
         run_uncached: Callable[[Ints], DryRunResult],
     ) -> DryRunResult:
-        """Run a dry run through the cache. `cacheable`, bool (R,), marks the cacheable nodes."""
+        """Run a dry run through the cache. `cacheable_mask`, bool (R,), marks the cacheable nodes."""
         self._invalidate_changed_rows(cluster)
         row_of = cluster.nodes.row_of
         # A pod ignores its own nomination, so its nominated node looks different to it than to other pods.
@@ -143,30 +143,35 @@ class _CachedDryRuns(Struct):
             row_of[node] for node in cluster.nominations.nodes_for_uid(pod.pod.uid) if node in row_of
         ]
         self.is_cached[nominated_rows] = False
-        uncached_rows = potential_rows[~(cacheable & self.is_cached[potential_rows])]
+        uncached_rows = potential_rows[~(cacheable_mask & self.is_cached[potential_rows])]
         if len(uncached_rows):
             self._store(uncached_rows, run_uncached(uncached_rows))
-        self.is_cached[nominated_rows] = self.is_cached[potential_rows[~cacheable]] = False
+        self.is_cached[nominated_rows] = self.is_cached[potential_rows[~cacheable_mask]] = False
         candidates = self.candidates.on_rows(potential_rows)
         if len(candidates) == len(potential_rows):
             return DryRunResult(candidates, {})
-        failed = self.failed
+        failure_status_by_row = self.failed
         return DryRunResult(
-            candidates, {row: failed[row] for row in potential_rows.tolist() if row in failed}
+            candidates,
+            {
+                row: failure_status_by_row[row]
+                for row in potential_rows.tolist()
+                if row in failure_status_by_row
+            },
         )
 
     def _invalidate_changed_rows(self, cluster: ClusterState) -> None:
         """Invalidate the rows that changed since the last call."""
-        moves, nominations, pods = (
+        pod_moves, nominations, pods = (
             self.move_cursor.read_new(),
             self.nomination_cursor.read_new(),
             cluster.pods,
         )
-        if moves is None or nominations is None:
+        if pod_moves is None or nominations is None:
             self.is_cached[:] = False
         else:
             row_of = cluster.nodes.row_of
-            self.is_cached[[move.row for move in moves]] = False
+            self.is_cached[[move.row for move in pod_moves]] = False
             self.is_cached[[row_of[node] for node in nominations if node in row_of]] = False
         updated_pods = [pod for pod in pods.status_update_log[self.status_updates_seen :] if pod < len(pods)]
         self.is_cached[pods.node[updated_pods]] = False
@@ -175,10 +180,10 @@ class _CachedDryRuns(Struct):
             self.is_cached[cluster.nodes.rows_differing_from(self.nodes)] = False
             self.nodes = cluster.nodes
 
-    def _store(self, rows: Ints, result: DryRunResult) -> None:
+    def _store(self, rows: Ints, dry_run_result: DryRunResult) -> None:
         """Store the results for `rows`."""
-        self.candidates = self.candidates.with_rows(rows, result.candidates)
+        self.candidates = self.candidates.with_rows(rows, dry_run_result.candidates)
         for row in rows.tolist():
             self.failed.pop(row, None)
-        self.failed.update(result.failed)
+        self.failed.update(dry_run_result.failed)
         self.is_cached[rows] = True

@@ -44,10 +44,10 @@ def preempt(
     phase: PreFilterPhase,
     pod: PodRecord,
     cluster: ClusterState,
-    codes: npt.NDArray[np.uint8],
-    nominated: str,
+    status_codes: npt.NDArray[np.uint8],
+    nominated_node: str,
     *,
-    limits: CandidateLimits | None = None,
+    candidate_limits: CandidateLimits | None = None,
     extenders: Extenders | None = None,
 ) -> PreemptionResult:
     """Find a node on which `pod` fits after lower-priority pods are evicted.
@@ -57,41 +57,51 @@ def preempt(
         phase: The PreFilter result of the failed cycle.
         pod: The preemptor.
         cluster: The cluster, which is left unchanged.
-        codes: uint8 (N,), every node's status code in that cycle, including nodes excluded by PreFilter.
-        nominated: The pod's nominated node, or an empty string.
-        limits: Limit the number of candidates as kube-scheduler does. None tries every potential node.
+        status_codes: uint8 (N,), every node's status code in that cycle, including nodes excluded by PreFilter.
+        nominated_node: The pod's nominated node, or an empty string.
+        candidate_limits: Limit the number of candidates as kube-scheduler does. None tries every potential node.
         extenders: Extenders that may filter the candidates.
     """
     from kschedctl.scheduler.preemption.extender_filter import call_extenders
     from kschedctl.scheduler.preemption.pick_node import pick_one_node_for_preemption
     from kschedctl.scheduler.preemption.select_victims import dry_run_preemption
 
-    if (ineligible_reason := _ineligibility_reason(framework, pod, cluster, codes, nominated)) is not None:
+    if (
+        ineligible_reason := _ineligibility_reason(framework, pod, cluster, status_codes, nominated_node)
+    ) is not None:
         return PreemptionResult(eligible=False, message=ineligible_reason)
-    potential_rows = cluster.present.order[codes[cluster.present.order] == int(Code.UNSCHEDULABLE)]
-    if limits is not None and len(potential_rows):
-        offset = limits.source.randrange(len(potential_rows))
-        potential_rows = np.roll(potential_rows, -offset)
+    potential_rows = cluster.present.order[status_codes[cluster.present.order] == int(Code.UNSCHEDULABLE)]
+    if candidate_limits is not None and len(potential_rows):
+        start_offset = candidate_limits.source.randrange(len(potential_rows))
+        potential_rows = np.roll(potential_rows, -start_offset)
     dry_run_result = dry_run_preemption(framework, phase, pod, cluster, potential_rows)
     candidates = dry_run_result.candidates
-    if limits is not None:
-        candidates = _limit_candidates(candidates, len(potential_rows), limits)
-    victimless: list[int] = []
+    if candidate_limits is not None:
+        candidates = _limit_candidates(candidates, len(potential_rows), candidate_limits)
+    victimless_rows: list[int] = []
     if extenders is not None and any(
-        c.supports(ExtenderVerb.PREEMPT) for c in extenders.interested_clients(pod.pod)
+        extender_client.supports(ExtenderVerb.PREEMPT)
+        for extender_client in extenders.interested_clients(pod.pod)
     ):
-        victimless = [row for row, status in dry_run_result.failed.items() if status is ALL_REPRIEVED]
+        victimless_rows = [row for row, status in dry_run_result.failed.items() if status is ALL_REPRIEVED]
         dry_run_result = DryRunResult(
-            candidates, {row: s for row, s in dry_run_result.failed.items() if s is not ALL_REPRIEVED}
+            candidates,
+            {
+                row: node_status
+                for row, node_status in dry_run_result.failed.items()
+                if node_status is not ALL_REPRIEVED
+            },
         )
-    if not candidates and not victimless and (errors := dry_run_result.errors):
-        texts = list(dict.fromkeys(errors[row] for row in cluster.present.order.tolist() if row in errors))
+    if not candidates and not victimless_rows and (error_by_row := dry_run_result.errors):
+        error_texts = list(
+            dict.fromkeys(error_by_row[row] for row in cluster.present.order.tolist() if row in error_by_row)
+        )
         return PreemptionResult(
-            eligible=True, message=_aggregate_errors(texts), failed=dry_run_result.failed, error=True
+            eligible=True, message=_aggregate_errors(error_texts), failed=dry_run_result.failed, error=True
         )
     if not candidates and framework.is_resize(pod):
         return _failed_resize_result(dry_run_result)
-    if not candidates and not victimless:
+    if not candidates and not victimless_rows:
         return PreemptionResult(
             eligible=True,
             failed=dry_run_result.failed,
@@ -99,7 +109,7 @@ def preempt(
         )
     if extenders is not None:
         try:
-            candidates = call_extenders(extenders, pod, cluster, candidates, victimless)
+            candidates = call_extenders(extenders, pod, cluster, candidates, victimless_rows)
         except ExtenderCallError as error:
             return PreemptionResult(
                 eligible=True, message=str(error), failed=dry_run_result.failed, error=True
@@ -127,63 +137,86 @@ def _ineligibility_reason(
     framework: Framework,
     pod: PodRecord,
     cluster: ClusterState,
-    codes: npt.NDArray[np.uint8],
-    nominated: str,
+    status_codes: npt.NDArray[np.uint8],
+    nominated_node: str,
 ) -> str | None:
     """Return why the pod may not preempt, if it may not (upstream `PodEligibleToPreemptOthers`)."""
     if pod.pod.preemption_policy == "Never":
         return REASON_POLICY_NEVER
     is_resize = framework.is_resize(pod)
-    row = cluster.row_of(pod.pod.node_name if is_resize else nominated)
+    row = cluster.row_of(pod.pod.node_name if is_resize else nominated_node)
     # Upstream lets a pod preempt again once its nominated node has become unresolvable.
-    if row is None or (codes[row] == Code.UNRESOLVABLE and not is_resize):
+    if row is None or (status_codes[row] == Code.UNRESOLVABLE and not is_resize):
         return None
-    by_group = framework.preempts_pod_groups and not framework.version.facts.groups.victims_keep_pod_priority
-    for other in cluster.usage.pods[row]:
-        record = cluster.pods.records[other]
-        priority = effective_priority(cluster, record) if by_group else record.priority
-        if priority < pod.priority and pod_terminating_by_preemption(record):
+    uses_group_priority = (
+        framework.preempts_pod_groups and not framework.version.facts.groups.victims_keep_pod_priority
+    )
+    for other_pod_id in cluster.usage.pods[row]:
+        pod_record = cluster.pods.records[other_pod_id]
+        priority = effective_priority(cluster, pod_record) if uses_group_priority else pod_record.priority
+        if priority < pod.priority and pod_terminating_by_preemption(pod_record):
             return REASON_RESIZE_TERMINATING_POD if is_resize else REASON_TERMINATING_POD
     return None
 
 
-def pod_terminating_by_preemption(record: PodRecord) -> bool:
+def pod_terminating_by_preemption(pod_record: PodRecord) -> bool:
     """Return whether a pod is terminating because kube-scheduler evicted it."""
-    if not record.pod.is_terminating:
+    if not pod_record.pod.is_terminating:
         return False
-    target = next((c for c in record.pod.status.conditions if c.type == "DisruptionTarget"), None)
-    return target is not None and (target.status, target.reason) == ("True", "PreemptionByScheduler")
+    disruption_target = next(
+        (condition for condition in pod_record.pod.status.conditions if condition.type == "DisruptionTarget"),
+        None,
+    )
+    return disruption_target is not None and (disruption_target.status, disruption_target.reason) == (
+        "True",
+        "PreemptionByScheduler",
+    )
 
 
-def _limit_candidates(candidates: Candidates, node_count: int, limits: CandidateLimits) -> Candidates:
+def _limit_candidates(
+    candidates: Candidates, node_count: int, candidate_limits: CandidateLimits
+) -> Candidates:
     """Truncate as kube-scheduler does: once there are enough candidates and one of them violates no PDB."""
-    num_candidates = min(max(node_count * limits.percentage // 100, limits.absolute), node_count)
-    has_enough = np.cumsum(candidates.num_pdb_violations == 0) > 0
-    has_enough[: max(num_candidates - 1, 0)] = False
-    return candidates.first(int(np.argmax(has_enough)) + 1) if has_enough.any() else candidates
+    num_candidates = min(
+        max(node_count * candidate_limits.percentage // 100, candidate_limits.absolute), node_count
+    )
+    has_enough_candidates = np.cumsum(candidates.num_pdb_violations == 0) > 0
+    has_enough_candidates[: max(num_candidates - 1, 0)] = False
+    return (
+        candidates.first(int(np.argmax(has_enough_candidates)) + 1)
+        if has_enough_candidates.any()
+        else candidates
+    )
 
 
 def _failed_resize_result(dry_run_result: DryRunResult) -> PreemptionResult:
     """Describe why preemption cannot free enough for a resize. Its message counts only the pod's own node."""
     from kschedctl.scheduler.preemption.select_victims import NO_VICTIMS
 
-    failed = {row: _RESIZE_NO_VICTIMS if s is NO_VICTIMS else s for row, s in dry_run_result.failed.items()}
-    reasons = [reason for status in failed.values() for reason in status.reasons] or [_RESIZE_NOT_HELPFUL]
-    return PreemptionResult(eligible=True, failed=failed, message=fit_error_message(1, Counter(reasons)))
+    failure_status_by_row = {
+        row: _RESIZE_NO_VICTIMS if node_status is NO_VICTIMS else node_status
+        for row, node_status in dry_run_result.failed.items()
+    }
+    reasons = [reason for status in failure_status_by_row.values() for reason in status.reasons] or [
+        _RESIZE_NOT_HELPFUL
+    ]
+    return PreemptionResult(
+        eligible=True, failed=failure_status_by_row, message=fit_error_message(1, Counter(reasons))
+    )
 
 
 def _no_candidates_message(cluster: ClusterState, dry_run_result: DryRunResult) -> str:
     """Build the nested FitError message. Nodes that were not tried count as "not helpful"."""
-    count = cluster.present.count
-    reasons: dict[str, int] = {}
+    total_node_count = cluster.present.count
+    reason_counts: dict[str, int] = {}
     for status, same_status in groupby(dry_run_result.failed.values()):  # most neighbors have the same status
         node_count = len(list(same_status))
         for reason in status.reasons:
-            reasons[reason] = reasons.get(reason, 0) + node_count
-    if untried := count - len(dry_run_result.failed):
-        reasons[REASON_NOT_HELPFUL] = reasons.get(REASON_NOT_HELPFUL, 0) + untried
-    return fit_error_message(count, reasons)
+            reason_counts[reason] = reason_counts.get(reason, 0) + node_count
+    if untried_node_count := total_node_count - len(dry_run_result.failed):
+        reason_counts[REASON_NOT_HELPFUL] = reason_counts.get(REASON_NOT_HELPFUL, 0) + untried_node_count
+    return fit_error_message(total_node_count, reason_counts)
 
 
-def _aggregate_errors(texts: Sequence[str]) -> str:
-    return texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
+def _aggregate_errors(error_texts: Sequence[str]) -> str:
+    return error_texts[0] if len(error_texts) == 1 else f"[{', '.join(error_texts)}]"

@@ -21,16 +21,16 @@ def call_extenders(
     pod: PodRecord,
     cluster: ClusterState,
     candidates: Candidates,
-    victimless: Sequence[int] = (),
+    victimless_rows: Sequence[int] = (),
 ) -> Candidates:
-    """Return the candidates and victims that the extenders accept. They may add victims on the `victimless` rows.
+    """Return the candidates and victims that the extenders accept. They may add victims on the `victimless_rows` rows.
 
     Raises:
         CallError: A non-ignorable extender failed.
     """
-    if victimless:
+    if victimless_rows:
         candidates = _to_columns(
-            {**candidates, **{row: Candidate(row, (), 0) for row in victimless}}, candidates
+            {**candidates, **{row: Candidate(row, (), 0) for row in victimless_rows}}, candidates
         )
     for client in extenders.interested_clients(pod.pod):
         if not candidates:
@@ -38,24 +38,24 @@ def call_extenders(
         if not client.supports(ExtenderVerb.PREEMPT):
             continue
         try:
-            reply = client.preempt(pod.pod, _victims_by_node(cluster, candidates))
-            accepted = _candidates_from_reply(client, cluster, reply)
+            extender_reply = client.preempt(pod.pod, _victims_by_node(cluster, candidates))
+            accepted_candidates = _candidates_from_reply(client, cluster, extender_reply)
         except ExtenderCallError:
             if client.extender.ignorable:
                 continue
             raise
-        for row in [row for row, candidate in accepted.items() if not candidate.victims]:
+        for row in [row for row, candidate in accepted_candidates.items() if not candidate.victims]:
             if row in candidates and not candidates[row].victims:
                 continue
             if not client.extender.ignorable:
                 raise ExtenderCallError(
                     f'expected at least one victim pod on node "{cluster.nodes.names[row]}"'
                 )
-            del accepted[row]
-        candidates = _to_columns(accepted, candidates)
+            del accepted_candidates[row]
+        candidates = _to_columns(accepted_candidates, candidates)
     return (
         candidates.on_rows(candidates.rows[np.diff(candidates.victim_offsets) > 0])
-        if victimless
+        if victimless_rows
         else candidates
     )
 
@@ -63,47 +63,51 @@ def call_extenders(
 def _victims_by_node(
     cluster: ClusterState, candidates: Candidates
 ) -> dict[str, tuple[list[AdmittedPod], int]]:
-    names, records = cluster.nodes.names, cluster.pods.records
+    node_names, pod_records = cluster.nodes.names, cluster.pods.records
     return {
-        names[row]: ([records[pod].pod for pod in candidate.victims], candidate.num_pdb_violations)
+        node_names[row]: ([pod_records[pod].pod for pod in candidate.victims], candidate.num_pdb_violations)
         for row, candidate in candidates.items()
     }
 
 
 def _candidates_from_reply(
-    client: ExtenderClient, cluster: ClusterState, reply: Mapping[str, MetaVictims]
+    client: ExtenderClient, cluster: ClusterState, extender_reply: Mapping[str, MetaVictims]
 ) -> dict[int, Candidate]:
     """Convert a response to candidates by row. It names victims by UID and may name any pod on the node."""
-    by_row = {}
-    for node, victims in reply.items():
+    candidate_by_row = {}
+    for node, victims in extender_reply.items():
         row = cluster.row_of(node)
         if row is None:
             raise ExtenderCallError(f'nodeinfo not found for node name "{node}"')
-        by_uid = {cluster.pods.records[pod].pod.uid: pod for pod in cluster.usage.pods[row]}
+        pod_id_by_uid = {cluster.pods.records[pod].pod.uid: pod for pod in cluster.usage.pods[row]}
         for uid in victims.uids:
-            if uid not in by_uid:
+            if uid not in pod_id_by_uid:
                 claim_text = f"claims to preempt pod (UID: &{{{uid}}}) on node: {node}"
-                url = client.extender.url_prefix
+                extender_url = client.extender.url_prefix
                 raise ExtenderCallError(
-                    f"extender: {url} {claim_text}, but the pod is not found on that node"
+                    f"extender: {extender_url} {claim_text}, but the pod is not found on that node"
                 )
-        by_row[row] = Candidate(row, tuple(by_uid[uid] for uid in victims.uids), victims.violations)
-    return by_row
+        candidate_by_row[row] = Candidate(
+            row, tuple(pod_id_by_uid[uid] for uid in victims.uids), victims.violations
+        )
+    return candidate_by_row
 
 
-def _to_columns(by_row: Mapping[int, Candidate], previous: Candidates) -> Candidates:
-    """Convert candidates to columns, keeping the PDB violation flags from `previous`."""
-    order = [row for row in previous if row in by_row] + [row for row in by_row if row not in previous]
-    victims = [pod for row in order for pod in by_row[row].victims]
-    violating = [
-        row in previous and pod in previous[row].violating_victims
-        for row in order
-        for pod in by_row[row].victims
+def _to_columns(candidate_by_row: Mapping[int, Candidate], previous_candidates: Candidates) -> Candidates:
+    """Convert candidates to columns, keeping the PDB violation flags from `previous_candidates`."""
+    ordered_rows = [row for row in previous_candidates if row in candidate_by_row] + [
+        row for row in candidate_by_row if row not in previous_candidates
+    ]
+    victims = [pod for row in ordered_rows for pod in candidate_by_row[row].victims]
+    violates_pdb = [
+        row in previous_candidates and pod in previous_candidates[row].violating_victims
+        for row in ordered_rows
+        for pod in candidate_by_row[row].victims
     ]
     return Candidates(
-        np.array(order, np.int64),
-        np.cumsum([0, *(len(by_row[row].victims) for row in order)]).astype(np.int64),
+        np.array(ordered_rows, np.int64),
+        np.cumsum([0, *(len(candidate_by_row[row].victims) for row in ordered_rows)]).astype(np.int64),
         np.array(victims, np.int64),
-        np.array(violating, bool),
-        np.array([by_row[row].num_pdb_violations for row in order], np.int64),
+        np.array(violates_pdb, bool),
+        np.array([candidate_by_row[row].num_pdb_violations for row in ordered_rows], np.int64),
     )

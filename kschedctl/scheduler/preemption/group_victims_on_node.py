@@ -32,9 +32,9 @@ def rows_with_group_pods(framework: Framework, cluster: ClusterState, potential_
     """Return which `potential_rows` rows, int64 (R,), have pods subject to group preemption rules, bool (R,)."""
     if not framework.preempts_pod_groups:
         return np.zeros(len(potential_rows), bool)
-    records = cluster.pods.records
+    pod_records = cluster.pods.records
     pods_by_row = (cluster.usage.pods[row] for row in potential_rows.tolist())
-    return np.array([any(pod_group_key(records[pod]) for pod in pods) for pods in pods_by_row], bool)
+    return np.array([any(pod_group_key(pod_records[pod]) for pod in pods) for pods in pods_by_row], bool)
 
 
 class NodeVictimSearch(Struct, frozen=True):
@@ -57,46 +57,50 @@ class NodeVictimSearch(Struct, frozen=True):
     def run(self) -> NodeVictims | Status:
         """Return the victims, or the status that explains why preemption does not help."""
         units = victim_units(self.cluster, [self.row], by_root=True, facts=self.framework.version.facts)
-        potential_victims = [unit for unit in units if unit.priority < self.pod.priority]
+        potential_victims = [victim_unit for victim_unit in units if victim_unit.priority < self.pod.priority]
         if not potential_victims:
             return self.no_victims_status
-        mark = self.cluster.mark()
+        undo_mark = self.cluster.mark()
         try:
             return self._select_victims(potential_victims)
         finally:
-            self.cluster.undo_to(mark)
+            self.cluster.undo_to(undo_mark)
 
     def _select_victims(self, potential_victims: Sequence[VictimUnit]) -> NodeVictims | Status:
-        rows = {pod: int(self.cluster.pods.node[pod]) for unit in potential_victims for pod in unit.pods}
-        for unit in potential_victims:
-            self._remove_unit(unit)
+        row_by_pod = {
+            pod: int(self.cluster.pods.node[pod])
+            for victim_unit in potential_victims
+            for pod in victim_unit.pods
+        }
+        for victim_unit in potential_victims:
+            self._remove_unit(victim_unit)
         if (status := self._filter_status()) is not None:
             return status
 
-        def try_reprieve(unit: VictimUnit) -> bool:
-            for pod in unit.pods:
-                self.cluster.assume(pod, rows[pod])
+        def try_reprieve(victim_unit: VictimUnit) -> bool:
+            for pod in victim_unit.pods:
+                self.cluster.assume(pod, row_by_pod[pod])
             if self._filter_status() is None:
                 return True
-            self._remove_unit(unit)
+            self._remove_unit(victim_unit)
             return False
 
-        violating, others, violating_pods = filter_units_with_pdb_violation(
+        violating_units, non_violating_units, violating_pods = filter_units_with_pdb_violation(
             self.cluster,
             sort_units_by_importance(potential_victims),
             stops_at_first=False,
             facts=self.framework.version.facts,
         )
-        victims = reprieve_units(violating, others, try_reprieve)
-        if violating and others:
+        victims = reprieve_units(violating_units, non_violating_units, try_reprieve)
+        if violating_units and non_violating_units:
             victims = sort_units_by_importance(victims)
         if not victims:
             return all_reprieved_status(self.cluster.nodes.names[self.row], self.framework.version.facts)
-        pods = tuple(pod for unit in victims for pod in unit.pods)
+        pods = tuple(pod for victim_unit in victims for pod in victim_unit.pods)
         return pods, violating_pods.intersection(pods)
 
-    def _remove_unit(self, unit: VictimUnit) -> None:
-        for pod in unit.pods:
+    def _remove_unit(self, victim_unit: VictimUnit) -> None:
+        for pod in victim_unit.pods:
             self.cluster.remove(pod, for_good=False)
 
     def _filter_status(self) -> Status | None:
@@ -113,19 +117,19 @@ class NodeVictimSearch(Struct, frozen=True):
 
 
 def merge_candidates(
-    candidates: Candidates, extra_victims: Mapping[int, NodeVictims], order: Ints
+    candidates: Candidates, extra_victims: Mapping[int, NodeVictims], row_order: Ints
 ) -> Candidates:
-    """Merge `extra_victims` into the candidates, sorted by `order`, int64 (R,)."""
-    by_row = dict(extra_victims)
+    """Merge `extra_victims` into the candidates, sorted by `row_order`, int64 (R,)."""
+    victims_by_row = dict(extra_victims)
     for row, candidate in candidates.items():
-        by_row[row] = candidate.victims, candidate.violating_victims
-    rows = [row for row in order.tolist() if row in by_row]
-    victims = [pod for row in rows for pod in by_row[row][0]]
-    violating = [pod in by_row[row][1] for row in rows for pod in by_row[row][0]]
-    bounds = np.cumsum([0, *(len(by_row[row][0]) for row in rows)])
+        victims_by_row[row] = candidate.victims, candidate.violating_victims
+    rows = [row for row in row_order.tolist() if row in victims_by_row]
+    victims = [pod for row in rows for pod in victims_by_row[row][0]]
+    violates_pdb = [pod in victims_by_row[row][1] for row in rows for pod in victims_by_row[row][0]]
+    victim_offsets = np.cumsum([0, *(len(victims_by_row[row][0]) for row in rows)])
     return Candidates(
         np.array(rows, np.int64),
-        bounds.astype(np.int64),
+        victim_offsets.astype(np.int64),
         np.array(victims, np.int64),
-        np.array(violating, bool),
+        np.array(violates_pdb, bool),
     )

@@ -25,42 +25,44 @@ def all_reprieved_status(node: str, facts: VersionBehavior) -> Status:
     return ALL_REPRIEVED
 
 
-def row_statuses(phase: FilterPhase, rows: Ints) -> list[Status]:
+def row_statuses(filter_phase: FilterPhase, rows: Ints) -> list[Status]:
     """Return kube-scheduler's status for each rejected row in `rows`, int64 (k,), in the same order.
 
     Rows that the same plugin rejects for the same reasons share one status.
     """
-    results = np.empty(len(rows), object)
+    status_by_position = np.empty(len(rows), object)
     # A node with nominated pods may get its status from a separate filter pass.
-    nominated_nodes, _ = phase.rows.cluster.nominations.by_row(phase.rows.cluster.nodes)
-    needs_own_status = np.isin(phase.rows.index[rows], nominated_nodes)
-    unassigned = ~needs_own_status
-    for _, verdicts in phase.verdicts:
+    nominated_nodes, _ = filter_phase.rows.cluster.nominations.by_row(filter_phase.rows.cluster.nodes)
+    needs_own_status = np.isin(filter_phase.rows.index[rows], nominated_nodes)
+    lacks_status = ~needs_own_status
+    for _, verdicts in filter_phase.verdicts:
         if verdicts.codes is None:
             continue
-        rejected = np.flatnonzero(unassigned & (verdicts.codes[rows] != 0))
-        unassigned[rejected] = False
-        needs_own_status[rejected] = True
-        for group in _group_by_reasons(verdicts, rows[rejected]):
-            results[rejected[group]] = phase.row_status(int(rows[rejected[group[0]]]))
-            needs_own_status[rejected[group]] = False
-    for position in np.flatnonzero(needs_own_status | unassigned).tolist():
-        results[position] = phase.row_status(int(rows[position]))
-    return list(results)
+        rejected_positions = np.flatnonzero(lacks_status & (verdicts.codes[rows] != 0))
+        lacks_status[rejected_positions] = False
+        needs_own_status[rejected_positions] = True
+        for same_reason_group in _group_by_reasons(verdicts, rows[rejected_positions]):
+            status_by_position[rejected_positions[same_reason_group]] = filter_phase.row_status(
+                int(rows[rejected_positions[same_reason_group[0]]])
+            )
+            needs_own_status[rejected_positions[same_reason_group]] = False
+    for position in np.flatnonzero(needs_own_status | lacks_status).tolist():
+        status_by_position[position] = filter_phase.row_status(int(rows[position]))
+    return list(status_by_position)
 
 
 def _group_by_reasons(verdicts: Verdicts, rows: Ints) -> list[Ints]:
     """Group row positions by code and reasons, omitting rows whose reason text is computed per row."""
     assert verdicts.codes is not None
-    pattern = verdicts.codes[rows].astype(np.int64)
+    reason_pattern = verdicts.codes[rows].astype(np.int64)
     has_fixed_text = np.ones(len(rows), bool)
     for mask, reason in verdicts.reasons:
-        pattern = 2 * pattern + mask[rows]
-        if pattern.max(initial=0) > _MAX_BIT_PATTERN:
-            _, pattern = np.unique(pattern, return_inverse=True)
+        reason_pattern = 2 * reason_pattern + mask[rows]
+        if reason_pattern.max(initial=0) > _MAX_BIT_PATTERN:
+            _, reason_pattern = np.unique(reason_pattern, return_inverse=True)
         if not isinstance(reason, str):
             has_fixed_text &= ~mask[rows]
     return [
-        np.flatnonzero(has_fixed_text & (pattern == distinct))
-        for distinct in sorted(set(pattern[has_fixed_text].tolist()))
+        np.flatnonzero(has_fixed_text & (reason_pattern == distinct_pattern))
+        for distinct_pattern in sorted(set(reason_pattern[has_fixed_text].tolist()))
     ]

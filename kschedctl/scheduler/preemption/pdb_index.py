@@ -22,32 +22,34 @@ class PdbIndex:
     def __init__(self, cluster: ClusterState, *, empty_matches: bool = False) -> None:
         self._empty_matches = empty_matches
         self._objects: ObjectStore = cluster.objects
-        self._groups = cluster.pods.classes.groups
+        self._label_groups = cluster.pods.classes.groups
         self.pdbs = list(cluster.objects.all(PodDisruptionBudget).values())
-        statuses = [pdb.status for pdb in self.pdbs]
+        pdb_statuses = [pdb.status for pdb in self.pdbs]
         self.disruptions_allowed = np.array(
-            [pdb_status.disruptions_allowed for pdb_status in statuses], np.int64
+            [pdb_status.disruptions_allowed for pdb_status in pdb_statuses], np.int64
         )
-        self.has_disrupted_pods = np.array([bool(pdb_status.disrupted_pods) for pdb_status in statuses], bool)
-        self._selectors: dict[str, list[tuple[int, Selector]]] = {}
+        self.has_disrupted_pods = np.array(
+            [bool(pdb_status.disrupted_pods) for pdb_status in pdb_statuses], bool
+        )
+        self._selectors_by_namespace: dict[str, list[tuple[int, Selector]]] = {}
         for pdb_index, pdb in enumerate(self.pdbs):
             selector = _parse_pdb_selector(pdb)
             if selector is not None and (empty_matches or selector.requirements):
-                self._selectors.setdefault(pdb.namespace, []).append((pdb_index, selector))
+                self._selectors_by_namespace.setdefault(pdb.namespace, []).append((pdb_index, selector))
         self._pdbs_by_group: list[list[int]] = []
 
     @classmethod
     def for_cluster(cls, cluster: ClusterState, *, empty_matches: bool = False) -> PdbIndex:
         """Return the up-to-date index. Empty selectors and pods without labels match only with `empty_matches`."""
-        holder = cluster.extension(_PdbIndexHolder, _PdbIndexHolder)
+        index_holder = cluster.extension(_PdbIndexHolder, _PdbIndexHolder)
         if (
-            holder.index is None
-            or holder.index._objects is not cluster.objects
-            or holder.index._empty_matches != empty_matches
+            index_holder.index is None
+            or index_holder.index._objects is not cluster.objects
+            or index_holder.index._empty_matches != empty_matches
         ):
-            holder.index = cls(cluster, empty_matches=empty_matches)
-        holder.index._index_new_groups()
-        return holder.index
+            index_holder.index = cls(cluster, empty_matches=empty_matches)
+        index_holder.index._index_new_groups()
+        return index_holder.index
 
     def matching_pdbs(self, group: int) -> list[int]:
         """Return the ascending indices of the PDBs that select a label group. Do not modify the result."""
@@ -55,18 +57,18 @@ class PdbIndex:
 
     def _index_new_groups(self) -> None:
         """Index the label groups added since the last call."""
-        first, end = len(self._pdbs_by_group), len(self._groups)
-        if first == end:
+        first_new_group, group_count = len(self._pdbs_by_group), len(self._label_groups)
+        if first_new_group == group_count:
             return
-        self._pdbs_by_group += [[] for _ in range(first, end)]
-        in_namespace: dict[str, list[int]] = {}
-        for group in range(first, end):
-            if self._empty_matches or self._groups.labels(group):
-                in_namespace.setdefault(self._groups.namespace(group), []).append(group)
-        for namespace, groups in in_namespace.items():
+        self._pdbs_by_group += [[] for _ in range(first_new_group, group_count)]
+        groups_by_namespace: dict[str, list[int]] = {}
+        for group in range(first_new_group, group_count):
+            if self._empty_matches or self._label_groups.labels(group):
+                groups_by_namespace.setdefault(self._label_groups.namespace(group), []).append(group)
+        for namespace, groups in groups_by_namespace.items():
             new_groups = np.array(groups)
-            for pdb_index, selector in self._selectors.get(namespace, ()):
-                for group in new_groups[self._groups.matching(selector)[new_groups]].tolist():
+            for pdb_index, selector in self._selectors_by_namespace.get(namespace, ()):
+                for group in new_groups[self._label_groups.matching(selector)[new_groups]].tolist():
                     self._pdbs_by_group[group].append(pdb_index)
 
 

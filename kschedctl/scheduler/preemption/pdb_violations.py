@@ -39,10 +39,10 @@ class PdbDisruptions(Struct, frozen=True):
 
 def pdb_violating_victims(cluster: ClusterState, victims: PotentialVictims, facts: VersionBehavior) -> Mask:
     """Return which victims would violate a PDB, bool (V,). They must be sorted by importance per row."""
-    violating = np.zeros(len(victims.pods), bool)
+    violating_mask = np.zeros(len(victims.pods), bool)
     disruptions = count_pdb_disruptions(cluster, victims, facts)
-    violating[disruptions.victim_index[disruptions.is_violation]] = True
-    return violating
+    violating_mask[disruptions.victim_index[disruptions.is_violation]] = True
+    return violating_mask
 
 
 def count_pdb_disruptions(
@@ -55,28 +55,34 @@ def count_pdb_disruptions(
     """
     index = PdbIndex.for_cluster(cluster, empty_matches=facts.empty_budget_selector_matches)
     pdbs_by_group, pdb, victim = _pdb_victim_pairs(cluster, victims, index)
-    row, allowed = victims.rows[victim], index.disruptions_allowed[pdb]
+    row, disruptions_allowed = victims.rows[victim], index.disruptions_allowed[pdb]
     is_counted = ~_already_disrupted(cluster.pods, index, pdb, victims.pods[victim])
-    rounds = np.zeros(len(index.pdbs), np.int64)
+    round_by_pdb = np.zeros(len(index.pdbs), np.int64)
     if not facts.every_budget_is_charged:
-        rounds = _pdb_rounds(pdbs_by_group, len(index.pdbs))
+        round_by_pdb = _pdb_rounds(pdbs_by_group, len(index.pdbs))
     has_violated = np.zeros(len(victims.pods), bool)
-    used, is_violation = np.zeros(len(pdb), np.int64), np.zeros(len(pdb), bool)
-    for round_number in range(int(rounds.max(initial=0)) + 1):
-        current = np.flatnonzero(rounds[pdb] == round_number)
-        charged = is_counted[current] & ~has_violated[victim[current]]
-        used[current] = np.where(charged, _running_count(charged, pdb[current], row[current]), 0)
-        is_violation[current] = charged & (used[current] > allowed[current])
-        has_violated[victim[current[is_violation[current]]]] = True
-    return PdbDisruptions(index.pdbs, pdb, victim, used, is_violation)
+    disruptions_used, is_violation = np.zeros(len(pdb), np.int64), np.zeros(len(pdb), bool)
+    for round_number in range(int(round_by_pdb.max(initial=0)) + 1):
+        round_pair_indexes = np.flatnonzero(round_by_pdb[pdb] == round_number)
+        is_charged = is_counted[round_pair_indexes] & ~has_violated[victim[round_pair_indexes]]
+        disruptions_used[round_pair_indexes] = np.where(
+            is_charged, _running_count(is_charged, pdb[round_pair_indexes], row[round_pair_indexes]), 0
+        )
+        is_violation[round_pair_indexes] = is_charged & (
+            disruptions_used[round_pair_indexes] > disruptions_allowed[round_pair_indexes]
+        )
+        has_violated[victim[round_pair_indexes[is_violation[round_pair_indexes]]]] = True
+    return PdbDisruptions(index.pdbs, pdb, victim, disruptions_used, is_violation)
 
 
 def _pdb_victim_pairs(
     cluster: ClusterState, victims: PotentialVictims, index: PdbIndex
 ) -> tuple[list[list[int]], Ints, Ints]:
     """Return the PDBs of each victim label group, and the sorted (PDB, victim) pairs as two arrays."""
-    table = cluster.pods
-    groups, victim_group = np.unique(table.classes.group[table.pod_class[victims.pods]], return_inverse=True)
+    pod_table = cluster.pods
+    groups, victim_group = np.unique(
+        pod_table.classes.group[pod_table.pod_class[victims.pods]], return_inverse=True
+    )
     pdbs_by_group = [index.matching_pdbs(group) for group in groups.tolist()]
     count_by_group = np.fromiter(map(len, pdbs_by_group), np.int64, len(pdbs_by_group))
     all_pdbs = np.fromiter(chain.from_iterable(pdbs_by_group), np.int64, int(count_by_group.sum()))
@@ -86,33 +92,35 @@ def _pdb_victim_pairs(
         np.cumsum(count_by_victim) - count_by_victim, count_by_victim
     )
     pdb = all_pdbs[(np.cumsum(count_by_group) - count_by_group)[victim_group[victim]] + offsets]
-    order = np.argsort(pdb, kind="stable")
-    return pdbs_by_group, pdb[order], victim[order]
+    pair_order = np.argsort(pdb, kind="stable")
+    return pdbs_by_group, pdb[pair_order], victim[pair_order]
 
 
 def _pdb_rounds(pdbs_by_group: Iterable[Sequence[int]], pdb_count: int) -> Ints:
     """Assign each PDB a round, int64 (budgets,), later than that of earlier PDBs selecting the same pods."""
-    rounds = [0] * pdb_count
-    for earlier, later in sorted({pair for pdbs in pdbs_by_group for pair in pairwise(pdbs)}):
-        rounds[later] = max(rounds[later], rounds[earlier] + 1)
-    return np.array(rounds, np.int64)
+    round_by_pdb = [0] * pdb_count
+    for earlier_pdb, later_pdb in sorted({pdb_pair for pdbs in pdbs_by_group for pdb_pair in pairwise(pdbs)}):
+        round_by_pdb[later_pdb] = max(round_by_pdb[later_pdb], round_by_pdb[earlier_pdb] + 1)
+    return np.array(round_by_pdb, np.int64)
 
 
-def _already_disrupted(table: PodTable, index: PdbIndex, pdb: Ints, pods: Ints) -> Mask:
+def _already_disrupted(pod_table: PodTable, index: PdbIndex, pdb: Ints, pods: Ints) -> Mask:
     """Return which pods, ids int64 (k,), are in their PDB's `status.disruptedPods`, bool (k,)."""
     is_disrupted = index.has_disrupted_pods[pdb]
     for position in np.flatnonzero(is_disrupted).tolist():
-        names = index.pdbs[pdb[position]].status.disrupted_pods
-        is_disrupted[position] = table.records[pods[position]].name in names
+        disrupted_pod_names = index.pdbs[pdb[position]].status.disrupted_pods
+        is_disrupted[position] = pod_table.records[pods[position]].name in disrupted_pod_names
     return is_disrupted
 
 
-def _running_count(charged: Mask, pdb: Ints, row: Ints) -> Ints:
-    """Return the inclusive running count of `charged` for each PDB and row, int64 (k,).
+def _running_count(is_charged: Mask, pdb: Ints, row: Ints) -> Ints:
+    """Return the inclusive running count of `is_charged` for each PDB and row, int64 (k,).
 
     `pdb` and `row`, int64 (k,), give each entry's PDB and row. Equal pairs must be adjacent.
     """
-    total = np.cumsum(charged)
-    starts = np.flatnonzero((np.diff(pdb, prepend=-1) != 0) | (np.diff(row, prepend=-1) != 0))
-    count_before_start: Ints = (total - charged)[starts]
-    return np.asarray(total - np.repeat(count_before_start, np.diff(starts, append=len(charged))))
+    cumulative_count = np.cumsum(is_charged)
+    run_starts = np.flatnonzero((np.diff(pdb, prepend=-1) != 0) | (np.diff(row, prepend=-1) != 0))
+    count_before_start: Ints = (cumulative_count - is_charged)[run_starts]
+    return np.asarray(
+        cumulative_count - np.repeat(count_before_start, np.diff(run_starts, append=len(is_charged)))
+    )

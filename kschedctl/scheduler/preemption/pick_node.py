@@ -39,9 +39,11 @@ def _priority_sum_score(cluster: ClusterState, candidates: Candidates) -> Ints:
 def _earliest_start_time(cluster: ClusterState, candidates: Candidates) -> Ints:
     """Return the earliest start among the highest-priority victims. A missing start time counts as now."""
     priorities, first_victims = _victim_priorities(cluster, candidates), candidates.victim_offsets[:-1]
-    highest = np.repeat(priorities[first_victims], np.diff(candidates.victim_offsets))
-    starts = start_times(cluster, candidates.victims)
-    return np.minimum.reduceat(np.where(priorities == highest, starts, NO_START_TIME), first_victims)
+    highest_priorities = np.repeat(priorities[first_victims], np.diff(candidates.victim_offsets))
+    victim_start_times = start_times(cluster, candidates.victims)
+    return np.minimum.reduceat(
+        np.where(priorities == highest_priorities, victim_start_times, NO_START_TIME), first_victims
+    )
 
 
 CRITERIA: tuple[Criterion, ...] = (
@@ -57,13 +59,15 @@ def pick_one_node_for_preemption(
     cluster: ClusterState, candidates: Candidates
 ) -> tuple[list[int], dict[int, str]]:
     """Return the rows tied for best, and the criterion that eliminated each other row."""
-    remaining = np.arange(len(candidates))
+    remaining_indexes = np.arange(len(candidates))
     eliminated_by: dict[int, str] = {}
     for criterion in CRITERIA:
-        if len(remaining) <= 1:
+        if len(remaining_indexes) <= 1:
             break
-        values = criterion.values(cluster, candidates)[remaining]
-        best = values == values.max()
-        eliminated_by.update(dict.fromkeys(candidates.rows[remaining[~best]].tolist(), criterion.name))
-        remaining = remaining[best]
-    return candidates.rows[remaining].tolist(), eliminated_by
+        criterion_scores = criterion.values(cluster, candidates)[remaining_indexes]
+        is_best = criterion_scores == criterion_scores.max()
+        eliminated_by.update(
+            dict.fromkeys(candidates.rows[remaining_indexes[~is_best]].tolist(), criterion.name)
+        )
+        remaining_indexes = remaining_indexes[is_best]
+    return candidates.rows[remaining_indexes].tolist(), eliminated_by

@@ -74,16 +74,22 @@ class Candidates(Mapping[int, Candidate]):
             else self.sum_by_node(self.violates_pdb.astype(np.int64))
         )
 
-    def sum_by_node(self, values: npt.NDArray[np.int64]) -> npt.NDArray[np.int64]:
+    def sum_by_node(self, victim_values: npt.NDArray[np.int64]) -> npt.NDArray[np.int64]:
         """Return the sums over the victims of each candidate: int64 (V,) -> (C,)."""
-        return np.add.reduceat(values, self.victim_offsets[:-1]) if len(self.rows) else np.zeros(0, np.int64)
+        return (
+            np.add.reduceat(victim_values, self.victim_offsets[:-1])
+            if len(self.rows)
+            else np.zeros(0, np.int64)
+        )
 
     def first(self, count: int) -> Candidates:
         """Return the first `count` candidates."""
-        end = int(self.victim_offsets[min(count, len(self))])
+        victim_end = int(self.victim_offsets[min(count, len(self))])
         rows, offsets = self.rows[:count], self.victim_offsets[: count + 1]
-        violations = None if self.extender_violations is None else self.extender_violations[:count]
-        return Candidates(rows, offsets, self.victims[:end], self.violates_pdb[:end], violations)
+        pdb_violations = None if self.extender_violations is None else self.extender_violations[:count]
+        return Candidates(
+            rows, offsets, self.victims[:victim_end], self.violates_pdb[:victim_end], pdb_violations
+        )
 
     def on_rows(self, rows: npt.NDArray[np.int64]) -> Candidates:
         """Return the candidates on `rows`, int64 (R,), in that order."""
@@ -93,25 +99,30 @@ class Candidates(Mapping[int, Candidate]):
         position_by_row[self.rows] = np.arange(len(self.rows))
         positions = position_by_row[rows]
         positions = positions[positions >= 0]
-        sizes = np.diff(self.victim_offsets)[positions]
-        offsets = np.append(0, np.cumsum(sizes))
-        victims = np.arange(offsets[-1]) + np.repeat(self.victim_offsets[positions] - offsets[:-1], sizes)
-        violations = None if self.extender_violations is None else self.extender_violations[positions]
+        victim_counts = np.diff(self.victim_offsets)[positions]
+        offsets = np.append(0, np.cumsum(victim_counts))
+        victims = np.arange(offsets[-1]) + np.repeat(
+            self.victim_offsets[positions] - offsets[:-1], victim_counts
+        )
+        pdb_violations = None if self.extender_violations is None else self.extender_violations[positions]
         return Candidates(
-            self.rows[positions], offsets, self.victims[victims], self.violates_pdb[victims], violations
+            self.rows[positions], offsets, self.victims[victims], self.violates_pdb[victims], pdb_violations
         )
 
-    def with_rows(self, rows: npt.NDArray[np.int64], others: Candidates) -> Candidates:
-        """Replace the candidates on `rows`, int64 (R,), with `others`.
+    def with_rows(self, rows: npt.NDArray[np.int64], new_candidates: Candidates) -> Candidates:
+        """Replace the candidates on `rows`, int64 (R,), with `new_candidates`.
 
         Neither side may have `extender_violations` counts.
         """
-        unchanged = self.on_rows(self.rows[~np.isin(self.rows, rows)])
+        unchanged_candidates = self.on_rows(self.rows[~np.isin(self.rows, rows)])
         return Candidates(
-            np.append(unchanged.rows, others.rows),
-            np.append(unchanged.victim_offsets, unchanged.victim_offsets[-1] + others.victim_offsets[1:]),
-            np.append(unchanged.victims, others.victims),
-            np.append(unchanged.violates_pdb, others.violates_pdb),
+            np.append(unchanged_candidates.rows, new_candidates.rows),
+            np.append(
+                unchanged_candidates.victim_offsets,
+                unchanged_candidates.victim_offsets[-1] + new_candidates.victim_offsets[1:],
+            ),
+            np.append(unchanged_candidates.victims, new_candidates.victims),
+            np.append(unchanged_candidates.violates_pdb, new_candidates.violates_pdb),
         )
 
     @property
@@ -127,12 +138,14 @@ class Candidates(Mapping[int, Candidate]):
 
     def __getitem__(self, row: int) -> Candidate:
         position = self._position_by_row[row]
-        span = slice(int(self.victim_offsets[position]), int(self.victim_offsets[position + 1]))
-        violating = frozenset(self.victims[span][self.violates_pdb[span]].tolist())
-        violations = (
-            len(violating) if self.extender_violations is None else int(self.extender_violations[position])
+        victim_slice = slice(int(self.victim_offsets[position]), int(self.victim_offsets[position + 1]))
+        violating_victims = frozenset(self.victims[victim_slice][self.violates_pdb[victim_slice]].tolist())
+        pdb_violations = (
+            len(violating_victims)
+            if self.extender_violations is None
+            else int(self.extender_violations[position])
         )
-        return Candidate(row, tuple(self.victims[span].tolist()), violations, violating)
+        return Candidate(row, tuple(self.victims[victim_slice].tolist()), pdb_violations, violating_victims)
 
     def __iter__(self) -> Iterator[int]:
         return iter(self._position_by_row)
@@ -150,8 +163,8 @@ class DryRunResult(Struct, frozen=True):
     @property
     def errors(self) -> dict[int, str]:
         """The error message for each row that could not be evaluated."""
-        error = Code.ERROR
-        return {row: status.message for row, status in self.failed.items() if status.code is error}
+        error_code = Code.ERROR
+        return {row: status.message for row, status in self.failed.items() if status.code is error_code}
 
 
 class PreemptionResult(Struct, frozen=True):

@@ -40,18 +40,22 @@ def dry_run_preemption(
         return DryRunResult(Candidates.empty(), dict.fromkeys(potential_rows.tolist(), NO_VICTIMS))
     has_group_pods = rows_with_group_pods(framework, cluster, potential_rows)
     select_victims = partial(_select_victims_on_nodes, framework, phase, pod, cluster)
-    cache = DryRunCache.for_cluster(cluster)
-    result = cache.dry_run(framework, phase, pod, cluster, potential_rows[~has_group_pods], select_victims)
+    dry_run_cache = DryRunCache.for_cluster(cluster)
+    dry_run_result = dry_run_cache.dry_run(
+        framework, phase, pod, cluster, potential_rows[~has_group_pods], select_victims
+    )
     if not has_group_pods.any():
-        return result
+        return dry_run_result
     group_victims: dict[int, NodeVictims] = {}
     for row in potential_rows[has_group_pods].tolist():
         node_victims = NodeVictimSearch(framework, pod, cluster, row, NO_VICTIMS).run()
         if isinstance(node_victims, Status):
-            result.failed[row] = node_victims
+            dry_run_result.failed[row] = node_victims
         else:
             group_victims[row] = node_victims
-    return DryRunResult(merge_candidates(result.candidates, group_victims, potential_rows), result.failed)
+    return DryRunResult(
+        merge_candidates(dry_run_result.candidates, group_victims, potential_rows), dry_run_result.failed
+    )
 
 
 def _select_victims_on_nodes(
@@ -59,12 +63,12 @@ def _select_victims_on_nodes(
 ) -> DryRunResult:
     """Find victims in one vectorized pass over nodes that have no pod group members."""
     victims = lower_priority_pods(cluster, pod, potential_rows)
-    count = np.bincount(victims.rows, minlength=len(potential_rows))
-    without_victims = potential_rows[count == 0]
-    failed = dict.fromkeys(without_victims.tolist(), NO_VICTIMS)
-    with_victims = np.flatnonzero(count)
+    victim_count_by_row = np.bincount(victims.rows, minlength=len(potential_rows))
+    without_victims = potential_rows[victim_count_by_row == 0]
+    failure_status_by_row = dict.fromkeys(without_victims.tolist(), NO_VICTIMS)
+    with_victims = np.flatnonzero(victim_count_by_row)
     if not len(with_victims):
-        return DryRunResult(Candidates.empty(), failed)
+        return DryRunResult(Candidates.empty(), failure_status_by_row)
     potential_rows = potential_rows[with_victims]
     victims = PotentialVictims(victims.pods, np.searchsorted(with_victims, victims.rows), victims.ranks)
     trial_rows = framework.hypothetical_rows(phase, cluster, potential_rows)
@@ -74,24 +78,36 @@ def _select_victims_on_nodes(
     for position in np.flatnonzero(filters.codes == Code.ERROR).tolist():
         status = filters.row_status(position)
         assert status is not None
-        failed[int(potential_rows[position])] = replace(status, reasons=(filters.row_error(position) or "",))
-    rejected = np.flatnonzero((filters.codes != 0) & (filters.codes != Code.ERROR))
-    failed.update(zip(potential_rows[rejected].tolist(), row_statuses(filters, rejected), strict=True))
-    feasible = np.flatnonzero(filters.feasible)
+        failure_status_by_row[int(potential_rows[position])] = replace(
+            status, reasons=(filters.row_error(position) or "",)
+        )
+    rejected_positions = np.flatnonzero((filters.codes != 0) & (filters.codes != Code.ERROR))
+    failure_status_by_row.update(
+        zip(
+            potential_rows[rejected_positions].tolist(),
+            row_statuses(filters, rejected_positions),
+            strict=True,
+        )
+    )
+    feasible_positions = np.flatnonzero(filters.feasible)
     candidates, reprieved_rows = _reprieve_pods(
-        framework, phase, pod, trial_rows.take(feasible), _victims_on_rows(victims, feasible)
+        framework,
+        phase,
+        pod,
+        trial_rows.take(feasible_positions),
+        _victims_on_rows(victims, feasible_positions),
     )
     for row in reprieved_rows.tolist():
-        failed[row] = all_reprieved_status(cluster.nodes.names[row], framework.version.facts)
-    return DryRunResult(candidates, failed)
+        failure_status_by_row[row] = all_reprieved_status(cluster.nodes.names[row], framework.version.facts)
+    return DryRunResult(candidates, failure_status_by_row)
 
 
 def lower_priority_pods(cluster: ClusterState, pod: PodRecord, potential_rows: Ints) -> PotentialVictims:
     """Return the pods of lower priority on the potential nodes, in list order per row."""
-    pods, counts = cluster.usage.pod_ids_on(potential_rows)
-    rows = np.repeat(np.arange(len(potential_rows)), counts)
-    is_lower = (cluster.pods.classes.priority < pod.priority)[cluster.pods.pod_class[pods]]
-    return ranked_victims(pods[is_lower], rows[is_lower])
+    pods, pod_count_by_row = cluster.usage.pod_ids_on(potential_rows)
+    rows = np.repeat(np.arange(len(potential_rows)), pod_count_by_row)
+    is_lower_priority = (cluster.pods.classes.priority < pod.priority)[cluster.pods.pod_class[pods]]
+    return ranked_victims(pods[is_lower_priority], rows[is_lower_priority])
 
 
 def _victims_on_rows(victims: PotentialVictims, kept_rows: Ints) -> PotentialVictims:
@@ -115,47 +131,53 @@ def _reprieve_pods(
         The candidates, and the nodes that turn out to need no eviction.
     """
     facts = framework.version.facts
-    by_rank = sort_by_importance(trial_rows.cluster, victims, facts)
-    violating = pdb_violating_victims(trial_rows.cluster, by_rank, facts)
-    order = np.lexsort((by_rank.ranks, ~violating, by_rank.rows))
-    reprieve_order = PotentialVictims(by_rank.pods[order], by_rank.rows, by_rank.ranks)
-    index, count = trial_rows.index, len(trial_rows)
-    evicted = np.zeros(len(reprieve_order.pods), bool)
-    position = np.full((int(reprieve_order.ranks.max(initial=-1)) + 1, count), -1, np.int64)
-    position[reprieve_order.ranks, reprieve_order.rows] = np.arange(len(reprieve_order.pods))
+    ranked_by_importance = sort_by_importance(trial_rows.cluster, victims, facts)
+    violating_mask = pdb_violating_victims(trial_rows.cluster, ranked_by_importance, facts)
+    sort_order = np.lexsort((ranked_by_importance.ranks, ~violating_mask, ranked_by_importance.rows))
+    reprieve_order = PotentialVictims(
+        ranked_by_importance.pods[sort_order], ranked_by_importance.rows, ranked_by_importance.ranks
+    )
+    node_rows, row_count = trial_rows.index, len(trial_rows)
+    evicted_mask = np.zeros(len(reprieve_order.pods), bool)
+    position_by_rank = np.full((int(reprieve_order.ranks.max(initial=-1)) + 1, row_count), -1, np.int64)
+    position_by_rank[reprieve_order.ranks, reprieve_order.rows] = np.arange(len(reprieve_order.pods))
     trial_rows, nominated_rows = framework.append_rows_with_nominated_pods(pod, phase, trial_rows)
-    original_row = np.append(np.arange(count), nominated_rows)
-    for rank, pods in enumerate(reprieve_order.by_rank(count)):
-        returning = pods[original_row]
-        framework.add_or_remove_pods(phase, trial_rows, returning, 1)
-        passes = framework.run_filter_plugins(
-            pod, phase, trial_rows, row_mask=returning >= 0, skip_node_filters=True
+    original_row = np.append(np.arange(row_count), nominated_rows)
+    for rank, pods in enumerate(reprieve_order.by_rank(row_count)):
+        returning_pods = pods[original_row]
+        framework.add_or_remove_pods(phase, trial_rows, returning_pods, 1)
+        passing_mask = framework.run_filter_plugins(
+            pod, phase, trial_rows, row_mask=returning_pods >= 0, skip_node_filters=True
         ).feasible
-        fits = passes[:count]
-        fits[nominated_rows] &= passes[count:]
-        must_evict = (pods >= 0) & ~fits
-        evicted[position[rank, must_evict]] = True
+        fitting_mask = passing_mask[:row_count]
+        fitting_mask[nominated_rows] &= passing_mask[row_count:]
+        must_evict = (pods >= 0) & ~fitting_mask
+        evicted_mask[position_by_rank[rank, must_evict]] = True
         framework.add_or_remove_pods(phase, trial_rows, np.where(must_evict, pods, -1)[original_row], -1)
-    victim_ids = _ordered_victims(trial_rows.cluster, reprieve_order, evicted, violating[order], facts)
-    counts = np.bincount(reprieve_order.rows[evicted], minlength=count)
-    bounds = np.append(0, np.cumsum(counts[counts > 0]))
-    violates_pdb = np.isin(victim_ids, reprieve_order.pods[violating[order]])
-    return Candidates(index[counts > 0], bounds, victim_ids, violates_pdb), index[counts == 0]
+    victim_ids = _ordered_victims(
+        trial_rows.cluster, reprieve_order, evicted_mask, violating_mask[sort_order], facts
+    )
+    victim_counts = np.bincount(reprieve_order.rows[evicted_mask], minlength=row_count)
+    victim_offsets = np.append(0, np.cumsum(victim_counts[victim_counts > 0]))
+    violates_pdb = np.isin(victim_ids, reprieve_order.pods[violating_mask[sort_order]])
+    return Candidates(node_rows[victim_counts > 0], victim_offsets, victim_ids, violates_pdb), node_rows[
+        victim_counts == 0
+    ]
 
 
 def _ordered_victims(
     cluster: ClusterState,
     reprieve_order: PotentialVictims,
-    evicted: Mask,
-    violating: Mask,
+    evicted_mask: Mask,
+    violating_mask: Mask,
     facts: VersionBehavior,
 ) -> Ints:
     """Return the victims by row, int64 (E,), re-sorting rows that had both PDB-violating and other pods."""
     rows = reprieve_order.rows
-    count, violating_count = np.bincount(rows), np.bincount(rows, violating)
-    mixed = ((violating_count > 0) & (violating_count < count))[rows[evicted]]
-    victim_ids = reprieve_order.pods[evicted]
-    victim_ids[mixed] = sort_by_importance(
-        cluster, ranked_victims(victim_ids[mixed], rows[evicted][mixed]), facts
+    victim_count_by_row, violating_count = np.bincount(rows), np.bincount(rows, violating_mask)
+    is_on_mixed_node = ((violating_count > 0) & (violating_count < victim_count_by_row))[rows[evicted_mask]]
+    victim_ids = reprieve_order.pods[evicted_mask]
+    victim_ids[is_on_mixed_node] = sort_by_importance(
+        cluster, ranked_victims(victim_ids[is_on_mixed_node], rows[evicted_mask][is_on_mixed_node]), facts
     ).pods
     return victim_ids

@@ -27,17 +27,17 @@ class PotentialVictims(Struct, frozen=True):
 
     def by_rank(self, row_count: int) -> list[Ints]:
         """Return one int64 (rows,) array per rank, with each row's pod of that rank or -1."""
-        depth = int(self.ranks.max(initial=-1)) + 1
-        table = np.full((depth, row_count), -1, np.int64)
-        table[self.ranks, self.rows] = self.pods
-        return list(table)
+        rank_count = int(self.ranks.max(initial=-1)) + 1
+        pods_by_rank = np.full((rank_count, row_count), -1, np.int64)
+        pods_by_rank[self.ranks, self.rows] = self.pods
+        return list(pods_by_rank)
 
 
 def ranked_victims(pods: Ints, rows: Ints) -> PotentialVictims:
     """Build victims from flat (V,) arrays that are sorted by row and already ordered within each row."""
     row_starts = np.flatnonzero(np.diff(rows, prepend=-1))
-    starts = np.repeat(row_starts, np.diff(row_starts, append=len(rows)))
-    return PotentialVictims(pods, rows, np.arange(len(pods)) - starts)
+    row_start_by_pod = np.repeat(row_starts, np.diff(row_starts, append=len(rows)))
+    return PotentialVictims(pods, rows, np.arange(len(pods)) - row_start_by_pod)
 
 
 def sort_by_importance(
@@ -56,31 +56,37 @@ def sort_by_importance(
     """
     pods, rows = victims.pods, victims.rows
     priority = cluster.pods.classes.priority[cluster.pods.pod_class[pods]]
-    start = start_times(cluster, pods)
+    pod_start_times = start_times(cluster, pods)
     if facts.victims_tie_by_uid:
         uids = np.array([cluster.pods.records[pod].pod.uid for pod in pods.tolist()], object)
-        by_uid = np.argsort(uids, kind="stable")
-        order = by_uid[np.lexsort((start[by_uid], -priority[by_uid], rows[by_uid]))]
-        return PotentialVictims(pods[order], rows, victims.ranks)
-    unstarted = start == NO_START_TIME
+        uid_order = np.argsort(uids, kind="stable")
+        sort_order = uid_order[
+            np.lexsort((pod_start_times[uid_order], -priority[uid_order], rows[uid_order]))
+        ]
+        return PotentialVictims(pods[sort_order], rows, victims.ranks)
+    is_unstarted = pod_start_times == NO_START_TIME
     reads_clock = facts.unstarted_pods_read_the_clock
-    tie_breaker = np.where(unstarted & reads_clock, -victims.ranks, victims.ranks)
-    list_position = np.where(unstarted & (not reads_clock), cluster.pods.place[pods], 0)
-    order = np.lexsort((tie_breaker, list_position, start, -priority, rows))
-    level, tied_ranges = _importance_levels(rows, priority[order], start[order], list_position[order])
-    levels = np.empty_like(level)
-    levels[order] = 2 * level + (unstarted & reads_clock)[order]
+    tie_breaker = np.where(is_unstarted & reads_clock, -victims.ranks, victims.ranks)
+    list_position = np.where(is_unstarted & (not reads_clock), cluster.pods.place[pods], 0)
+    sort_order = np.lexsort((tie_breaker, list_position, pod_start_times, -priority, rows))
+    importance_level, tied_ranges = _importance_levels(
+        rows, priority[sort_order], pod_start_times[sort_order], list_position[sort_order]
+    )
+    importance_levels = np.empty_like(importance_level)
+    importance_levels[sort_order] = 2 * importance_level + (is_unstarted & reads_clock)[sort_order]
     order_by_pattern: dict[bytes, Ints] = {}
-    for lo, hi in tied_ranges:
-        pattern = levels[lo:hi].tobytes()
-        if pattern not in order_by_pattern:
-            order_by_pattern[pattern] = _go_sort_order(levels[lo:hi].tolist())
-        order[lo:hi] = lo + order_by_pattern[pattern]
-    return PotentialVictims(pods[order], rows, victims.ranks)
+    for range_start, range_end in tied_ranges:
+        level_pattern = importance_levels[range_start:range_end].tobytes()
+        if level_pattern not in order_by_pattern:
+            order_by_pattern[level_pattern] = _go_sort_order(
+                importance_levels[range_start:range_end].tolist()
+            )
+        sort_order[range_start:range_end] = range_start + order_by_pattern[level_pattern]
+    return PotentialVictims(pods[sort_order], rows, victims.ranks)
 
 
 def _importance_levels(
-    rows: Ints, priority: Ints, start: Ints, list_position: Ints
+    rows: Ints, priority: Ints, pod_start_times: Ints, list_position: Ints
 ) -> tuple[Ints, list[tuple[int, int]]]:
     """Rank sorted pods within their rows, giving tied pods the same level.
 
@@ -89,24 +95,30 @@ def _importance_levels(
     """
     row_starts = np.flatnonzero(np.diff(rows, prepend=-1))
     row_ends = np.append(row_starts[1:], len(rows))
-    differs = np.zeros(len(rows), bool)
-    for column in (priority, start, list_position):
-        differs |= np.diff(column, prepend=0) != 0
-    differs[row_starts] = False
-    steps = np.cumsum(differs)
-    level = steps - np.repeat(steps[row_starts], row_ends - row_starts)
-    level_counts = np.add.reduceat(differs, row_starts, dtype=np.int64) + 1 if len(row_starts) else row_starts
-    tied = (row_ends - row_starts > INSERTION_LIMIT) & (level_counts < row_ends - row_starts)
-    return level, list(zip(row_starts[tied].tolist(), row_ends[tied].tolist(), strict=True))
+    starts_new_level = np.zeros(len(rows), bool)
+    for column in (priority, pod_start_times, list_position):
+        starts_new_level |= np.diff(column, prepend=0) != 0
+    starts_new_level[row_starts] = False
+    level_changes = np.cumsum(starts_new_level)
+    importance_level = level_changes - np.repeat(level_changes[row_starts], row_ends - row_starts)
+    level_counts = (
+        np.add.reduceat(starts_new_level, row_starts, dtype=np.int64) + 1 if len(row_starts) else row_starts
+    )
+    has_long_ties = (row_ends - row_starts > INSERTION_LIMIT) & (level_counts < row_ends - row_starts)
+    return importance_level, list(
+        zip(row_starts[has_long_ties].tolist(), row_ends[has_long_ties].tolist(), strict=True)
+    )
 
 
-def _go_sort_order(levels: list[int]) -> Ints:
+def _go_sort_order(importance_levels: list[int]) -> Ints:
     """Return Go's sort order for pods with these levels. Odd levels mark pods without a start time."""
-    order = list(range(len(levels)))
+    sort_order = list(range(len(importance_levels)))
 
-    def less(x: int, y: int) -> bool:
+    def is_more_important(x: int, y: int) -> bool:
         # Without start times, each pod is "earlier" than the other: the clock is read for x first, then for y.
-        return levels[x] < levels[y] or (levels[x] == levels[y] and levels[x] % 2 == 1)
+        return importance_levels[x] < importance_levels[y] or (
+            importance_levels[x] == importance_levels[y] and importance_levels[x] % 2 == 1
+        )
 
-    go_sort(order, less)
-    return np.array(order, np.int64)
+    go_sort(sort_order, is_more_important)
+    return np.array(sort_order, np.int64)

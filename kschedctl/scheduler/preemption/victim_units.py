@@ -61,21 +61,25 @@ def victim_units(
 def _build_unit(
     cluster: ClusterState, pod: PodRecord, discovery_order: int, facts: VersionBehavior, *, by_root: bool
 ) -> VictimUnit:
-    key = pod_group_key(pod)
-    lineage = [] if key is None else group_and_ancestors(cluster, key)[: None if by_root else 1]
-    disrupted_together = [group for group in lineage if group.spec.disrupted_together]
+    group_key = pod_group_key(pod)
+    group_lineage = (
+        [] if group_key is None else group_and_ancestors(cluster, group_key)[: None if by_root else 1]
+    )
+    disrupted_together = [group for group in group_lineage if group.spec.disrupted_together]
     keeps_pod_priority = facts.groups.victims_keep_pod_priority
-    pods, rank = [pod.id], 1 if key is None or keeps_pod_priority else 2
+    pods, unit_rank = [pod.id], 1 if group_key is None or keeps_pod_priority else 2
     if disrupted_together:
         pods = _scheduled_group_pods(cluster, disrupted_together[-1])
-        rank = 3 if isinstance(disrupted_together[-1], CompositePodGroup) else 2
+        unit_rank = 3 if isinstance(disrupted_together[-1], CompositePodGroup) else 2
     priority_group = (
-        lineage[-1] if lineage and (by_root or disrupted_together) and not keeps_pod_priority else None
+        group_lineage[-1]
+        if group_lineage and (by_root or disrupted_together) and not keeps_pod_priority
+        else None
     )
     return VictimUnit(
         pods=tuple(pods),
         priority=pod.priority if priority_group is None else priority_group.spec.priority or 0,
-        rank=rank,
+        rank=unit_rank,
         start=int(start_times(cluster, pods).min()),
         discovery_order=discovery_order,
         uid=cluster.pods.records[pods[0]].pod.uid if facts.victims_tie_by_uid else "",
@@ -85,11 +89,11 @@ def _build_unit(
 def _scheduled_group_pods(cluster: ClusterState, group: AnyGroup) -> list[int]:
     """Return the pods of a group, and of all groups below it, that are on a node, in node order."""
     node, position = cluster.pods.node, cluster.pods.place
-    members = GroupMembers.for_cluster(cluster)
+    group_members = GroupMembers.for_cluster(cluster)
     pods = [
         pod
-        for leaf in _leaf_group_keys(cluster, group)
-        for pod in members.scheduled_pod_ids(leaf)
+        for leaf_key in _leaf_group_keys(cluster, group)
+        for pod in group_members.scheduled_pod_ids(leaf_key)
         if node[pod] >= 0
     ]
     return sorted(pods, key=lambda pod: (int(node[pod]), int(position[pod])))
@@ -106,20 +110,20 @@ def _leaf_group_keys(cluster: ClusterState, group: AnyGroup) -> Iterator[GroupKe
 def sort_units_by_importance(units: Sequence[VictimUnit]) -> list[VictimUnit]:
     """Sort units, most important first: by priority, rank, group size, then earlier start time."""
 
-    def key(unit: VictimUnit) -> tuple[int, int, int, int, str, int]:
-        size = len(unit.pods) if unit.rank > 1 else 0
+    def importance_key(unit: VictimUnit) -> tuple[int, int, int, int, str, int]:
+        group_size = len(unit.pods) if unit.rank > 1 else 0
         return (
             -unit.priority,
             -unit.rank,
-            -size,
+            -group_size,
             unit.start,
             unit.uid,
             unit.discovery_order if unit.start == NO_START_TIME else 0,
         )
 
-    ordered = list(units)
-    go_sort(ordered, lambda left, right: key(left) < key(right))
-    return ordered
+    sorted_units = list(units)
+    go_sort(sorted_units, lambda left, right: importance_key(left) < importance_key(right))
+    return sorted_units
 
 
 def filter_units_with_pdb_violation(
@@ -139,41 +143,45 @@ def filter_units_with_pdb_violation(
         stops_at_first: Stop counting a unit's pods after its first violation.
         facts: Version-specific behavior.
     """
-    table, index = (
+    pod_table, pdb_lookup = (
         cluster.pods,
         PdbIndex.for_cluster(cluster, empty_matches=facts.empty_budget_selector_matches),
     )
-    keys = list(cluster.objects.all(PodDisruptionBudget))
-    disruptions_left = [pdb.status.disruptions_allowed for pdb in index.pdbs]
+    pdb_keys = list(cluster.objects.all(PodDisruptionBudget))
+    disruptions_left = [pdb.status.disruptions_allowed for pdb in pdb_lookup.pdbs]
 
     def violates_pdb(pod: int) -> bool:
-        record = table.records[pod]
-        for pdb_index in sorted(index.matching_pdbs(record.pod_class.group), key=keys.__getitem__):
-            if record.name not in index.pdbs[pdb_index].status.disrupted_pods:
+        pod_record = pod_table.records[pod]
+        for pdb_index in sorted(
+            pdb_lookup.matching_pdbs(pod_record.pod_class.group), key=pdb_keys.__getitem__
+        ):
+            if pod_record.name not in pdb_lookup.pdbs[pdb_index].status.disrupted_pods:
                 disruptions_left[pdb_index] -= 1
                 if disruptions_left[pdb_index] < 0:
                     return True
         return False
 
     violating_pods: set[int] = set()
-    violating: list[VictimUnit] = []
-    others: list[VictimUnit] = []
+    violating_units: list[VictimUnit] = []
+    non_violating_units: list[VictimUnit] = []
     for unit in units:
         violators = filter(violates_pdb, unit.pods)
         unit_violators = list(islice(violators, 1) if stops_at_first else violators)
         violating_pods.update(unit_violators)
-        (violating if unit_violators else others).append(unit)
-    return violating, others, frozenset(violating_pods)
+        (violating_units if unit_violators else non_violating_units).append(unit)
+    return violating_units, non_violating_units, frozenset(violating_pods)
 
 
 def reprieve_units(
-    violating: Sequence[VictimUnit], others: Sequence[VictimUnit], try_reprieve: Callable[[VictimUnit], bool]
+    violating_units: Sequence[VictimUnit],
+    non_violating_units: Sequence[VictimUnit],
+    try_reprieve: Callable[[VictimUnit], bool],
 ) -> list[VictimUnit]:
     """Try to reprieve each unit, and return those that must be evicted, in the order tried.
 
     Args:
-        violating: Units whose eviction would violate a PDB. They are tried first.
-        others: The remaining units.
+        violating_units: Units whose eviction would violate a PDB. They are tried first.
+        non_violating_units: The remaining units.
         try_reprieve: Puts a unit back and returns whether it can stay. If not, it removes the unit again.
     """
-    return [unit for unit in (*violating, *others) if not try_reprieve(unit)]
+    return [unit for unit in (*violating_units, *non_violating_units) if not try_reprieve(unit)]

@@ -92,8 +92,8 @@ class ApiServer:
             failing_bindings: The keys of pods whose first binding fails.
         """
         self.pods = {
-            record.full_name: record.pod
-            for record in (cluster.pods.records if initial_pods is None else initial_pods)
+            pod_record.full_name: pod_record.pod
+            for pod_record in (cluster.pods.records if initial_pods is None else initial_pods)
         }
         self._cluster = cluster
         self.objects: ObjectStore = cluster.objects
@@ -108,11 +108,11 @@ class ApiServer:
         self._failing_bindings = set(failing_bindings)
         self._creation_counts = Counter(self.pods.keys())
         self._grace_by_pod: dict[str, float] = {}
-        for key, pod in self.pods.items():
+        for pod_key, pod in self.pods.items():
             deletion_timestamp = pod.metadata.deletion_timestamp
-            end = clock.seconds_until(deletion_timestamp) if deletion_timestamp else None
-            if end is not None and end > 0:
-                heappush(self.terminations, Termination(end, key, pod.uid))
+            end_time = clock.seconds_until(deletion_timestamp) if deletion_timestamp else None
+            if end_time is not None and end_time > 0:
+                heappush(self.terminations, Termination(end_time, pod_key, pod.uid))
 
     @cached_property
     def nodes(self) -> dict[str, Node]:
@@ -126,23 +126,23 @@ class ApiServer:
 
     def create_pod(self, pod: AdmittedPod) -> AdmittedPod:
         """Create a pod. If its name was used before, give it a new UID."""
-        key = pod.full_name
-        self._creation_counts[key] += 1
-        if self._creation_counts[key] > 1:
-            pod = with_metadata(pod, uid=f"{key}#{self._creation_counts[key]}")
+        pod_key = pod.full_name
+        self._creation_counts[pod_key] += 1
+        if self._creation_counts[pod_key] > 1:
+            pod = with_metadata(pod, uid=f"{pod_key}#{self._creation_counts[pod_key]}")
         self.put_pod(pod)
         return pod
 
     def put_pod(self, pod: AdmittedPod) -> None:
         """Create or update a pod. The scheduler sees a finished pod as deleted."""
-        key = pod.full_name
-        old = _none_if_terminal(self.pods.get(key))
-        self.pods[key] = pod
-        self._emit_watch_event(old, _none_if_terminal(pod))
+        pod_key = pod.full_name
+        old_pod = _none_if_terminal(self.pods.get(pod_key))
+        self.pods[pod_key] = pod
+        self._emit_watch_event(old_pod, _none_if_terminal(pod))
 
-    def _emit_watch_event(self, old: ApiObject | None, new: ApiObject | None) -> None:
-        if old is not None or new is not None:
-            self.watch_events.append(WatchEvent(old, new))
+    def _emit_watch_event(self, old_object: ApiObject | None, new_object: ApiObject | None) -> None:
+        if old_object is not None or new_object is not None:
+            self.watch_events.append(WatchEvent(old_object, new_object))
 
     def put_node(self, node: Node) -> None:
         """Create or update a node."""
@@ -154,44 +154,47 @@ class ApiServer:
         if (node := self.nodes.pop(name, None)) is not None:
             self.watch_events.append(WatchEvent(node, None))
 
-    def put_object(self, item: TopLevel, old: TopLevel | None) -> None:
+    def put_object(self, api_object: TopLevel, old_object: TopLevel | None) -> None:
         """Create or update an object other than a pod or a node."""
-        self.objects = self.objects.with_object(item)
-        self.watch_events.append(WatchEvent(old, item))
+        self.objects = self.objects.with_object(api_object)
+        self.watch_events.append(WatchEvent(old_object, api_object))
 
-    def remove_object(self, item: TopLevel) -> None:
+    def remove_object(self, api_object: TopLevel) -> None:
         """Delete an object other than a pod or a node."""
-        self.objects = self.objects.without(item)
-        self.watch_events.append(WatchEvent(item, None))
+        self.objects = self.objects.without(api_object)
+        self.watch_events.append(WatchEvent(api_object, None))
 
-    def bind(self, key: str, node: str) -> bool:
+    def bind(self, pod_key: str, node: str) -> bool:
         """Bind a pod, which is running and ready immediately. Return False if the binding fails."""
-        pod = self.pods.get(key)
+        pod = self.pods.get(pod_key)
         if pod is None or pod.node_name or pod.is_terminating:
             return False
-        if key in self._failing_bindings:
-            self._failing_bindings.remove(key)
+        if pod_key in self._failing_bindings:
+            self._failing_bindings.remove(pod_key)
             return False
-        nominated = "" if self._clears_nomination else pod.status.nominated_node_name
+        nominated_node = "" if self._clears_nomination else pod.status.nominated_node_name
         status = replace(
-            pod.status, phase="Running", start_time=self._clock.timestamp(), nominated_node_name=nominated
+            pod.status,
+            phase="Running",
+            start_time=self._clock.timestamp(),
+            nominated_node_name=nominated_node,
         )
         row = self._cluster.nodes.row_of.get(node)
         metadata = pod.metadata if row is None else self._cluster.bound_metadata(pod.metadata, row)
         self.put_pod(replace(pod, metadata=metadata, status=status, node_name=node))
         return True
 
-    def nominate(self, key: str, node: str) -> bool:
+    def nominate(self, pod_key: str, node: str) -> bool:
         """Set `status.nominatedNodeName`, and return whether it changed."""
-        pod = self.pods.get(key)
+        pod = self.pods.get(pod_key)
         if pod is None or pod.nominated_node_name == node:
             return False
         self.put_pod(replace(pod, status=replace(pod.status, nominated_node_name=node)))
         return True
 
-    def mark_resize_evaluated(self, key: str) -> None:
+    def mark_resize_evaluated(self, pod_key: str) -> None:
         """Add the condition that says that a pod's deferred resize fits."""
-        pod = self.pods[key]
+        pod = self.pods[pod_key]
         condition = Condition(
             RESIZE_EVALUATED, "True", RESIZE_EVALUATED_REASON, observed_generation=pod.metadata.generation
         )
@@ -201,9 +204,9 @@ class ApiServer:
             )
         )
 
-    def evict(self, key: str) -> None:
+    def evict(self, pod_key: str) -> None:
         """Preempt a pod: add the DisruptionTarget condition, then delete it."""
-        pod = self.pods.get(key)
+        pod = self.pods.get(pod_key)
         if pod is None:
             return
         self.preemptions_by_controller[_controller_name(pod)] += 1
@@ -211,41 +214,51 @@ class ApiServer:
         conditions = _with_condition(pod.status.conditions, disruption_target)
         if conditions != pod.status.conditions:
             self.put_pod(replace(pod, status=replace(pod.status, conditions=conditions)))
-        self.delete_pod(key)
+        self.delete_pod(pod_key)
 
-    def delete_pod(self, key: str, grace: int | None = None) -> None:
+    def delete_pod(self, pod_key: str, grace: int | None = None) -> None:
         """Delete a pod if it exists.
 
         A bound pod terminates for its grace period. Deleting it again can only shorten that period.
 
         Args:
-            key: The pod's `namespace/name`.
+            pod_key: The pod's `namespace/name`.
             grace: Seconds, or None for the pod's own value, which defaults to 30.
         """
-        pod = self.pods.get(key)
+        pod = self.pods.get(pod_key)
         if pod is None:
             return
-        seconds = _grace_period(pod) if grace is None else grace
+        grace_seconds = _grace_period(pod) if grace is None else grace
         is_first_delete = not pod.is_terminating
-        if not pod.node_name or is_terminal(pod) or max(seconds, self._min_termination_seconds) <= 0:
+        if not pod.node_name or is_terminal(pod) or max(grace_seconds, self._min_termination_seconds) <= 0:
             self._remove_pod(pod)
-        elif not is_first_delete and key in self._grace_by_pod and seconds >= self._grace_by_pod[key]:
+        elif (
+            not is_first_delete
+            and pod_key in self._grace_by_pod
+            and grace_seconds >= self._grace_by_pod[pod_key]
+        ):
             return
         else:
-            exit_seconds = float(seconds) if self._exit_after is None else min(seconds, self._exit_after)
+            exit_seconds = (
+                float(grace_seconds) if self._exit_after is None else min(grace_seconds, self._exit_after)
+            )
             termination_seconds = max(exit_seconds, self._min_termination_seconds)
-            self.put_pod(with_metadata(pod, deletion_timestamp=self._clock.timestamp(after=seconds)))
-            self._grace_by_pod[key] = seconds
-            heappush(self.terminations, Termination(self._clock.seconds + termination_seconds, key, pod.uid))
+            self.put_pod(with_metadata(pod, deletion_timestamp=self._clock.timestamp(after=grace_seconds)))
+            self._grace_by_pod[pod_key] = grace_seconds
+            heappush(
+                self.terminations, Termination(self._clock.seconds + termination_seconds, pod_key, pod.uid)
+            )
         if is_first_delete:
             self._create_replacements(pod, is_removed=False)
 
-    def schedule_termination(self, key: str) -> None:
+    def schedule_termination(self, pod_key: str) -> None:
         """Remove a terminating pod after its grace period, unless it already has an end time."""
-        pod = self.pods[key]
-        if all(termination.key != key for termination in self.terminations):
+        pod = self.pods[pod_key]
+        if all(termination.key != pod_key for termination in self.terminations):
             termination_seconds = max(_grace_period(pod), self._min_termination_seconds)
-            heappush(self.terminations, Termination(self._clock.seconds + termination_seconds, key, pod.uid))
+            heappush(
+                self.terminations, Termination(self._clock.seconds + termination_seconds, pod_key, pod.uid)
+            )
 
     def finish_next_termination(self) -> str:
         """Remove the next pod to finish terminating. Return its key, or "" if it is already gone."""
@@ -256,16 +269,16 @@ class ApiServer:
         self._remove_pod(pod)
         return termination.key
 
-    def mark_succeeded(self, key: str) -> None:
+    def mark_succeeded(self, pod_key: str) -> None:
         """Mark a pod as Succeeded, whether or not it is bound."""
-        pod = self.pods.get(key)
+        pod = self.pods.get(pod_key)
         if pod is not None and not is_terminal(pod):
             self.put_pod(replace(pod, status=replace(pod.status, phase="Succeeded")))
 
-    def force_delete(self, key: str) -> None:
+    def force_delete(self, pod_key: str) -> None:
         """Remove a pod at once, without notifying the controllers."""
-        pod = self.pods.pop(key)
-        self._grace_by_pod.pop(key, None)
+        pod = self.pods.pop(pod_key)
+        self._grace_by_pod.pop(pod_key, None)
         self._emit_watch_event(_none_if_terminal(pod), None)
 
     def _remove_pod(self, pod: AdmittedPod) -> None:
@@ -287,8 +300,8 @@ def _controller_name(pod: AdmittedPod) -> str:
 
 
 def _grace_period(pod: AdmittedPod) -> int:
-    seconds = pod.spec.termination_grace_period_seconds
-    return DEFAULT_GRACE_SECONDS if seconds is None else seconds
+    grace_seconds = pod.spec.termination_grace_period_seconds
+    return DEFAULT_GRACE_SECONDS if grace_seconds is None else grace_seconds
 
 
 def is_terminal(pod: AdmittedPod) -> bool:
@@ -300,15 +313,15 @@ def _none_if_terminal(pod: AdmittedPod | None) -> AdmittedPod | None:
     return None if pod is None or is_terminal(pod) else pod
 
 
-def with_metadata(pod: AdmittedPod, **fields: Any) -> AdmittedPod:
+def with_metadata(pod: AdmittedPod, **metadata_fields: Any) -> AdmittedPod:
     """Return a pod with some metadata fields replaced."""
-    return replace(pod, metadata=replace(pod.metadata, **fields))
+    return replace(pod, metadata=replace(pod.metadata, **metadata_fields))
 
 
 def _with_condition(conditions: Sequence[Condition], new_condition: Condition) -> tuple[Condition, ...]:
     """Replace the first condition of the same type, or append the condition."""
-    types = [condition.type for condition in conditions]
-    if new_condition.type not in types:
+    condition_types = [condition.type for condition in conditions]
+    if new_condition.type not in condition_types:
         return (*conditions, new_condition)
-    index = types.index(new_condition.type)
-    return (*conditions[:index], new_condition, *conditions[index + 1 :])
+    condition_index = condition_types.index(new_condition.type)
+    return (*conditions[:condition_index], new_condition, *conditions[condition_index + 1 :])

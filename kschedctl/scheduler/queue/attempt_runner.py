@@ -114,16 +114,16 @@ class AttemptRunner:
         """Decide where a pod goes, using a batching hint from an earlier cycle if there is one."""
         self._cycle_count += 1
         self._cache.update_snapshot()
-        cluster, nominated = self._cache.cluster, pod.pod.nominated_node_name
+        cluster, nominated_node = self._cache.cluster, pod.pod.nominated_node_name
         framework = self._scheduler.frameworks.get(pod.pod.spec.scheduler_name)
         signature = None if framework is None else self._batching.sign_pod(framework, pod, cluster)
         if framework is None or signature is None:
-            decision = self._scheduler.decide(pod, cluster, nominated=nominated, queued=True)
+            decision = self._scheduler.decide(pod, cluster, nominated=nominated_node, queued=True)
             self._batching.store_schedule_results(decision, None, "", self._cycle_count)
             return decision
-        hint = self._batching.get_node_hint(framework, pod, cluster, signature, self._cycle_count)
-        decision = self._scheduler.decide(pod, cluster, nominated=nominated, queued=True, hint=hint)
-        self._batching.store_schedule_results(decision, signature, hint, self._cycle_count)
+        node_hint = self._batching.get_node_hint(framework, pod, cluster, signature, self._cycle_count)
+        decision = self._scheduler.decide(pod, cluster, nominated=nominated_node, queued=True, hint=node_hint)
+        self._batching.store_schedule_results(decision, signature, node_hint, self._cycle_count)
         return decision
 
     def _log_event(
@@ -142,55 +142,59 @@ class AttemptRunner:
 
     # Groups
 
-    def _schedule_pod_group(self, groups: PodGroupTracker, first: QueuedPod) -> None:
+    def _schedule_pod_group(self, groups: PodGroupTracker, first_member: QueuedPod) -> None:
         """Run a group's cycle, then bind or requeue each member."""
-        popped = {pod.record.id: pod for pod in groups.pop_group_members(self._queue, first)}
-        for key in [key for key, pod in popped.items() if pod.record.pod.is_terminating]:
-            self._queue.done(popped.pop(key))
-        if not popped:
+        popped_members = {pod.record.id: pod for pod in groups.pop_group_members(self._queue, first_member)}
+        for pod_id in [pod_id for pod_id, pod in popped_members.items() if pod.record.pod.is_terminating]:
+            self._queue.done(popped_members.pop(pod_id))
+        if not popped_members:
             return
         self._cache.update_snapshot()
-        decision = groups.schedule_group(list(popped.values()))
+        decision = groups.schedule_group(list(popped_members.values()))
         if decision.apply_side_effects is not None:
             decision.apply_side_effects()
-            for pod in popped.values():
+            for pod in popped_members.values():
                 write_claims(changed_claims(pod.record, self._cache.cluster, self._api), self._api)
-        succeeded = groups.queues_groups_as_one and decision.root_verdict.outcome is GroupOutcome.SCHEDULED
-        unhandled = dict(popped)
-        failed: list[QueuedPod] = []
+        group_scheduled = (
+            groups.queues_groups_as_one and decision.root_verdict.outcome is GroupOutcome.SCHEDULED
+        )
+        unhandled_members = dict(popped_members)
+        failed_members: list[QueuedPod] = []
         for verdict in decision.verdicts:
             for member in verdict.members:
-                pod = unhandled.pop(member.pod.id)
+                pod = unhandled_members.pop(member.pod.id)
                 if member.selected_row is not None:
                     assert member.attempt is not None
                     self._reserve_and_bind(pod, member.attempt.decision)
                     if not groups.queues_groups_as_one and decision.waits_on_permit(verdict.group):
-                        for other in failed:
-                            self._queue.activate(other.key)
+                        for failed_member in failed_members:
+                            self._queue.activate(failed_member.key)
                     continue
-                failed.append(pod)
-                self._fail_member(pod, member, skip_backoff=succeeded)
-        for pod in unhandled.values():  # an ancestor group was deleted in the meantime
+                failed_members.append(pod)
+                self._fail_member(pod, member, skip_backoff=group_scheduled)
+        for pod in unhandled_members.values():  # an ancestor group was deleted in the meantime
             self._queue.done(pod)
         self._evict_group_victims(decision)
 
     def _fail_member(self, pod: QueuedPod, member: MemberDecision, *, skip_backoff: bool) -> None:
-        record = self._cache.records[pod.key]
+        pod_record = self._cache.records[pod.key]
         subqueue = self._queue.requeue_group_member(
-            pod, record, ATTEMPT_FAILED, skip_backoff=skip_backoff, error=member.error
+            pod, pod_record, ATTEMPT_FAILED, skip_backoff=skip_backoff, error=member.error
         )
         if member.nomination is not None:
-            self._cache.nominate(record, member.nomination)
-        rejectors = NO_PLUGINS if member.attempt is None else member.attempt.decision.unschedulable_plugins
+            self._cache.nominate(pod_record, member.nomination)
+        rejecting_plugins = (
+            NO_PLUGINS if member.attempt is None else member.attempt.decision.unschedulable_plugins
+        )
         self._log_event(
             EventType.FAILED,
             pod.key,
             message=member.message,
-            plugins=() if member.error else sorted(rejectors or {GANG_PLUGIN}),
+            plugins=() if member.error else sorted(rejecting_plugins or {GANG_PLUGIN}),
             queue=subqueue.value if subqueue is not None else "",
         )
         if member.nomination is not None:
-            self._write_nomination(record, member.nomination)
+            self._write_nomination(pod_record, member.nomination)
 
     def _evict_group_victims(self, decision: GroupDecision) -> None:
         """Evict a group's victims. If a member preempts on its own, clear lower-priority nominations there."""
@@ -206,31 +210,33 @@ class AttemptRunner:
                     self._write_nomination(cluster.pods.records[nominated_id], "")
         skips_terminating = self._scheduler.configuration.version.facts.terminating_victims_are_left_alone
         for victim in decision.victims:
-            record, row = cluster.pods.records[victim], int(cluster.pods.node[victim])
-            if row < 0 or (skips_terminating and record.pod.is_terminating):
+            pod_record, row = cluster.pods.records[victim], int(cluster.pods.node[victim])
+            if row < 0 or (skips_terminating and pod_record.pod.is_terminating):
                 continue
             preemptor = f"group {decision.root.full_name}"
-            self._evict(record, cluster.nodes.names[row], preemptor)
+            self._evict(pod_record, cluster.nodes.names[row], preemptor)
 
     def _evict(self, victim: PodRecord, node: str, preemptor: str) -> None:
         self.track_running_pod(victim)
         self._log_event(EventType.PREEMPTED, victim.full_name, node, trigger=preemptor)
         self._api.evict(victim.full_name)
 
-    def track_running_pod(self, record: PodRecord) -> None:
+    def track_running_pod(self, pod_record: PodRecord) -> None:
         """Make a running pod of the cache known by name, if it is not yet."""
-        if (key := record.full_name) not in self._cache.records:
+        if (pod_key := pod_record.full_name) not in self._cache.records:
             cluster = self._cache.cluster
-            if not record.pod.node_name:  # assumed outside this run
-                node = cluster.nodes.names[cluster.pods.node[record.id]]
-                record = PodRecord(record.id, replace(record.pod, node_name=node), record.pod_class)
-            self._api.pods[key], self._cache.records[key] = record.pod, record
+            if not pod_record.pod.node_name:  # assumed outside this run
+                node = cluster.nodes.names[cluster.pods.node[pod_record.id]]
+                pod_record = PodRecord(
+                    pod_record.id, replace(pod_record.pod, node_name=node), pod_record.pod_class
+                )
+            self._api.pods[pod_key], self._cache.records[pod_key] = pod_record.pod, pod_record
 
     # Binding
 
     def _reserve_and_bind(self, pod: QueuedPod, decision: Decision) -> None:
         cluster = self._cache.cluster
-        mark = cluster.mark()
+        undo_mark = cluster.mark()
         self._cache.touch(decision.selected_node or "")
         permit_outcome = PermitOutcome()
         rejection = assume_and_reserve(decision)
@@ -239,7 +245,7 @@ class AttemptRunner:
             # A pod waiting in Permit holds its resources and claims as if it were bound.
             rejection = permit_outcome.status or run_pre_bind_plugins(decision)
         if rejection is not None:
-            cluster.undo_to(mark)
+            cluster.undo_to(undo_mark)
             self._handle_plugin_rejection(pod, decision, rejection)
         elif permit_outcome.waits:
             wait_reason = ", ".join(wait.reason for wait in permit_outcome.waits.values() if wait.reason)
@@ -249,27 +255,27 @@ class AttemptRunner:
                 EventType.WAITS, pod.key, decision.selected_node, message=wait_reason, plugins=plugins
             )
         else:
-            self._write_binding(pod, decision, mark)
-        for other in permit_outcome.pods_to_activate:
-            self._queue.activate(cluster.pods.records[other].full_name)
-        for plugin, other in permit_outcome.allowed_pods:
-            if (allowed := self.waiting_pods.allow(other, plugin)) is not None:
-                self._write_binding(allowed.queued, allowed.decision, None)
-        for plugin, other in permit_outcome.rejected_pods:
-            if other in self.waiting_pods:
+            self._write_binding(pod, decision, undo_mark)
+        for other_pod_id in permit_outcome.pods_to_activate:
+            self._queue.activate(cluster.pods.records[other_pod_id].full_name)
+        for plugin, other_pod_id in permit_outcome.allowed_pods:
+            if (allowed_pod := self.waiting_pods.allow(other_pod_id, plugin)) is not None:
+                self._write_binding(allowed_pod.queued, allowed_pod.decision, None)
+        for plugin, other_pod_id in permit_outcome.rejected_pods:
+            if other_pod_id in self.waiting_pods:
                 status = Status(Code.UNSCHEDULABLE, (f'rejected by plugin "{plugin}"',), plugin)
-                self._reject_waiting_pod(self.waiting_pods.remove(other), status)
+                self._reject_waiting_pod(self.waiting_pods.remove(other_pod_id), status)
 
     def _handle_plugin_rejection(self, pod: QueuedPod, decision: Decision, rejection: Status) -> None:
-        failure = decision_after_rejection(decision, rejection)
-        rejected = failure.outcome is not Outcome.ERROR and bool(rejection.plugin)
-        plugins = frozenset((rejection.plugin,)) if rejected else NO_PLUGINS
-        self._handle_scheduling_failure(pod, failure.event or failure.message, plugins, "")
+        failed_decision = decision_after_rejection(decision, rejection)
+        is_plugin_rejection = failed_decision.outcome is not Outcome.ERROR and bool(rejection.plugin)
+        plugins = frozenset((rejection.plugin,)) if is_plugin_rejection else NO_PLUGINS
+        self._handle_scheduling_failure(pod, failed_decision.event or failed_decision.message, plugins, "")
 
-    def _write_binding(self, pod: QueuedPod, decision: Decision, mark: Mark | None) -> None:
+    def _write_binding(self, pod: QueuedPod, decision: Decision, undo_mark: Mark | None) -> None:
         """Bind a pod, and release its reservations if that fails.
 
-        `mark` marks the state before Reserve. It is None for a pod that waited in Permit, because later
+        `undo_mark` marks the state before Reserve. It is None for a pod that waited in Permit, because later
         changes must not be undone.
         """
         cluster, node = self._cache.cluster, decision.selected_node
@@ -282,10 +288,10 @@ class AttemptRunner:
             self._queue.done(pod)
             self._log_event(EventType.SCHEDULED, pod.key, node)
             return
-        if mark is None:
+        if undo_mark is None:
             unreserve_and_forget(decision)
         else:
-            cluster.undo_to(mark)
+            cluster.undo_to(undo_mark)
         cluster.drop_nomination(pod.record.id)
         unreserve_claims(claims, self._api)
         self._queue.done(pod)
@@ -304,33 +310,33 @@ class AttemptRunner:
 
     def reject_timed_out_pods(self, now: float) -> bool:
         """Reject the pods whose Permit wait has timed out, and return whether there were any."""
-        timed_out = self.waiting_pods.pop_timed_out(now)
-        for waiting in timed_out:
-            _, timeout, plugin = waiting.earliest_deadline
-            text = (
+        timed_out_pods = self.waiting_pods.pop_timed_out(now)
+        for waiting_pod in timed_out_pods:
+            _, timeout, plugin = waiting_pod.earliest_deadline
+            timeout_text = (
                 f"rejected due to timeout after waiting {Duration(round(timeout * _NANOSECONDS_PER_SECOND))} "
                 f"at plugin {plugin}"
             )
-            self._reject_waiting_pod(waiting, Status(Code.UNSCHEDULABLE, (text,), plugin))
-        return bool(timed_out)
+            self._reject_waiting_pod(waiting_pod, Status(Code.UNSCHEDULABLE, (timeout_text,), plugin))
+        return bool(timed_out_pods)
 
-    def _reject_waiting_pod(self, waiting: WaitingPod, status: Status) -> None:
+    def _reject_waiting_pod(self, waiting_pod: WaitingPod, status: Status) -> None:
         """Unreserve and requeue a waiting pod, then requeue the pods that it may have blocked."""
-        node = waiting.decision.selected_node
+        node = waiting_pod.decision.selected_node
         assert node is not None
-        unreserve_and_forget(waiting.decision)
-        self._handle_plugin_rejection(waiting.queued, waiting.decision, status)
-        self._requeue_after_forget(waiting.queued, node)
+        unreserve_and_forget(waiting_pod.decision)
+        self._handle_plugin_rejection(waiting_pod.queued, waiting_pod.decision, status)
+        self._requeue_after_forget(waiting_pod.queued, node)
 
-    def lose(self, key: str) -> None:
+    def lose(self, pod_key: str) -> None:
         """Forget a pod that is deleted while it waits in Permit."""
-        waiting = self.waiting_pods.by_key(key)
-        if waiting is None:
+        waiting_pod = self.waiting_pods.by_key(pod_key)
+        if waiting_pod is None:
             return
-        self.waiting_pods.remove(waiting.decision.pod.id)
-        unreserve_and_forget(waiting.decision)
-        self._queue.done(waiting.queued)
-        self._requeue_after_forget(waiting.queued, waiting.decision.selected_node or "")
+        self.waiting_pods.remove(waiting_pod.decision.pod.id)
+        unreserve_and_forget(waiting_pod.decision)
+        self._queue.done(waiting_pod.queued)
+        self._requeue_after_forget(waiting_pod.queued, waiting_pod.decision.selected_node or "")
 
     # Failures
 
@@ -352,14 +358,17 @@ class AttemptRunner:
         assert preemption is not None
         assert preemption.nominated is not None
         node = cluster.nodes.names[preemption.nominated]
-        victims = [cluster.pods.records[v] for v in preemption.candidates[preemption.nominated].victims]
+        victims = [
+            cluster.pods.records[victim_id]
+            for victim_id in preemption.candidates[preemption.nominated].victims
+        ]
         skips_terminating = self._scheduler.configuration.version.facts.terminating_victims_are_left_alone
         to_evict = [victim for victim in victims if not (skips_terminating and victim.pod.is_terminating)]
         if to_evict or not self._async_preemption:
             for nominated_id in list(cluster.nominations.get(node, ())):
-                record = cluster.pods.records[nominated_id]
-                if record.priority < decision.pod.priority:
-                    self._write_nomination(record, "")
+                pod_record = cluster.pods.records[nominated_id]
+                if pod_record.priority < decision.pod.priority:
+                    self._write_nomination(pod_record, "")
         for victim in to_evict:
             if victim.id in self.waiting_pods:
                 self._reject_waiting_pod(
@@ -369,31 +378,35 @@ class AttemptRunner:
             self._evict(victim, node, decision.pod.full_name)
 
     def _handle_scheduling_failure(
-        self, pod: QueuedPod, message: str, rejectors: frozenset[str], nomination: str | None
+        self, pod: QueuedPod, message: str, rejecting_plugins: frozenset[str], nomination: str | None
     ) -> None:
         """Return a pod to the queue and record a FailedScheduling event.
 
         Args:
             pod: The pod.
             message: The event message.
-            rejectors: The plugins that rejected it. Empty after an error.
+            rejecting_plugins: The plugins that rejected it. Empty after an error.
             nomination: The new nominated node, "" to clear it, or None to keep it.
         """
-        record = self._cache.records[pod.key]
-        subqueue = self._queue.add_unschedulable_if_not_present(pod, record, rejectors, ATTEMPT_FAILED)
-        if record.pod.node_name:  # a resize is never nominated
+        pod_record = self._cache.records[pod.key]
+        subqueue = self._queue.add_unschedulable_if_not_present(
+            pod, pod_record, rejecting_plugins, ATTEMPT_FAILED
+        )
+        if pod_record.pod.node_name:  # a resize is never nominated
             nomination = None
         else:
-            self._cache.nominate(record, record.pod.nominated_node_name if nomination is None else nomination)
+            self._cache.nominate(
+                pod_record, pod_record.pod.nominated_node_name if nomination is None else nomination
+            )
         self._log_event(
             EventType.FAILED,
             pod.key,
             message=message,
-            plugins=sorted(rejectors),
+            plugins=sorted(rejecting_plugins),
             queue=subqueue.value if subqueue is not None else "",
         )
         if nomination is not None:
-            self._write_nomination(record, nomination)
+            self._write_nomination(pod_record, nomination)
 
     def _write_nomination(self, pod: PodRecord, node: str) -> None:
         """Write `status.nominatedNodeName`, unless the scheduler's copy of the pod already has that value."""

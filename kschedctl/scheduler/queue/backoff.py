@@ -31,21 +31,21 @@ class Backoff(Struct, frozen=True):
             configuration.gates.enabled("SchedulerPopFromBackoffQ"),
         )
 
-    def calculate_backoff_duration(self, failures: int) -> int:
+    def calculate_backoff_duration(self, failure_count: int) -> int:
         """Return the backoff in microseconds. It doubles with each failure, up to the maximum."""
-        if failures == 0 or self.max_seconds == 0:
+        if failure_count == 0 or self.max_seconds == 0:
             return 0
-        doublings = failures - 1
-        seconds = (
+        doublings = failure_count - 1
+        backoff_seconds = (
             self.max_seconds
             if self.initial_seconds > self.max_seconds >> doublings
             else self.initial_seconds << doublings
         )
-        return seconds * SECOND
+        return backoff_seconds * SECOND
 
-    def expiry(self, failed_at: int, failures: int) -> int:
+    def expiry(self, failed_at: int, failure_count: int) -> int:
         """Return when the backoff ends, or -1 if there is none."""
-        duration = self.calculate_backoff_duration(failures)
+        duration = self.calculate_backoff_duration(failure_count)
         return self._align_to_window(failed_at + duration) if duration else -1
 
     def has_ended(self, expiry: int, now: int) -> bool:
@@ -55,5 +55,5 @@ class Backoff(Struct, frozen=True):
         """
         return expiry < self._align_to_window(now)
 
-    def _align_to_window(self, moment: int) -> int:
-        return moment // SECOND * SECOND if self.pop_from_backoff_q else moment
+    def _align_to_window(self, time_microseconds: int) -> int:
+        return time_microseconds // SECOND * SECOND if self.pop_from_backoff_q else time_microseconds

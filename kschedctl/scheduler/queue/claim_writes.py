@@ -22,33 +22,37 @@ def changed_claims(pod: PodRecord, cluster: ClusterState, api: ApiServer) -> lis
         return []
     from kschedctl.scheduler.dra.cluster_devices import ClusterDevices  # needed only with DRA
 
-    cached = {(claim.namespace, claim.name): claim for claim in ClusterDevices.for_cluster(cluster).claims()}
-    stored = api.objects.all(ResourceClaim)
-    return list(_differences(stored, cached))
+    cached_claims = {
+        (claim.namespace, claim.name): claim for claim in ClusterDevices.for_cluster(cluster).claims()
+    }
+    stored_claims = api.objects.all(ResourceClaim)
+    return list(_differences(stored_claims, cached_claims))
 
 
-def _differences(stored: ClaimsByKey, cached: ClaimsByKey) -> Iterator[ClaimChange]:
-    for key, claim in cached.items():
-        if claim is not stored.get(key):
-            yield stored.get(key), claim
-    for key, claim in stored.items():
-        if key not in cached:
+def _differences(stored_claims: ClaimsByKey, cached_claims: ClaimsByKey) -> Iterator[ClaimChange]:
+    for claim_key, claim in cached_claims.items():
+        if claim is not stored_claims.get(claim_key):
+            yield stored_claims.get(claim_key), claim
+    for claim_key, claim in stored_claims.items():
+        if claim_key not in cached_claims:
             yield claim, None
 
 
-def write_claims(changes: list[ClaimChange], api: ApiServer) -> None:
+def write_claims(claim_changes: list[ClaimChange], api: ApiServer) -> None:
     """Create, update or delete the changed ResourceClaims."""
-    for old, new in changes:
-        if new is not None:
-            api.put_object(new, old)
-        elif old is not None:
-            api.remove_object(old)
+    for old_claim, new_claim in claim_changes:
+        if new_claim is not None:
+            api.put_object(new_claim, old_claim)
+        elif old_claim is not None:
+            api.remove_object(old_claim)
 
 
-def unreserve_claims(changes: list[ClaimChange], api: ApiServer) -> None:
+def unreserve_claims(claim_changes: list[ClaimChange], api: ApiServer) -> None:
     """Remove a pod's reservations after a failed binding. The devices stay allocated."""
-    for old, new in changes:
-        if old is None or new is None:
+    for old_claim, new_claim in claim_changes:
+        if old_claim is None or new_claim is None:
             continue
-        unreserved = replace(new, status=replace(new.status, reserved_for=old.status.reserved_for))
-        api.put_object(unreserved, new)
+        unreserved_claim = replace(
+            new_claim, status=replace(new_claim.status, reserved_for=old_claim.status.reserved_for)
+        )
+        api.put_object(unreserved_claim, new_claim)

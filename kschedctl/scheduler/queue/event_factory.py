@@ -47,9 +47,11 @@ class ClusterEventFactory:
         self._resource_names = {Resource.TARGET_POD: target_pod, Resource.UNSCHEDULED_POD: unscheduled_pod}
         self._event_names: dict[tuple[Resource, Action], str] = {}
 
-    def event(self, resource: Resource, action: Action, old: Any = None, new: Any = None) -> ClusterEvent:
+    def event(
+        self, resource: Resource, action: Action, old_object: Any = None, new_object: Any = None
+    ) -> ClusterEvent:
         """Create a named event."""
-        return ClusterEvent(resource, action, old, new, self.name(resource, action))
+        return ClusterEvent(resource, action, old_object, new_object, self.name(resource, action))
 
     def name(self, resource: Resource, action: Action) -> str:
         """Return an event's name, such as `NodeAdd`."""
@@ -59,10 +61,12 @@ class ClusterEventFactory:
             self._event_names[resource, action] = event_name
         return event_name
 
-    def event_for_object(self, old: TopLevel | None, new: TopLevel | None) -> ClusterEvent | None:
+    def event_for_object(
+        self, old_object: TopLevel | None, new_object: TopLevel | None
+    ) -> ClusterEvent | None:
         """Return the event for a changed object, or None if its kind is not in `RESOURCE_BY_TYPE`."""
-        resource = RESOURCE_BY_TYPE.get(type(new if new is not None else old))  # type: ignore[arg-type]
+        resource = RESOURCE_BY_TYPE.get(type(new_object if new_object is not None else old_object))  # type: ignore[arg-type]
         if resource is None:
             return None
-        action = Action.ADD if old is None else Action.DELETE if new is None else Action.UPDATE
-        return self.event(resource, action, old, new)
+        action = Action.ADD if old_object is None else Action.DELETE if new_object is None else Action.UPDATE
+        return self.event(resource, action, old_object, new_object)

@@ -21,69 +21,73 @@ from kschedctl.scheduler.queue.scheduling_queue import SchedulingQueue
 RESIZE_ADDED = "AssignedPodResize"
 
 
-def node_scheduling_properties_change(old: Node, new: Node) -> list[Action]:
+def node_scheduling_properties_change(old_node: Node, new_node: Node) -> list[Action]:
     """Return the actions of a node update, in the order in which the queue receives them."""
-    was_uncordoned = old.spec.unschedulable and not new.spec.unschedulable
-    checks = [
+    was_uncordoned = old_node.spec.unschedulable and not new_node.spec.unschedulable
+    change_checks = [
         # Upstream reports an uncordon as a taint change.
         (Action.UPDATE_NODE_TAINT, was_uncordoned),
-        (Action.UPDATE_NODE_ALLOCATABLE, _allocatable(old) != _allocatable(new)),
-        (Action.UPDATE_NODE_LABEL, old.metadata.labels != new.metadata.labels),
-        (Action.UPDATE_NODE_TAINT, old.spec.taints != new.spec.taints),
+        (Action.UPDATE_NODE_ALLOCATABLE, _allocatable(old_node) != _allocatable(new_node)),
+        (Action.UPDATE_NODE_LABEL, old_node.metadata.labels != new_node.metadata.labels),
+        (Action.UPDATE_NODE_TAINT, old_node.spec.taints != new_node.spec.taints),
         (
             Action.UPDATE_NODE_CONDITION,
-            _condition_statuses(old.status.conditions) != _condition_statuses(new.status.conditions),
+            _condition_statuses(old_node.status.conditions)
+            != _condition_statuses(new_node.status.conditions),
         ),
-        (Action.UPDATE_NODE_ANNOTATION, old.metadata.annotations != new.metadata.annotations),
+        (Action.UPDATE_NODE_ANNOTATION, old_node.metadata.annotations != new_node.metadata.annotations),
         (
             Action.UPDATE_NODE_DECLARED_FEATURE,
-            old.status.declared_features != new.status.declared_features,
+            old_node.status.declared_features != new_node.status.declared_features,
         ),
         (
             Action.UPDATE_NODE_PREEMPTION_POLICY,
-            old.spec.pod_preemption_policy != new.spec.pod_preemption_policy,
+            old_node.spec.pod_preemption_policy != new_node.spec.pod_preemption_policy,
         ),
     ]
-    return [action for action, changed in checks if changed]
+    return [action for action, has_changed in change_checks if has_changed]
 
 
 def _allocatable(node: Node) -> dict[str, Quantity]:
-    return {name: parse_quantity(raw) for name, raw in node.status.allocatable.items()}
+    return {name: parse_quantity(raw_quantity) for name, raw_quantity in node.status.allocatable.items()}
 
 
 def _condition_statuses(conditions: tuple[Condition, ...]) -> dict[str, str]:
     return {condition.type: condition.status for condition in conditions}
 
 
-def pod_scheduling_properties_change(old: PodRecord, new: PodRecord) -> list[Action]:
+def pod_scheduling_properties_change(old_record: PodRecord, new_record: PodRecord) -> list[Action]:
     """Return the actions of a pod update in delivery order, or a generic update if none applies."""
-    before, after = old.pod, new.pod
-    checks = [
-        (Action.UPDATE_POD_LABEL, before.labels != after.labels),
-        (Action.UPDATE_POD_SCALE_DOWN, _is_scale_down(old, new)),
+    old_pod, new_pod = old_record.pod, new_record.pod
+    change_checks = [
+        (Action.UPDATE_POD_LABEL, old_pod.labels != new_pod.labels),
+        (Action.UPDATE_POD_SCALE_DOWN, _is_scale_down(old_record, new_record)),
         (
             Action.UPDATE_POD_SCHEDULING_GATES_ELIMINATED,
-            bool(before.spec.scheduling_gates) and not after.spec.scheduling_gates,
+            bool(old_pod.spec.scheduling_gates) and not new_pod.spec.scheduling_gates,
         ),
         # Upstream compares only the number of tolerations.
-        (Action.UPDATE_POD_TOLERATION, len(before.spec.tolerations) != len(after.spec.tolerations)),
-        (Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM, _claim_statuses(old) != _claim_statuses(new)),
+        (Action.UPDATE_POD_TOLERATION, len(old_pod.spec.tolerations) != len(new_pod.spec.tolerations)),
+        (
+            Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM,
+            _claim_statuses(old_record) != _claim_statuses(new_record),
+        ),
     ]
-    return [action for action, changed in checks if changed] or [Action.UPDATE]
+    return [action for action, has_changed in change_checks if has_changed] or [Action.UPDATE]
 
 
-def _is_scale_down(old: PodRecord, new: PodRecord) -> bool:
-    if old.pod_class.demand is new.pod_class.demand:
+def _is_scale_down(old_record: PodRecord, new_record: PodRecord) -> bool:
+    if old_record.pod_class.demand is new_record.pod_class.demand:
         return False
-    after = new.pod_class.quantities
+    new_quantities = new_record.pod_class.quantities
     return any(
-        name not in after or before.milli_value() > after[name].milli_value()
-        for name, before in old.pod_class.quantities.items()
+        name not in new_quantities or old_quantity.milli_value() > new_quantities[name].milli_value()
+        for name, old_quantity in old_record.pod_class.quantities.items()
     )
 
 
-def _claim_statuses(record: PodRecord) -> tuple[object, object]:
-    status = record.pod.status
+def _claim_statuses(pod_record: PodRecord) -> tuple[object, object]:
+    status = pod_record.pod.status
     return status.resource_claim_statuses, status.extended_resource_claim_status
 
 
@@ -147,18 +151,18 @@ class EventHandlers:
             if self._groups is not None:
                 self._groups.retry_gated_members(self._queue, pod)
 
-    def queue_resize(self, pod: PodRecord, before: PodRecord | None = None) -> None:
+    def queue_resize(self, pod: PodRecord, old_record: PodRecord | None = None) -> None:
         """Keep a bound pod in the queue for as long as its deferred resize awaits evaluation."""
         if pod.pod.spec.scheduler_name not in self._resize_schedulers:
             return
         if not pod.pod.awaits_resize_evaluation:
             self._queue.delete(pod.full_name)
-        elif before is None or not before.pod.awaits_resize_evaluation:
+        elif old_record is None or not old_record.pod.awaits_resize_evaluation:
             self._queue.add(pod, RESIZE_ADDED)
         else:
             events = [
-                self._event_factory.event(Resource.TARGET_POD, action, before, pod)
-                for action in pod_scheduling_properties_change(before, pod)
+                self._event_factory.event(Resource.TARGET_POD, action, old_record, pod)
+                for action in pod_scheduling_properties_change(old_record, pod)
             ]
             self._queue.update(pod, events, self._event_factory.name(Resource.UNSCHEDULED_POD, Action.UPDATE))
 
@@ -168,7 +172,7 @@ class EventHandlers:
         self._cache.records[pod.full_name] = pod
         cluster.assume(pod.id, cluster.nodes.row_of[pod.pod.node_name])
         self._queue.move_all_to_active_or_backoff_queue(
-            self._event_factory.event(Resource.ASSIGNED_POD, Action.ADD, new=pod)
+            self._event_factory.event(Resource.ASSIGNED_POD, Action.ADD, new_object=pod)
         )
 
     @property
@@ -178,71 +182,71 @@ class EventHandlers:
     def _responsible_for_pod(self, pod: AdmittedPod) -> bool:
         return pod.spec.scheduler_name in self._scheduler_names
 
-    def _handle_pod_event(self, old: AdmittedPod | None, new: AdmittedPod | None) -> None:
-        if new is None:
-            assert old is not None
-            self._delete_pod(old)
-        elif new.node_name and old is not None and old.node_name:
-            before = self._cache.records[new.full_name]
-            record = self._cache.update_assigned(new)
-            for action in pod_scheduling_properties_change(before, record):
+    def _handle_pod_event(self, old_pod: AdmittedPod | None, new_pod: AdmittedPod | None) -> None:
+        if new_pod is None:
+            assert old_pod is not None
+            self._delete_pod(old_pod)
+        elif new_pod.node_name and old_pod is not None and old_pod.node_name:
+            old_record = self._cache.records[new_pod.full_name]
+            pod_record = self._cache.update_assigned(new_pod)
+            for action in pod_scheduling_properties_change(old_record, pod_record):
                 self._queue.move_all_to_active_or_backoff_queue(
-                    self._event_factory.event(Resource.ASSIGNED_POD, action, before, record)
+                    self._event_factory.event(Resource.ASSIGNED_POD, action, old_record, pod_record)
                 )
-            self.queue_resize(record, before)
-        elif new.node_name:
-            self._handle_bound_pod(old, new)
-        elif old is None:
-            self.add_pod_to_scheduling_queue(self._cache.put_unassigned(new))
-        elif not self._cache.is_assumed(new.full_name):
-            self._update_pod_in_scheduling_queue(old, new)
+            self.queue_resize(pod_record, old_record)
+        elif new_pod.node_name:
+            self._handle_bound_pod(old_pod, new_pod)
+        elif old_pod is None:
+            self.add_pod_to_scheduling_queue(self._cache.put_unassigned(new_pod))
+        elif not self._cache.is_assumed(new_pod.full_name):
+            self._update_pod_in_scheduling_queue(old_pod, new_pod)
 
-    def _delete_pod(self, old: AdmittedPod) -> None:
-        record = self._cache.records[old.full_name]
-        if old.node_name:
-            self._cache.remove_assigned(old.full_name)
+    def _delete_pod(self, deleted_pod: AdmittedPod) -> None:
+        pod_record = self._cache.records[deleted_pod.full_name]
+        if deleted_pod.node_name:
+            self._cache.remove_assigned(deleted_pod.full_name)
             self._queue.move_all_to_active_or_backoff_queue(
-                self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, record)
+                self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, pod_record)
             )
-            self._queue.delete(old.full_name)
+            self._queue.delete(deleted_pod.full_name)
             return
-        if self._cache.is_assumed(old.full_name):
-            self._on_assumed_pod_deleted(old.full_name)
-        self._queue.delete(old.full_name)
-        self._cache.remove_unassigned(old.full_name)
-        if old.nominated_node_name and self._responsible_for_pod(old):
-            self._requeue_after_nomination_cleared(record)
+        if self._cache.is_assumed(deleted_pod.full_name):
+            self._on_assumed_pod_deleted(deleted_pod.full_name)
+        self._queue.delete(deleted_pod.full_name)
+        self._cache.remove_unassigned(deleted_pod.full_name)
+        if deleted_pod.nominated_node_name and self._responsible_for_pod(deleted_pod):
+            self._requeue_after_nomination_cleared(pod_record)
 
-    def _handle_bound_pod(self, old: AdmittedPod | None, new: AdmittedPod) -> None:
-        before = self._cache.records.get(new.full_name)
-        record = self._cache.add_assigned(new)
+    def _handle_bound_pod(self, old_pod: AdmittedPod | None, new_pod: AdmittedPod) -> None:
+        old_record = self._cache.records.get(new_pod.full_name)
+        pod_record = self._cache.add_assigned(new_pod)
         if self._queue.needs_events:
             self._queue.move_all_to_active_or_backoff_queue(
-                self._event_factory.event(Resource.ASSIGNED_POD, Action.ADD, new=record)
+                self._event_factory.event(Resource.ASSIGNED_POD, Action.ADD, new_object=pod_record)
             )
-        self._queue.delete(new.full_name)
-        if old is None:
-            self.queue_resize(record)
-        if before is not None:
-            self._cache.cluster.drop_nomination(before.id)
-            if old is not None and old.nominated_node_name and self._binding_frees_nomination:
-                self._requeue_after_nomination_cleared(before)
+        self._queue.delete(new_pod.full_name)
+        if old_pod is None:
+            self.queue_resize(pod_record)
+        if old_record is not None:
+            self._cache.cluster.drop_nomination(old_record.id)
+            if old_pod is not None and old_pod.nominated_node_name and self._binding_frees_nomination:
+                self._requeue_after_nomination_cleared(old_record)
 
-    def _update_pod_in_scheduling_queue(self, old: AdmittedPod, new: AdmittedPod) -> None:
-        before = self._cache.records[new.full_name]
-        record = self._cache.put_unassigned(new)
-        if not self._responsible_for_pod(new):
+    def _update_pod_in_scheduling_queue(self, old_pod: AdmittedPod, new_pod: AdmittedPod) -> None:
+        old_record = self._cache.records[new_pod.full_name]
+        pod_record = self._cache.put_unassigned(new_pod)
+        if not self._responsible_for_pod(new_pod):
             return
         events = [
-            self._event_factory.event(Resource.TARGET_POD, action, before, record)
-            for action in pod_scheduling_properties_change(before, record)
+            self._event_factory.event(Resource.TARGET_POD, action, old_record, pod_record)
+            for action in pod_scheduling_properties_change(old_record, pod_record)
         ]
         add_event_name = self._event_factory.event(Resource.UNSCHEDULED_POD, Action.UPDATE).name
-        self._queue.update(record, events, add_event_name)
+        self._queue.update(pod_record, events, add_event_name)
         if self._groups is not None:
-            self._groups.retry_gated_members(self._queue, record)
-        if old.nominated_node_name and old.nominated_node_name != new.nominated_node_name:
-            self._requeue_after_nomination_cleared(before)
+            self._groups.retry_gated_members(self._queue, pod_record)
+        if old_pod.nominated_node_name and old_pod.nominated_node_name != new_pod.nominated_node_name:
+            self._requeue_after_nomination_cleared(old_record)
 
     def _requeue_after_nomination_cleared(self, pod: PodRecord) -> None:
         """Requeue the pods of equal or lower priority that a cleared nomination may have blocked."""
@@ -251,34 +255,36 @@ class EventHandlers:
             priority_at_most(pod.priority),
         )
 
-    def _handle_node_event(self, old: Node | None, new: Node | None) -> None:
-        if new is None:
-            assert old is not None
-            self.requeue(old, None)
-            self._cache.remove_node(old.name)
+    def _handle_node_event(self, old_node: Node | None, new_node: Node | None) -> None:
+        if new_node is None:
+            assert old_node is not None
+            self.requeue(old_node, None)
+            self._cache.remove_node(old_node.name)
             return
-        self.requeue(old, self._cache.put_node(new))
+        self.requeue(old_node, self._cache.put_node(new_node))
 
-    def _handle_object_event(self, old: TopLevel | None, new: TopLevel | None) -> None:
-        self._cache.set_objects(self._api.objects, is_own_write=_is_own_claim_write(self._cache, old, new))
-        self.requeue(old, new)
+    def _handle_object_event(self, old_object: TopLevel | None, new_object: TopLevel | None) -> None:
+        self._cache.set_objects(
+            self._api.objects, is_own_write=_is_own_claim_write(self._cache, old_object, new_object)
+        )
+        self.requeue(old_object, new_object)
 
-    def requeue(self, old: TopLevel | None, new: TopLevel | None) -> None:
+    def requeue(self, old_object: TopLevel | None, new_object: TopLevel | None) -> None:
         """Requeue the pods that a change to a node or another object may make schedulable."""
-        if isinstance(old, Node) and isinstance(new, Node):
-            for action in node_scheduling_properties_change(old, new):
+        if isinstance(old_object, Node) and isinstance(new_object, Node):
+            for action in node_scheduling_properties_change(old_object, new_object):
                 self._queue.move_all_to_active_or_backoff_queue(
-                    self._event_factory.event(Resource.NODE, action, old, new)
+                    self._event_factory.event(Resource.NODE, action, old_object, new_object)
                 )
-        elif isinstance(old or new, Node):
+        elif isinstance(old_object or new_object, Node):
             self._queue.move_all_to_active_or_backoff_queue(
                 self._event_factory.event(
-                    Resource.NODE, Action.DELETE if new is None else Action.ADD, old, new
+                    Resource.NODE, Action.DELETE if new_object is None else Action.ADD, old_object, new_object
                 )
             )
-        elif (event := self._event_factory.event_for_object(old, new)) is not None:
+        elif (event := self._event_factory.event_for_object(old_object, new_object)) is not None:
             self._queue.move_all_to_active_or_backoff_queue(event)
-        if self._groups is not None and isinstance(new, PodGroup | CompositePodGroup):
+        if self._groups is not None and isinstance(new_object, PodGroup | CompositePodGroup):
             self._groups.retry_all_gated_members(self._queue)
 
 
@@ -287,11 +293,17 @@ def priority_at_most(priority: int) -> Callable[[PodRecord], bool]:
     return lambda pod: pod.priority <= priority
 
 
-def _is_own_claim_write(cache: SchedulerCache, old: TopLevel | None, new: TopLevel | None) -> bool:
+def _is_own_claim_write(
+    cache: SchedulerCache, old_object: TopLevel | None, new_object: TopLevel | None
+) -> bool:
     """Return whether the scheduler wrote a ResourceClaim itself, so that its cache is already current."""
-    if not isinstance(new or old, ResourceClaim):
+    if not isinstance(new_object or old_object, ResourceClaim):
         return False
     from kschedctl.scheduler.dra.cluster_devices import ClusterDevices  # needed only with DRA
 
     claims = ClusterDevices.for_cluster(cache.cluster).claims()
-    return any(claim is new for claim in claims) if new is not None else all(c is not old for c in claims)
+    return (
+        any(claim is new_object for claim in claims)
+        if new_object is not None
+        else all(cached_claim is not old_object for cached_claim in claims)
+    )

@@ -96,9 +96,12 @@ class EventLog(Struct):
         if len(self._step_events) == 1:
             self.events.append(self._step_events.pop()[1])
             return
-        ordered = sorted(
+        ordered_events = sorted(
             self._step_events,
-            key=lambda entry: (entry[0], entry[1].pod if entry[0] in _RANKS_SORTED_BY_POD else ""),
+            key=lambda ranked_event: (
+                ranked_event[0],
+                ranked_event[1].pod if ranked_event[0] in _RANKS_SORTED_BY_POD else "",
+            ),
         )
-        self.events += [event for _, event in ordered]
+        self.events += [event for _, event in ordered_events]
         self._step_events.clear()

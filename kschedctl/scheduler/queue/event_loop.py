@@ -132,7 +132,7 @@ class SchedulerRun:
         self._timed_changes: list[tuple[float, int, TimedChange]] = []
         self._timed_change_count = 0
         self._on_idle = options.on_idle
-        hints = PluginQueueingHints(
+        queueing_hints = PluginQueueingHints(
             scheduler.frameworks,
             cluster,
             node_add_implies_taint_event=facts.taints_wake_whom_nodes_wake,
@@ -143,12 +143,12 @@ class SchedulerRun:
             self.clock,
             Backoff.from_configuration(configuration),
             self._find_gating_plugin,
-            hints,
+            queueing_hints,
             lambda pod: scheduler.queue_order(pod, cluster),
             self,
-            hints,
+            queueing_hints,
         )
-        self._handlers = EventHandlers(
+        self._event_handlers = EventHandlers(
             self.api,
             self.cache,
             self.queue,
@@ -158,7 +158,9 @@ class SchedulerRun:
             binding_frees_nomination=facts.binding_frees_nomination,
             gated_are_nominated=facts.gated_pods_are_nominated,
             on_assumed_pod_deleted=self._on_assumed_pod_deleted,
-            resize_schedulers={name for name, f in scheduler.frameworks.items() if f.queues_resizes},
+            resize_schedulers={
+                name for name, framework in scheduler.frameworks.items() if framework.queues_resizes
+            },
         )
         self._attempt_runner = AttemptRunner(
             scheduler,
@@ -182,57 +184,57 @@ class SchedulerRun:
     def _forget_nominations(self) -> None:
         """Clear all nominations. Each is restored when its pod enters the queue."""
         cluster = self.cache.cluster
-        for pod in [pod for nominated in cluster.nominations.values() for pod in nominated]:
+        for pod in [pod for nominated_pod_ids in cluster.nominations.values() for pod in nominated_pod_ids]:
             cluster.drop_nomination(pod)
 
     def enqueue_pending(self, pods: Iterable[PodRecord]) -> None:
         """Queue the unbound pods and deferred resizes among some records of the cache, in order."""
         self._deliver_until_quiet()
-        for record in pods:
-            if not record.pod.node_name:
-                self.add(record)
-            elif record.pod.awaits_resize_evaluation:
-                self.add_resize(record)
+        for pod_record in pods:
+            if not pod_record.pod.node_name:
+                self.add(pod_record)
+            elif pod_record.pod.awaits_resize_evaluation:
+                self.add_resize(pod_record)
         self.event_log.end_step()
 
-    def add(self, record: PodRecord) -> None:
+    def add(self, pod_record: PodRecord) -> None:
         """Queue an unbound pod of the cache, or start it on the node in its `spec.nodeName`."""
         self.clock.tick()
-        key = record.full_name
-        self.api.pods[key], self.cache.records[key] = record.pod, record
-        if record.pod.node_name:
-            self._handlers.start(record)
+        pod_key = pod_record.full_name
+        self.api.pods[pod_key], self.cache.records[pod_key] = pod_record.pod, pod_record
+        if pod_record.pod.node_name:
+            self._event_handlers.start(pod_record)
             return
-        if record.pod.status.nominated_node_name:
-            self.cache.cluster.drop_nomination(record.id)
-        self._handlers.add_pod_to_scheduling_queue(record)
+        if pod_record.pod.status.nominated_node_name:
+            self.cache.cluster.drop_nomination(pod_record.id)
+        self._event_handlers.add_pod_to_scheduling_queue(pod_record)
 
-    def add_resize(self, record: PodRecord) -> None:
+    def add_resize(self, pod_record: PodRecord) -> None:
         """Queue a running pod of the cache for its deferred resize, if its profile evaluates resizes."""
         self.clock.tick()
-        self.track_running_pod(record)
-        self._handlers.queue_resize(record)
+        self.track_running_pod(pod_record)
+        self._event_handlers.queue_resize(pod_record)
 
-    def track_running_pod(self, record: PodRecord) -> None:
+    def track_running_pod(self, pod_record: PodRecord) -> None:
         """Index a running pod of the cache, so that the API server can delete or update it."""
-        self._attempt_runner.track_running_pod(record)
+        self._attempt_runner.track_running_pod(pod_record)
 
-    def remove(self, record: PodRecord) -> bool:
+    def remove(self, pod_record: PodRecord) -> bool:
         """Force-delete a running or queued pod of the cache. Return False if it is neither."""
-        if self.cache.cluster.pods.node[record.id] >= 0:
-            self.track_running_pod(record)
-        if record.full_name not in self.api.pods:
+        if self.cache.cluster.pods.node[pod_record.id] >= 0:
+            self.track_running_pod(pod_record)
+        if pod_record.full_name not in self.api.pods:
             return False
-        self.api.force_delete(record.full_name)
+        self.api.force_delete(pod_record.full_name)
         self._deliver_watch_events()
         return True
 
     def requeue_for_changes(self, changes: Iterable[tuple[TopLevel | None, TopLevel | None]]) -> None:
         """Requeue pods after the caller has changed nodes or other objects directly in the cache."""
         self.api.reload()
-        for old, new in changes:
+        for old_object, new_object in changes:
             self.clock.tick()
-            self._handlers.requeue(old, new)
+            self._event_handlers.requeue(old_object, new_object)
 
     def run(self, timeline: Sequence[TimedChange] = (), until: float | None = None) -> None:
         """Deliver outstanding writes, then advance time and schedule.
@@ -250,18 +252,18 @@ class SchedulerRun:
         self._deliver_until_quiet()
         if not self._timed_changes or self._timed_changes[0][0] > self.clock.seconds:
             self._schedule_until_idle()
-        while (instant := self._next_event_time(until)) is not None:
-            self.clock.advance_to(instant)
-            self._flush_queues(instant)
-            while self.api.terminations and self.api.terminations[0].end_time <= instant:
+        while (event_time := self._next_event_time(until)) is not None:
+            self.clock.advance_to(event_time)
+            self._flush_queues(event_time)
+            while self.api.terminations and self.api.terminations[0].end_time <= event_time:
                 if removed_pod := self.api.finish_next_termination():
-                    self.event_log.record(RunEvent(instant, EventType.GONE, removed_pod))
+                    self.event_log.record(RunEvent(event_time, EventType.GONE, removed_pod))
                 self._deliver_until_quiet()
-            while self._timed_changes and self._timed_changes[0][0] <= instant:
+            while self._timed_changes and self._timed_changes[0][0] <= event_time:
                 heappop(self._timed_changes)[2].apply(self.api)
                 self.api.preemptions_by_controller.clear()
                 self._deliver_until_quiet()
-            if self._attempt_runner.reject_timed_out_pods(instant):
+            if self._attempt_runner.reject_timed_out_pods(event_time):
                 self._deliver_until_quiet()
             self._schedule_until_idle()
 
@@ -283,11 +285,14 @@ class SchedulerRun:
     def _next_event_time(self, until: float | None) -> float | None:
         """Return the time of the next event, or None if there is none up to `until`."""
         now = self.clock.seconds
-        times = [entry[0] for entry in self._timed_changes[:1]] + [
-            end.end_time for end in self.api.terminations[:1]
+        upcoming_times = [timed_change_entry[0] for timed_change_entry in self._timed_changes[:1]] + [
+            upcoming_end.end_time for upcoming_end in self.api.terminations[:1]
         ]
         permit_deadline = self._attempt_runner.waiting_pods.next_deadline(has_no_end_time=until is None)
-        next_time = min(times if permit_deadline is None else [*times, permit_deadline], default=math.inf)
+        next_time = min(
+            upcoming_times if permit_deadline is None else [*upcoming_times, permit_deadline],
+            default=math.inf,
+        )
         if self.queue.backoff_count and (until is not None or next_time < math.inf):
             next_time = min(next_time, math.floor(now) + 1)
         if self.queue.unschedulable_count and until is not None:
@@ -297,27 +302,29 @@ class SchedulerRun:
         if (
             next_time == math.inf
             and until is None
-            and (end := self.queue.next_group_retry_time()) is not None
+            and (upcoming_end := self.queue.next_group_retry_time()) is not None
         ):
-            next_time = max(math.ceil(end / SECOND), math.floor(now) + 1)
+            next_time = max(math.ceil(upcoming_end / SECOND), math.floor(now) + 1)
         return None if next_time == math.inf or (until is not None and next_time > until) else next_time
 
-    def _flush_queues(self, instant: float) -> None:
-        if instant == math.floor(instant):
+    def _flush_queues(self, event_time: float) -> None:
+        if event_time == math.floor(event_time):
             self.queue.flush_backoff_q_completed()
-            if instant % _UNSCHEDULABLE_FLUSH_SECONDS == 0:
+            if event_time % _UNSCHEDULABLE_FLUSH_SECONDS == 0:
                 self.queue.flush_unschedulable_pods_leftover(self._is_futile)
             self.event_log.end_step()
 
     def _schedule_until_idle(self) -> None:
         """Run cycles until no pod can be popped."""
         attempts_by_pod: dict[str, int] = {}
-        cycles = 0
+        cycle_count = 0
         while (pod := self._pop()) is not None:
-            self.scheduling_passes += not cycles
+            self.scheduling_passes += not cycle_count
             attempts_by_pod[pod.key] = attempts_by_pod.get(pod.key, 0) + 1
-            cycles += 1
-            if cycles > MAX_CYCLES + MAX_CYCLES_PER_POD * (len(self.api.pods) + self._unindexed_pod_count):
+            cycle_count += 1
+            if cycle_count > MAX_CYCLES + MAX_CYCLES_PER_POD * (
+                len(self.api.pods) + self._unindexed_pod_count
+            ):
                 raise _endless_scheduling_error(attempts_by_pod, self.clock.seconds)
             self._attempt_runner.schedule_one(pod)
             self._deliver_until_quiet()
@@ -348,19 +355,19 @@ class SchedulerRun:
             self.clock.tick()
             if isinstance(watch_event.old, AdmittedPod) and watch_event.new is None:
                 self._gating_plugin_by_pod.pop(watch_event.old.full_name, None)
-            self._handlers.handle(watch_event)
+            self._event_handlers.handle(watch_event)
 
     @property
     def batched_pod_count(self) -> int:
         """How many pods reused the scores of an equivalent pod (OpportunisticBatching)."""
         return self._attempt_runner.batched_pod_count
 
-    def is_waiting_on_permit(self, key: str) -> bool:
+    def is_waiting_on_permit(self, pod_key: str) -> bool:
         """Return whether a pod is waiting in Permit."""
-        return self._attempt_runner.waiting_pods.by_key(key) is not None
+        return self._attempt_runner.waiting_pods.by_key(pod_key) is not None
 
-    def _on_assumed_pod_deleted(self, key: str) -> None:
-        self._attempt_runner.lose(key)
+    def _on_assumed_pod_deleted(self, pod_key: str) -> None:
+        self._attempt_runner.lose(pod_key)
 
     # Queue callbacks
 
@@ -384,12 +391,12 @@ class SchedulerRun:
             return GANG_PLUGIN
         if not groups.queues_groups_as_one:
             return ""
-        for other in groups.other_members(pod):
-            framework = self._scheduler.framework(other.pod.spec.scheduler_name)
-            if self.cache.cluster.pods.node[other.id] >= 0 or framework is None:
+        for other_member in groups.other_members(pod):
+            framework = self._scheduler.framework(other_member.pod.spec.scheduler_name)
+            if self.cache.cluster.pods.node[other_member.id] >= 0 or framework is None:
                 continue
             for plugin in framework.plugins_at(ExtensionPoint.PRE_ENQUEUE):
-                if plugin.pre_enqueue(other, self.cache.cluster):
+                if plugin.pre_enqueue(other_member, self.cache.cluster):
                     return plugin.name
         return ""
 
@@ -416,12 +423,13 @@ class SchedulerRun:
 
 
 def _sorted_by_key(pods: Iterable[PodRecord]) -> list[PodRecord]:
-    return sorted(pods, key=lambda record: record.full_name)
+    return sorted(pods, key=lambda pod_record: pod_record.full_name)
 
 
-def _endless_preemption_error(evicted: Counter[str], seconds: float) -> EndlessError:
+def _endless_preemption_error(evictions_by_controller: Counter[str], seconds: float) -> EndlessError:
     most_frequent = ", ".join(
-        f"pods of {controller} ({times} times)" for controller, times in evicted.most_common(3)
+        f"pods of {controller} ({repeat_count} times)"
+        for controller, repeat_count in evictions_by_controller.most_common(3)
     )
     return EndlessError(
         f"preemption does not converge after {seconds:g} s; most often preempted: {most_frequent}",
@@ -431,7 +439,8 @@ def _endless_preemption_error(evicted: Counter[str], seconds: float) -> EndlessE
 
 def _endless_scheduling_error(attempts_by_pod: Mapping[str, int], seconds: float) -> EndlessError:
     most_frequent = ", ".join(
-        f"{key} ({times} times)" for key, times in Counter(attempts_by_pod).most_common(3)
+        f"{pod_key} ({repeat_count} times)"
+        for pod_key, repeat_count in Counter(attempts_by_pod).most_common(3)
     )
     return EndlessError(
         f"scheduling does not converge after {seconds:g} s; most often attempted: {most_frequent}",

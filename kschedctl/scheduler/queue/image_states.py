@@ -20,7 +20,7 @@ class ImageStates:
     """
 
     def __init__(self) -> None:
-        self._sizes: dict[str, int | None] = {}
+        self._size_by_image: dict[str, int | None] = {}
         self._stale_node_counts: dict[str, dict[str, int]] = {}
         self._dirty_nodes: set[str] = set()
         self._has_snapshot = False
@@ -30,24 +30,28 @@ class ImageStates:
         """Mark a node for refresh in the next snapshot."""
         self._dirty_nodes.add(node)
 
-    def record_node_change(self, table: NodeTable, name: str, new: Node | None) -> None:
-        """Record a node change. `table` holds the nodes before it, and `new` is None for a deletion."""
-        row = table.row_of.get(name)
-        old_images = () if row is None else _image_names(table.objects[row])
-        new_images = () if new is None else _image_names(new)
+    def record_node_change(self, node_table: NodeTable, name: str, new_node: Node | None) -> None:
+        """Record a node change. `node_table` holds the nodes before it, and `new_node` is None for a deletion."""
+        row = node_table.row_of.get(name)
+        old_images = () if row is None else _image_names(node_table.objects[row])
+        new_images = () if new_node is None else _image_names(new_node)
         for image in dict.fromkeys((*old_images, *new_images)):
-            spread = table.reported_images.get(image)
-            nodes_with_image = [] if spread is None else [table.names[r] for r in spread.rows.tolist()]
+            image_spread = node_table.reported_images.get(image)
+            nodes_with_image = (
+                []
+                if image_spread is None
+                else [node_table.names[node_row] for node_row in image_spread.rows.tolist()]
+            )
             other_nodes = [node_name for node_name in nodes_with_image if node_name != name]
-            if spread is None or not other_nodes:
-                self._sizes[image] = None
+            if image_spread is None or not other_nodes:
+                self._size_by_image[image] = None
                 continue
             if row is not None:
-                self._sizes[image] = self._first_reported_size(image, spread)
+                self._size_by_image[image] = self._first_reported_size(image, image_spread)
             if self._has_snapshot and (image in old_images) != (image in new_images):
-                counts = self._stale_node_counts.setdefault(image, {})
+                stale_counts = self._stale_node_counts.setdefault(image, {})
                 for node_name in other_nodes:
-                    counts.setdefault(node_name, len(nodes_with_image))
+                    stale_counts.setdefault(node_name, len(nodes_with_image))
         self._dirty_nodes.add(name)
         self._has_changes = True
 
@@ -64,38 +68,39 @@ class ImageStates:
 
     def _drop_refreshed_counts(self, image: str) -> None:
         """Drop the stale counts of refreshed nodes."""
-        counts = self._stale_node_counts[image]
-        for node in self._dirty_nodes & counts.keys():
-            del counts[node]
+        stale_counts = self._stale_node_counts[image]
+        for node in self._dirty_nodes & stale_counts.keys():
+            del stale_counts[node]
             self._has_changes = True
-        if not counts:
+        if not stale_counts:
             del self._stale_node_counts[image]
 
-    def _stale_images(self, table: NodeTable) -> Mapping[str, ImageSpread]:
+    def _stale_images(self, node_table: NodeTable) -> Mapping[str, ImageSpread]:
         """Return the images whose snapshot state differs from what the nodes report."""
-        stale = {}
-        for image in self._sizes.keys() | self._stale_node_counts.keys():
-            spread = table.reported_images.get(image)
-            if spread is None:
+        stale_spreads = {}
+        for image in self._size_by_image.keys() | self._stale_node_counts.keys():
+            image_spread = node_table.reported_images.get(image)
+            if image_spread is None:
                 continue
-            size, stale_counts, counts = (
-                self._first_reported_size(image, spread),
+            image_size, stale_counts, counts = (
+                self._first_reported_size(image, image_spread),
                 self._stale_node_counts.get(image),
                 None,
             )
             if stale_counts:
                 node_counts = (
-                    stale_counts.get(table.names[row], len(spread.rows)) for row in spread.rows.tolist()
+                    stale_counts.get(node_table.names[row], len(image_spread.rows))
+                    for row in image_spread.rows.tolist()
                 )
                 counts = np.fromiter(node_counts, np.int64)
-            if stale_counts or size != spread.size:
-                stale[image] = ImageSpread(spread.rows, spread.sizes, size, counts)
-        return stale
+            if stale_counts or image_size != image_spread.size:
+                stale_spreads[image] = ImageSpread(image_spread.rows, image_spread.sizes, image_size, counts)
+        return stale_spreads
 
-    def _first_reported_size(self, image: str, spread: ImageSpread) -> int:
+    def _first_reported_size(self, image: str, image_spread: ImageSpread) -> int:
         """Return the first size reported since the image was last absent from all nodes."""
-        size = self._sizes.get(image, spread.size)
-        return int(spread.sizes[0]) if size is None else size
+        image_size = self._size_by_image.get(image, image_spread.size)
+        return int(image_spread.sizes[0]) if image_size is None else image_size
 
 
 def _image_names(node: Node) -> Iterable[str]:

@@ -36,7 +36,7 @@ class PodGroupTracker:
     def __init__(self, scheduler: Scheduler, cache: SchedulerCache) -> None:
         self._scheduler = scheduler
         self._cache = cache
-        self._conditions: dict[GroupKey, GroupCondition] = {}
+        self._group_conditions: dict[GroupKey, GroupCondition] = {}
         self.messages: dict[GroupKey, str] = {}
         self.queues_groups_as_one: Final = scheduler.configuration.gates.group_cycle is GroupCycle.OF_GROUPS
         """Whether all members of a top-level group are queued as one entity."""
@@ -52,27 +52,29 @@ class PodGroupTracker:
 
     def has_missing_group(self, pod: PodRecord) -> bool:
         """Return whether a pod stays out of the queue because its group or an ancestor is missing."""
-        key = pod_group_key(pod)
+        group_key = pod_group_key(pod)
         return (
-            self.queues_groups_as_one and key is not None and missing_ancestor(self._cluster, key) is not None
+            self.queues_groups_as_one
+            and group_key is not None
+            and missing_ancestor(self._cluster, group_key) is not None
         )
 
     def other_members(self, pod: PodRecord) -> Iterator[PodRecord]:
         """Yield the other known pods that are attempted together with a pod."""
-        key = pod_group_key(pod)
-        if key is None:
+        group_key = pod_group_key(pod)
+        if group_key is None:
             return
-        members, records = GroupMembers.for_cluster(self._cluster), self._cluster.pods.records
-        for leaf in self._leaf_group_keys(key):
+        members, pod_records = GroupMembers.for_cluster(self._cluster), self._cluster.pods.records
+        for leaf in self._leaf_group_keys(group_key):
             for member in members.known_pod_ids(leaf):
                 if member != pod.id:
-                    yield records[member]
+                    yield pod_records[member]
 
-    def _leaf_group_keys(self, key: GroupKey) -> list[GroupKey]:
-        lineage = group_and_ancestors(self._cluster, key) if self.queues_groups_as_one else []
-        if not lineage:
-            return [key]
-        return [(leaf.namespace, leaf.name) for leaf in leaf_groups(self._cluster, lineage[-1])]
+    def _leaf_group_keys(self, group_key: GroupKey) -> list[GroupKey]:
+        group_lineage = group_and_ancestors(self._cluster, group_key) if self.queues_groups_as_one else []
+        if not group_lineage:
+            return [group_key]
+        return [(leaf.namespace, leaf.name) for leaf in leaf_groups(self._cluster, group_lineage[-1])]
 
     def retry_gated_members(self, queue: SchedulingQueue, pod: PodRecord) -> None:
         """Retry the gated members of a pod's group after the pod was added or updated."""
@@ -89,45 +91,45 @@ class PodGroupTracker:
         self, queue: SchedulingQueue, pods: Iterator[PodRecord] | Sequence[PodRecord]
     ) -> None:
         for pod in list(pods):
-            queued = queue.find(pod.full_name)
-            if queued is not None and queued.gating_plugin:
+            queued_pod = queue.find(pod.full_name)
+            if queued_pod is not None and queued_pod.gating_plugin:
                 queue.activate(pod.full_name)
 
-    def pop_group_members(self, queue: SchedulingQueue, first: QueuedPod) -> list[QueuedPod]:
+    def pop_group_members(self, queue: SchedulingQueue, first_member: QueuedPod) -> list[QueuedPod]:
         """Remove a popped pod's ungated group members from the queue, and return them with the pod."""
-        popped = [first]
-        for pod in self.other_members(first.record):
-            queued = queue.find(pod.full_name)
-            if queued is not None and not queued.gating_plugin:
-                popped.append(queue.pop_specific_pod(queued))
-        return popped
+        popped_members = [first_member]
+        for pod in self.other_members(first_member.record):
+            queued_pod = queue.find(pod.full_name)
+            if queued_pod is not None and not queued_pod.gating_plugin:
+                popped_members.append(queue.pop_specific_pod(queued_pod))
+        return popped_members
 
     def schedule_group(self, pods: Sequence[QueuedPod]) -> GroupDecision:
         """Run the group cycle for pods that are attempted together."""
-        first = pods[0].record
-        framework = self._scheduler.framework(first.pod.spec.scheduler_name)
+        first_member = pods[0].record
+        framework = self._scheduler.framework(first_member.pod.spec.scheduler_name)
         assert framework is not None
         from kschedctl.scheduler.gangs import group_cycle, member_cycle  # most runs have no groups
         from kschedctl.scheduler.gangs.context import GroupContext
 
-        context = GroupContext(self._scheduler, framework, self._cluster, self._conditions)
-        key = pod_group_key(first)
-        assert key is not None
+        context = GroupContext(self._scheduler, framework, self._cluster, self._group_conditions)
+        group_key = pod_group_key(first_member)
+        assert group_key is not None
         if self.queues_groups_as_one:
-            root = group_and_ancestors(self._cluster, key)[-1]
-            ordered = sorted(
+            root = group_and_ancestors(self._cluster, group_key)[-1]
+            ordered_pods = sorted(
                 pods, key=lambda pod: (-pod.record.priority, -pod.attempts, pod.timestamp, pod.record.name)
             )
-            group = build_group_hierarchy(root, [pod.record for pod in ordered], self._cluster)
+            group = build_group_hierarchy(root, [pod.record for pod in ordered_pods], self._cluster)
             decision = group_cycle.schedule_pod_group(context, group)
         else:
-            pod_group = self._cluster.objects.find(PodGroup, key[1], key[0])
+            pod_group = self._cluster.objects.find(PodGroup, group_key[1], group_key[0])
             members = sorted(pods, key=lambda pod: (-pod.record.priority, pod.initial_attempt_timestamp))
             decision = member_cycle.schedule_pod_group(
-                context, QueuedGroup(key, pod_group, tuple(pod.record for pod in members))
+                context, QueuedGroup(group_key, pod_group, tuple(pod.record for pod in members))
             )
         for verdict in decision.verdicts:
             self.messages[verdict.group.key] = verdict.message
             if verdict.condition is not None:
-                self._conditions[verdict.group.key] = verdict.condition
+                self._group_conditions[verdict.group.key] = verdict.condition
         return decision

@@ -50,7 +50,7 @@ class PluginQueueingHints:
         self._cluster = cluster
         self._frameworks, self._node_add_implies_taint_event = frameworks, node_add_implies_taint_event
         self._plugins_by_event: dict[tuple[Resource, Action], tuple[str, ...]] = {}
-        self._hints: dict[tuple[Resource, Action], _Hints] = {}
+        self._hints_by_event: dict[tuple[Resource, Action], _Hints] = {}
         self._last_lookup: tuple[Resource | None, Action | None, _Hints] = (None, None, {})
         self._only_in_tree_plugins = all(
             framework.has_only_in_tree_plugins for framework in frameworks.values()
@@ -58,7 +58,9 @@ class PluginQueueingHints:
         self._objects = cluster.objects
         self._has_resizes = False
         self._profiles_reading_nomination = {
-            name for name, f in frameworks.items() if f.version.facts.shrunk_nominated_node_requeues
+            name
+            for name, profile_framework in frameworks.items()
+            if profile_framework.version.facts.shrunk_nominated_node_requeues
         }
         self._hint_caches: dict[Hashable, HintCache] = {}
         self._profiles_sharing_hints = {
@@ -77,13 +79,15 @@ class PluginQueueingHints:
 
     def pod_topics(self, pod: QueuedPod) -> Iterator[Hashable]:
         """Yield the topics of the assigned-pod events that may requeue a pod."""
-        scheduler = pod.record.pod.spec.scheduler_name
+        scheduler_name = pod.record.pod.spec.scheduler_name
         for plugin in pod.unschedulable_plugins:
-            interests = self._interests.get((scheduler, plugin), ())
+            interests = self._interests.get((scheduler_name, plugin), ())
             match [interest.labels for interest in interests if interest.resource is Resource.ASSIGNED_POD]:
                 case [get_labels] if get_labels is not None and (labels := get_labels(pod.record)):
                     yield from ((plugin, label) for label in labels)
-                case [_, *_] if self._needs_schedulable_node(pod, self._frameworks[scheduler].plugin(plugin)):
+                case [_, *_] if self._needs_schedulable_node(
+                    pod, self._frameworks[scheduler_name].plugin(plugin)
+                ):
                     yield plugin, _SCHEDULABLE_NODE_TOPIC
                 case _:
                     yield plugin, None
@@ -91,24 +95,26 @@ class PluginQueueingHints:
     def event_topics(self, event: ClusterEvent) -> Iterable[Hashable]:
         """Return the topics of an assigned-pod event."""
         labels = [label for pod in (event.old, event.new) if pod for label in pod.pod.labels.items()]
-        node = None if self._is_on_cordoned_node(event) else _SCHEDULABLE_NODE_TOPIC
-        return product(self.registered_plugins(event), (None, node, *labels))
+        node_topic = None if self._is_on_cordoned_node(event) else _SCHEDULABLE_NODE_TOPIC
+        return product(self.registered_plugins(event), (None, node_topic, *labels))
 
     def _needs_schedulable_node(self, pod: QueuedPod, plugin: AnyPlugin) -> bool:
         """Return whether a retry on behalf of a plugin is futile after a pod has left a cordoned node.
 
         It is not if the pod can preempt: the departure may have lifted a later filter's rejection elsewhere.
         """
-        record, table = pod.record, self._cluster.pods
+        pod_record, pod_table = pod.record, self._cluster.pods
         if not (
             self._skips_futile_retries and self._only_in_tree_plugins and plugin.spec.reads is Reads.USAGE
         ):
             return False
-        if NodeUnschedulable.spec.name not in pod.unschedulable_plugins or record.pod.spec.pod_group:
+        if NodeUnschedulable.spec.name not in pod.unschedulable_plugins or pod_record.pod.spec.pod_group:
             return False
-        if not table.classes.has_priority_below(record.priority):
+        if not pod_table.classes.has_priority_below(pod_record.priority):
             return True
-        return not ((table.classes.priority < record.priority)[table.pod_class] & (table.node >= 0)).any()
+        return not (
+            (pod_table.classes.priority < pod_record.priority)[pod_table.pod_class] & (pod_table.node >= 0)
+        ).any()
 
     def _is_on_cordoned_node(self, event: ClusterEvent) -> bool:
         row = self._cluster.nodes.row_of.get((event.new or event.old).pod.node_name)
@@ -128,19 +134,19 @@ class PluginQueueingHints:
             return False
         resource, action, hints_by_key = self._last_lookup
         if resource is not event.resource or action is not event.action:
-            hints_by_key = self._hints.setdefault((event.resource, event.action), {})
+            hints_by_key = self._hints_by_event.setdefault((event.resource, event.action), {})
             self._last_lookup = event.resource, event.action, hints_by_key
-        key = (pod.record.pod.spec.scheduler_name, pod.unschedulable_plugins)
-        hints = hints_by_key.get(key)
+        cache_key = (pod.record.pod.spec.scheduler_name, pod.unschedulable_plugins)
+        hints = hints_by_key.get(cache_key)
         if hints is None:
-            hints = hints_by_key[key] = tuple(self._matching_hints(pod, event))
+            hints = hints_by_key[cache_key] = tuple(self._matching_hints(pod, event))
         return any(hint is None or hint(pod.record, event, self._cluster) for hint in hints)
 
     def _matching_hints(self, pod: QueuedPod, event: ClusterEvent) -> Iterable[QueueingHintFn | None]:
         """Yield the rejecting plugins' hints for an event. None means that the pod is always requeued."""
-        scheduler = pod.record.pod.spec.scheduler_name
+        scheduler_name = pod.record.pod.spec.scheduler_name
         for plugin in sorted(pod.unschedulable_plugins):
-            for interest in self._interests.get((scheduler, plugin), ()):
+            for interest in self._interests.get((scheduler_name, plugin), ()):
                 if interest.covers(event):
                     yield interest.hint
 
@@ -169,35 +175,41 @@ class PluginQueueingHints:
             return None
         if self._objects is not self._cluster.objects:
             self._objects, self._hint_caches = self._cluster.objects, {}
-        old, new = event.old, event.new
-        classes = [None if pod is None else pod.pod_class.index for pod in (old, new)]
-        subject = (new or old).pod
-        node = self._has_resizes and (subject.node_name or subject.nominated_node_name)
-        key = (event.action, *classes, bool(subject.node_name), node, self._is_on_cordoned_node(event))
-        cache = self._hint_caches.get(key)
-        if cache is None:
-            cache = self._hint_caches[key] = HintCache()
-        return cache
+        old_pod, new_pod = event.old, event.new
+        pod_class_indexes = [None if pod is None else pod.pod_class.index for pod in (old_pod, new_pod)]
+        event_pod = (new_pod or old_pod).pod
+        node = self._has_resizes and (event_pod.node_name or event_pod.nominated_node_name)
+        cache_key = (
+            event.action,
+            *pod_class_indexes,
+            bool(event_pod.node_name),
+            node,
+            self._is_on_cordoned_node(event),
+        )
+        hint_cache = self._hint_caches.get(cache_key)
+        if hint_cache is None:
+            hint_cache = self._hint_caches[cache_key] = HintCache()
+        return hint_cache
 
     def registered_plugins(self, event: ClusterEvent) -> Iterable[str]:
         """Return the plugins of any profile that are registered for an event."""
-        key = (event.resource, event.action)
-        plugins = self._plugins_by_event.get(key)
+        cache_key = (event.resource, event.action)
+        plugins = self._plugins_by_event.get(cache_key)
         if plugins is None:
-            matching = {
+            matching_plugins = {
                 plugin: None
                 for (_, plugin), interests in self._interests.items()
                 if any(interest.covers(event) for interest in interests)
             }
-            plugins = self._plugins_by_event[key] = (*matching, EXTENDER_PLUGIN_NAME)
+            plugins = self._plugins_by_event[cache_key] = (*matching_plugins, EXTENDER_PLUGIN_NAME)
         return plugins
 
 
 def _is_about_other_node(node: str, event: ClusterEvent) -> bool:
     """Return whether an event is about another existing node or its pods, and so cannot help a resize."""
     if event.resource is Resource.ASSIGNED_POD:
-        subject = (event.new or event.old).pod
-        return bool((subject.node_name or subject.nominated_node_name) != node)
+        event_pod = (event.new or event.old).pod
+        return bool((event_pod.node_name or event_pod.nominated_node_name) != node)
     return event.resource is Resource.NODE and event.old is not None and event.old.name != node
 
 

@@ -36,14 +36,16 @@ class SchedulerCache:
     ) -> None:
         self.cluster = cluster
         indexed_pods = cluster.pods.records if indexed_pods is None else indexed_pods
-        self.records = {record.full_name: record for record in indexed_pods}
+        self.records = {pod_record.full_name: pod_record for pod_record in indexed_pods}
         self._on_cache_reset = on_cache_reset
         self._node_list_is_stale = True
-        self._images = ImageStates()
+        self._image_states = ImageStates()
         self._pods_on_missing_nodes: dict[str, list[str]] = {}
-        for record in indexed_pods:
-            if record.pod.node_name and not self._is_placed(record):
-                self._pods_on_missing_nodes.setdefault(record.pod.node_name, []).append(record.full_name)
+        for pod_record in indexed_pods:
+            if pod_record.pod.node_name and not self._is_placed(pod_record):
+                self._pods_on_missing_nodes.setdefault(pod_record.pod.node_name, []).append(
+                    pod_record.full_name
+                )
 
     @cached_property
     def _nodes(self) -> dict[str, Node]:
@@ -53,116 +55,116 @@ class SchedulerCache:
     def _node_tree(self) -> NodeTree:
         return NodeTree((node.name, node.metadata.labels) for node in self.cluster.nodes_by_addition())
 
-    def is_assumed(self, key: str) -> bool:
+    def is_assumed(self, pod_key: str) -> bool:
         """Return whether a pod is on a node in the cache, but its binding has not been observed."""
-        record = self.records.get(key)
-        return record is not None and self._is_placed(record) and not record.pod.node_name
+        pod_record = self.records.get(pod_key)
+        return pod_record is not None and self._is_placed(pod_record) and not pod_record.pod.node_name
 
-    def _is_placed(self, record: PodRecord) -> bool:
-        return bool(self.cluster.pods.node[record.id] >= 0)
+    def _is_placed(self, pod_record: PodRecord) -> bool:
+        return bool(self.cluster.pods.node[pod_record.id] >= 0)
 
     def update_snapshot(self) -> None:
         """Take a snapshot for the next cycle."""
         self._node_list_is_stale = False
-        self._images.take_snapshot(self.cluster)
+        self._image_states.take_snapshot(self.cluster)
 
     def touch(self, node: str) -> None:
         """Record that a pod was assumed or forgotten on a node."""
-        self._images.touch(node)
+        self._image_states.touch(node)
 
     # Assigned pods
 
     def add_assigned(self, pod: AdmittedPod) -> PodRecord:
         """Add a bound pod, or confirm an assumed one."""
-        self._images.touch(pod.node_name)
-        cached = self.records.get(pod.full_name)
-        if cached is not None and self._is_placed(cached):
-            record = self.cluster.restate(cached.id, pod)
+        self._image_states.touch(pod.node_name)
+        cached_record = self.records.get(pod.full_name)
+        if cached_record is not None and self._is_placed(cached_record):
+            pod_record = self.cluster.restate(cached_record.id, pod)
         else:
-            record = self.cluster.add_pod(pod)
-            self._place(record)
-        self.records[pod.full_name] = record
-        return record
+            pod_record = self.cluster.add_pod(pod)
+            self._place(pod_record)
+        self.records[pod.full_name] = pod_record
+        return pod_record
 
-    def _place(self, record: PodRecord) -> None:
+    def _place(self, pod_record: PodRecord) -> None:
         """Add a pod to its node. If the node is missing, keep the pod until the node appears."""
-        row = self.cluster.nodes.row_of.get(record.pod.node_name)
+        row = self.cluster.nodes.row_of.get(pod_record.pod.node_name)
         if row is None:
-            self._pods_on_missing_nodes.setdefault(record.pod.node_name, []).append(record.full_name)
+            self._pods_on_missing_nodes.setdefault(pod_record.pod.node_name, []).append(pod_record.full_name)
         else:
-            self.cluster.assume(record.id, row)
+            self.cluster.assume(pod_record.id, row)
 
     def update_assigned(self, pod: AdmittedPod) -> PodRecord:
         """Update a bound pod, which moves to the end of its node's pod list."""
-        self._images.touch(pod.node_name)
-        cached = self.records[pod.full_name]
+        self._image_states.touch(pod.node_name)
+        cached_record = self.records[pod.full_name]
         if pod.spec.pod_group:
-            GroupMembers.for_cluster(self.cluster).remove_pod(cached)
-        if not self._is_placed(cached):
-            self._remove_from_missing_node(cached)
-            record = self.cluster.add_pod(pod)
-            self._place(record)
+            GroupMembers.for_cluster(self.cluster).remove_pod(cached_record)
+        if not self._is_placed(cached_record):
+            self._remove_from_missing_node(cached_record)
+            pod_record = self.cluster.add_pod(pod)
+            self._place(pod_record)
         else:
-            record = self.cluster.replace(cached.id, pod)
-        self.records[pod.full_name] = record
-        return record
+            pod_record = self.cluster.replace(cached_record.id, pod)
+        self.records[pod.full_name] = pod_record
+        return pod_record
 
-    def remove_assigned(self, key: str) -> None:
+    def remove_assigned(self, pod_key: str) -> None:
         """Remove a bound pod."""
-        cached = self.records.pop(key)
-        self._images.touch(cached.pod.node_name)
-        if self._is_placed(cached):
-            self.cluster.remove(cached.id)
+        cached_record = self.records.pop(pod_key)
+        self._image_states.touch(cached_record.pod.node_name)
+        if self._is_placed(cached_record):
+            self.cluster.remove(cached_record.id)
         else:
-            self._remove_from_missing_node(cached)
+            self._remove_from_missing_node(cached_record)
 
-    def _remove_from_missing_node(self, record: PodRecord) -> None:
+    def _remove_from_missing_node(self, pod_record: PodRecord) -> None:
         """Remove a pod from a missing node's list. The last pod takes its position."""
-        pod_keys = self._pods_on_missing_nodes[record.pod.node_name]
-        position = pod_keys.index(record.full_name)
-        last = pod_keys.pop()
-        if position < len(pod_keys):
-            pod_keys[position] = last
+        pod_keys = self._pods_on_missing_nodes[pod_record.pod.node_name]
+        key_index = pod_keys.index(pod_record.full_name)
+        last_pod_key = pod_keys.pop()
+        if key_index < len(pod_keys):
+            pod_keys[key_index] = last_pod_key
 
     # Unassigned pods
 
     def put_unassigned(self, pod: AdmittedPod) -> PodRecord:
         """Add or update an unbound pod, carrying over its nomination."""
-        cached = self.records.get(pod.full_name)
-        record = self.records[pod.full_name] = self.cluster.add_pod(pod)
+        cached_record = self.records.get(pod.full_name)
+        pod_record = self.records[pod.full_name] = self.cluster.add_pod(pod)
         if pod.spec.pod_group:
-            GroupMembers.for_cluster(self.cluster).add_queued_pod(record)
-        if cached is not None:
-            GroupMembers.for_cluster(self.cluster).remove_pod(cached)
-            self._carry_nomination(cached, record)
-        return record
+            GroupMembers.for_cluster(self.cluster).add_queued_pod(pod_record)
+        if cached_record is not None:
+            GroupMembers.for_cluster(self.cluster).remove_pod(cached_record)
+            self._carry_nomination(cached_record, pod_record)
+        return pod_record
 
-    def _carry_nomination(self, old: PodRecord, new: PodRecord) -> None:
+    def _carry_nomination(self, old_record: PodRecord, new_record: PodRecord) -> None:
         """Use the API's nominated node. Keep the in-memory one only if neither version of the pod sets it."""
-        node = new.pod.nominated_node_name
-        if not node and not old.pod.nominated_node_name:
-            node = self.cluster.nominated_node(old.id)
-        self.cluster.drop_nomination(old.id)
-        self.nominate(new, node)
+        node = new_record.pod.nominated_node_name
+        if not node and not old_record.pod.nominated_node_name:
+            node = self.cluster.nominated_node(old_record.id)
+        self.cluster.drop_nomination(old_record.id)
+        self.nominate(new_record, node)
 
-    def remove_unassigned(self, key: str) -> None:
+    def remove_unassigned(self, pod_key: str) -> None:
         """Remove an unbound pod."""
-        cached = self.records.pop(key)
-        GroupMembers.for_cluster(self.cluster).remove_pod(cached)
-        self.cluster.drop_nomination(cached.id)
+        cached_record = self.records.pop(pod_key)
+        GroupMembers.for_cluster(self.cluster).remove_pod(cached_record)
+        self.cluster.drop_nomination(cached_record.id)
 
-    def nominate(self, record: PodRecord, node: str) -> None:
+    def nominate(self, pod_record: PodRecord, node: str) -> None:
         """Set a pod's nominated node, or clear it if the name is empty."""
-        self.cluster.drop_nomination(record.id)
+        self.cluster.drop_nomination(pod_record.id)
         if node:
-            self.cluster.nominate(record.id, node)
+            self.cluster.nominate(pod_record.id, node)
 
     # Nodes and other objects
 
     def put_node(self, node: Node) -> Node:
         """Add or update a node, and return it with defaults. A new node gets the pods already bound to it."""
         node = default_node(node)
-        self._images.record_node_change(self.cluster.nodes, node.name, node)
+        self._image_states.record_node_change(self.cluster.nodes, node.name, node)
         is_new = node.name not in self._nodes
         self._nodes[node.name] = node
         if not is_new:
@@ -175,13 +177,13 @@ class SchedulerCache:
             return node
         self._node_tree.add(node.name, node.metadata.labels)
         self._set_nodes()
-        for key in self._pods_on_missing_nodes.pop(node.name, ()):
-            self._place(self.records[key])
+        for pod_key in self._pods_on_missing_nodes.pop(node.name, ()):
+            self._place(self.records[pod_key])
         return node
 
     def remove_node(self, name: str) -> None:
         """Remove a node, and keep its pods in case it returns."""
-        self._images.record_node_change(self.cluster.nodes, name, None)
+        self._image_states.record_node_change(self.cluster.nodes, name, None)
         row = self.cluster.nodes.row_of[name]
         pod_keys = [self.cluster.pods.records[pod].full_name for pod in self.cluster.usage.pods[row]]
         if pod_keys:

@@ -71,15 +71,15 @@ class _Heap(Struct):
     """The parts of the key, a serial number, the pod's turn and the pod. Flat tuples compare faster."""
     _push_count: int = 0
 
-    def push(self, pod: QueuedPod, key: SortKey) -> None:
+    def push(self, pod: QueuedPod, sort_key: SortKey) -> None:
         self._push_count += 1
-        heapq.heappush(self._entries, (*key, self._push_count, pod._move_count, pod))
+        heapq.heappush(self._entries, (*sort_key, self._push_count, pod._move_count, pod))
 
     def peek(self) -> QueuedPod | None:
         while self._entries:
-            entry = self._entries[0]
-            pod: QueuedPod = entry[-1]
-            if pod._move_count == entry[-2] and pod.subqueue is self.subqueue:
+            heap_entry = self._entries[0]
+            pod: QueuedPod = heap_entry[-1]
+            if pod._move_count == heap_entry[-2] and pod.subqueue is self.subqueue:
                 return pod
             heapq.heappop(self._entries)
         return None
@@ -96,7 +96,7 @@ class SchedulingQueue:
         hints: The queueing hints.
         queue_sort: Returns a pod's sort key.
         listener: Observes every move.
-        topics: Narrows down the pods whose hints are evaluated.
+        hint_topics: Narrows down the pods whose hints are evaluated.
     """
 
     def __init__(
@@ -107,18 +107,18 @@ class SchedulingQueue:
         hints: QueueingHints,
         queue_sort: QueueSort,
         listener: QueueListener,
-        topics: HintTopics | None = None,
+        hint_topics: HintTopics | None = None,
     ) -> None:
-        self._topics = topics
+        self._hint_topics = hint_topics
         self._clock = clock
         self._backoff = backoff
         self._find_gating_plugin = find_gating_plugin
-        self._hints = hints
+        self._queueing_hints = hints
         self._queue_sort = queue_sort
         self._listener = listener
         self._event_count = 0
         self._pods: dict[str, QueuedPod] = {}
-        self._unschedulable = UnschedulablePods()
+        self._unschedulable_pods = UnschedulablePods()
         self._backoff_count = 0
         self._active_q = _Heap(Subqueue.ACTIVE)
         self._backoff_q = _Heap(Subqueue.BACKOFF)
@@ -128,13 +128,13 @@ class SchedulingQueue:
 
     # Queries
 
-    def find(self, key: str) -> QueuedPod | None:
+    def find(self, pod_key: str) -> QueuedPod | None:
         """Return a queued pod by `namespace/name`, or None."""
-        return self._pods.get(key)
+        return self._pods.get(pod_key)
 
-    def subqueue_for(self, key: str) -> Subqueue | None:
+    def subqueue_for(self, pod_key: str) -> Subqueue | None:
         """Return the part of the queue that holds a pod, or None."""
-        pod = self._pods.get(key)
+        pod = self._pods.get(pod_key)
         return None if pod is None else pod.subqueue
 
     @property
@@ -150,7 +150,7 @@ class SchedulingQueue:
     @property
     def needs_events(self) -> bool:
         """Whether any pod is unschedulable or in flight, so that events can matter."""
-        return bool(self._unschedulable or self._in_flight)
+        return bool(self._unschedulable_pods or self._in_flight)
 
     @property
     def backoff_count(self) -> int:
@@ -160,48 +160,48 @@ class SchedulingQueue:
     @property
     def unschedulable_count(self) -> int:
         """The number of pods in the unschedulable pool, including gated pods."""
-        return len(self._unschedulable)
+        return len(self._unschedulable_pods)
 
     # Add, update and delete
 
-    def add(self, record: PodRecord, event_name: str) -> QueuedPod:
+    def add(self, pod_record: PodRecord, event_name: str) -> QueuedPod:
         """Add a new pod."""
-        pod = QueuedPod(record, self._clock.microseconds)
+        pod = QueuedPod(pod_record, self._clock.microseconds)
         self._move_to_active_q(pod, event_name)
         return pod
 
-    def update(self, record: PodRecord, events: Iterable[ClusterEvent], event_name: str) -> None:
+    def update(self, pod_record: PodRecord, events: Iterable[ClusterEvent], event_name: str) -> None:
         """Handle a pod update.
 
         An unschedulable pod is requeued if the update may help. For an in-flight pod, the events are saved
         until its attempt fails. An unknown pod is added.
 
         Args:
-            record: The updated pod.
+            pod_record: The updated pod.
             events: The events of the update.
             event_name: The event name to use if the pod is added.
         """
-        key = record.full_name
-        if key in self._in_flight:
-            self._in_flight_events += [(event, key) for event in events]
+        pod_key = pod_record.full_name
+        if pod_key in self._in_flight:
+            self._in_flight_events += [(event, pod_key) for event in events]
             return
-        pod = self._pods.get(key)
+        pod = self._pods.get(pod_key)
         if pod is None:
-            self.add(record, event_name)
+            self.add(pod_record, event_name)
             return
-        pod.record = record
+        pod.record = pod_record
         if pod.subqueue is not Subqueue.UNSCHEDULABLE:
             return
         self._move_to_unschedulable(pod)  # its equivalence key may have changed
         for event in events:
-            if self._hints.is_pod_worth_requeuing(pod, event):
+            if self._queueing_hints.is_pod_worth_requeuing(pod, event):
                 self._requeue(pod, event.name)
                 if pod.subqueue is not Subqueue.UNSCHEDULABLE:
                     break
 
-    def delete(self, key: str) -> None:
+    def delete(self, pod_key: str) -> None:
         """Remove a pod from any part of the queue."""
-        pod = self._pods.pop(key, None)
+        pod = self._pods.pop(pod_key, None)
         if pod is not None:
             self._leave_subqueue(pod)
 
@@ -227,25 +227,25 @@ class SchedulingQueue:
             self._in_flight_events.clear()
 
     def add_unschedulable_if_not_present(
-        self, pod: QueuedPod, record: PodRecord, rejectors: frozenset[str], event_name: str
+        self, pod: QueuedPod, pod_record: PodRecord, rejecting_plugins: frozenset[str], event_name: str
     ) -> Subqueue | None:
         """Return a failed pod to the queue, applying the events that arrived while it was in flight.
 
         Args:
             pod: The entry from `pop`.
-            record: The current version of the pod.
-            rejectors: The plugins that rejected it. Empty after an error.
+            pod_record: The current version of the pod.
+            rejecting_plugins: The plugins that rejected it. Empty after an error.
             event_name: The event name for the failure.
         """
-        pod.record, pod.unschedulable_plugins = record, rejectors
-        if rejectors:
+        pod.record, pod.unschedulable_plugins = pod_record, rejecting_plugins
+        if rejecting_plugins:
             pod.unschedulable_count, pod.consecutive_errors_count = pod.unschedulable_count + 1, 0
         else:
             pod.consecutive_errors_count += 1
         pod.timestamp = self._clock.microseconds
         self._pods[pod.key] = pod
-        if not rejectors or any(
-            self._hints.is_pod_worth_requeuing(pod, event) for event in self._events_since_pop(pod)
+        if not rejecting_plugins or any(
+            self._queueing_hints.is_pod_worth_requeuing(pod, event) for event in self._events_since_pop(pod)
         ):
             self._requeue(pod, event_name)
         else:
@@ -254,19 +254,19 @@ class SchedulingQueue:
         return pod.subqueue
 
     def requeue_group_member(
-        self, pod: QueuedPod, record: PodRecord, event_name: str, *, skip_backoff: bool, error: bool
+        self, pod: QueuedPod, pod_record: PodRecord, event_name: str, *, skip_backoff: bool, error: bool
     ) -> Subqueue | None:
         """Requeue a failed group member. It backs off instead of waiting for cluster events.
 
         Args:
             pod: The entry from `pop` or `pop_specific_pod`.
-            record: The current version of the pod.
+            pod_record: The current version of the pod.
             event_name: The event name for the failure.
             skip_backoff: Skip the backoff and keep its queue position, because its group was scheduled without it.
             error: Whether the group failed with an error.
         """
         pod.record, pod.unschedulable_plugins, pod.event_count_at_failure = (
-            record,
+            pod_record,
             frozenset(),
             self._event_count,
         )
@@ -307,7 +307,7 @@ class SchedulingQueue:
     ) -> None:
         """Requeue the pods that an event may make schedulable, optionally only those that `pre_check` accepts."""
         self._event_count += 1
-        for pod in self._pods_worth_requeuing(event) if self._unschedulable else ():
+        for pod in self._pods_worth_requeuing(event) if self._unschedulable_pods else ():
             if pre_check is None or pre_check(pod.record):
                 self._requeue(pod, event.name)
         if self._in_flight:
@@ -315,50 +315,60 @@ class SchedulingQueue:
 
     def _pods_worth_requeuing(self, event: ClusterEvent) -> list[QueuedPod]:
         """Return the unschedulable pods that an event may help, sorted by key."""
-        plugins = self._hints.registered_plugins(event)
+        plugins = self._queueing_hints.registered_plugins(event)
         event_pods = self._pods_in_event(event)
 
         def should_requeue(bucket: EquivalentPods) -> bool:
-            example = next((pod for key, pod in bucket.pods.items() if key not in event_pods), None)
-            return example is not None and self._should_requeue(example, event, plugins)
+            sample_pod = next(
+                (pod for pod_key, pod in bucket.pods.items() if pod_key not in event_pods), None
+            )
+            return sample_pod is not None and self._should_requeue(sample_pod, event, plugins)
 
-        topics: Iterable[Hashable] | None = None if event.resource is Resource.ANYTHING else plugins
-        if event.resource is Resource.ASSIGNED_POD and self._topics is not None:
-            topics = self._topics.event_topics(event)
-        cache = None if event_pods else self._hints.hint_cache_for(event)
-        buckets = self._unschedulable.buckets_to_requeue(should_requeue, topics, cache or HintCache())
-        pods = [pod for bucket in buckets for key, pod in bucket.pods.items() if key not in event_pods]
+        hint_topics: Iterable[Hashable] | None = None if event.resource is Resource.ANYTHING else plugins
+        if event.resource is Resource.ASSIGNED_POD and self._hint_topics is not None:
+            hint_topics = self._hint_topics.event_topics(event)
+        hint_cache = None if event_pods else self._queueing_hints.hint_cache_for(event)
+        buckets = self._unschedulable_pods.buckets_to_requeue(
+            should_requeue, hint_topics, hint_cache or HintCache()
+        )
+        pods = [
+            pod for bucket in buckets for pod_key, pod in bucket.pods.items() if pod_key not in event_pods
+        ]
         pods += [pod for pod in event_pods.values() if self._should_requeue(pod, event, plugins)]
         return sorted(pods, key=lambda pod: pod.key)
 
     def _pods_in_event(self, event: ClusterEvent) -> dict[str, QueuedPod]:
         """Return the unschedulable pods that an event is about. Their hints are evaluated individually."""
-        keys = {record.full_name for record in (event.old, event.new) if isinstance(record, PodRecord)}
-        queued = {key: self._pods[key] for key in keys if key in self._pods}
-        return {key: pod for key, pod in queued.items() if pod.subqueue is Subqueue.UNSCHEDULABLE}
+        pod_keys = {
+            pod_record.full_name for pod_record in (event.old, event.new) if isinstance(pod_record, PodRecord)
+        }
+        queued_pods = {pod_key: self._pods[pod_key] for pod_key in pod_keys if pod_key in self._pods}
+        return {
+            pod_key: pod for pod_key, pod in queued_pods.items() if pod.subqueue is Subqueue.UNSCHEDULABLE
+        }
 
     def _should_requeue(self, pod: QueuedPod, event: ClusterEvent, registered_plugins: Iterable[str]) -> bool:
         return not (
             pod.gating_plugin and pod.gating_plugin not in registered_plugins
-        ) and self._hints.is_pod_worth_requeuing(pod, event)
+        ) and self._queueing_hints.is_pod_worth_requeuing(pod, event)
 
-    def activate(self, key: str) -> None:
+    def activate(self, pod_key: str) -> None:
         """Move a pod to the active queue without waiting for backoff or events, unless it is still gated."""
-        pod = self._pods.get(key)
+        pod = self._pods.get(pod_key)
         if pod is not None and pod.subqueue is not Subqueue.ACTIVE:
             self._move_to_active_q(pod, FORCE_ACTIVATE, from_backoff=pod.subqueue is Subqueue.BACKOFF)
 
     def flush_backoff_q_completed(self) -> None:
         """Activate the pods whose backoff has ended. This runs every second."""
         now = self._clock.microseconds
-        expired: list[QueuedPod] = []
+        expired_pods: list[QueuedPod] = []
         for heap in (self._backoff_q, self._error_backoff_q):
             while (pod := heap.peek()) is not None and self._backoff.has_ended(
                 self._backoff_expiry(pod), now
             ):
                 self._leave_subqueue(pod)
-                expired.append(pod)
-        for pod in expired:
+                expired_pods.append(pod)
+        for pod in expired_pods:
             self._move_to_active_q(pod, BACKOFF_COMPLETE, from_backoff=True)
 
     def flush_unschedulable_pods_leftover(self, is_futile: Callable[[PodRecord], bool] | None = None) -> None:
@@ -367,7 +377,7 @@ class SchedulingQueue:
         A pod whose retry `is_futile` waits for another five minutes instead.
         """
         now = self._clock.microseconds
-        for pod in self._unschedulable:
+        for pod in self._unschedulable_pods:
             if now - pod.timestamp <= POD_MAX_IN_UNSCHEDULABLE_PODS_DURATION or pod.gating_plugin:
                 continue
             if is_futile is not None and is_futile(pod.record):
@@ -409,14 +419,16 @@ class SchedulingQueue:
         self._backoff_count += 1
         # Upstream keeps pods that hit an error in a separate heap, which is never popped early.
         heap = self._backoff_q if pod.unschedulable_plugins else self._error_backoff_q
-        order = self._sort_key(pod) if self._backoff.pop_from_backoff_q else ()
-        heap.push(pod, (self._backoff_expiry(pod), order))
+        queue_sort_key = self._sort_key(pod) if self._backoff.pop_from_backoff_q else ()
+        heap.push(pod, (self._backoff_expiry(pod), queue_sort_key))
         self._listener.on_queued(pod, Subqueue.BACKOFF, event_name)
 
     def _move_to_unschedulable(self, pod: QueuedPod) -> None:
         self._enter_subqueue(pod, Subqueue.UNSCHEDULABLE)
-        topics = () if self._topics is None else self._topics.pod_topics(pod)
-        self._unschedulable.add(pod, (pod.gating_plugin, self._hints.equivalence_key(pod)), topics)
+        hint_topics = () if self._hint_topics is None else self._hint_topics.pod_topics(pod)
+        self._unschedulable_pods.add(
+            pod, (pod.gating_plugin, self._queueing_hints.equivalence_key(pod)), hint_topics
+        )
 
     def _run_pre_enqueue_plugins(self, pod: QueuedPod) -> bool:
         """Run the PreEnqueue plugins. A plugin that gates the pod is added to its rejectors."""
@@ -439,7 +451,7 @@ class SchedulingQueue:
 
     def _leave_subqueue(self, pod: QueuedPod) -> None:
         if pod.subqueue is Subqueue.UNSCHEDULABLE:
-            self._unschedulable.remove(pod.key)
+            self._unschedulable_pods.remove(pod.key)
         elif pod.subqueue is Subqueue.BACKOFF:
             self._backoff_count -= 1
         pod.subqueue = None

@@ -45,24 +45,24 @@ def to_api_pod(pod: AdmittedPod) -> Pod:
     return Pod(api_version="v1", kind="Pod", metadata=pod.metadata, spec=spec, status=pod.status)
 
 
-def create_object(api: ApiServer, item: TopLevel, admission: AdmissionChain) -> None:
+def create_object(api: ApiServer, api_object: TopLevel, admission: AdmissionChain) -> None:
     """Create an object. A pod gets the API server's defaults."""
-    if isinstance(item, Pod):
-        api.create_pod(admission.admit_existing(item))
+    if isinstance(api_object, Pod):
+        api.create_pod(admission.admit_existing(api_object))
     else:
-        put_object(api, item, admission)
+        put_object(api, api_object, admission)
 
 
-def put_object(api: ApiServer, item: TopLevel, admission: AdmissionChain) -> None:
+def put_object(api: ApiServer, api_object: TopLevel, admission: AdmissionChain) -> None:
     """Create or replace an object. An existing pod keeps its UID."""
-    if isinstance(item, Pod):
-        existing = api.pods.get(item.full_name)
-        metadata = with_fields(item.metadata, uid="" if existing is None else existing.uid)
-        api.put_pod(admission.admit_update(with_fields(item, metadata=metadata)))
-    elif isinstance(item, Node):
-        api.put_node(item)
+    if isinstance(api_object, Pod):
+        existing_pod = api.pods.get(api_object.full_name)
+        metadata = with_fields(api_object.metadata, uid="" if existing_pod is None else existing_pod.uid)
+        api.put_pod(admission.admit_update(with_fields(api_object, metadata=metadata)))
+    elif isinstance(api_object, Node):
+        api.put_node(api_object)
     else:
-        api.put_object(item, find_object(api, type(item), item.name, item.namespace))
+        api.put_object(api_object, find_object(api, type(api_object), api_object.name, api_object.namespace))
 
 
 def delete_object(
@@ -77,5 +77,5 @@ def delete_object(
         api.delete_pod(f"{namespace}/{name}", grace)
     elif kind is Node:
         api.remove_node(name)
-    elif (old := find_object(api, kind, name, namespace)) is not None:
-        api.remove_object(old)
+    elif (existing_object := find_object(api, kind, name, namespace)) is not None:
+        api.remove_object(existing_object)

@@ -19,69 +19,69 @@ from kschedctl.sources.quantities import QuantityCheck, quantity_message
 ACTIONS: Final = ("create", "update", "patch", "delete")
 
 
-def apply_entry(entry: Mapping[str, Any], api: ApiServer, admission: AdmissionChain) -> None:
+def apply_entry(timeline_entry: Mapping[str, Any], api: ApiServer, admission: AdmissionChain) -> None:
     """Apply one entry. `patch` is a JSON merge patch. Only `create` has an effect on a missing object.
 
     Raises:
         UnsupportedError: The kind is not used in scheduling.
         InputError: The resulting object is invalid.
     """
-    if "create" in entry:
-        create_object(api, decode_manifest(entry["create"]), admission)
-    elif "update" in entry:
-        new = decode_manifest(entry["update"])
-        if find_object(api, type(new), new.name, new.namespace) is not None:
-            put_object(api, new, admission)
-    elif "patch" in entry:
-        _apply_patch(entry["patch"], api, admission)
-    elif "delete" in entry:
-        delete_object(api, *resolve_reference(entry["delete"]), grace=entry.get("grace"))
+    if "create" in timeline_entry:
+        create_object(api, decode_manifest(timeline_entry["create"]), admission)
+    elif "update" in timeline_entry:
+        new_object = decode_manifest(timeline_entry["update"])
+        if find_object(api, type(new_object), new_object.name, new_object.namespace) is not None:
+            put_object(api, new_object, admission)
+    elif "patch" in timeline_entry:
+        _apply_patch(timeline_entry["patch"], api, admission)
+    elif "delete" in timeline_entry:
+        delete_object(api, *resolve_reference(timeline_entry["delete"]), grace=timeline_entry.get("grace"))
 
 
-def decode_manifest(data: Mapping[str, Any]) -> TopLevel:
+def decode_manifest(raw_manifest: Mapping[str, Any]) -> TopLevel:
     """Decode a manifest.
 
     Raises:
         UnsupportedError: The kind is not used in scheduling.
         InputError: A field has the wrong type, or a quantity is invalid.
     """
-    kind = KIND_BY_GVK.get((data.get("apiVersion", ""), data.get("kind", "")))
+    kind = KIND_BY_GVK.get((raw_manifest.get("apiVersion", ""), raw_manifest.get("kind", "")))
     if kind is None:
         raise UnsupportedError(
-            f"{data.get('apiVersion')} {data.get('kind')} is not a supported resource type"
+            f"{raw_manifest.get('apiVersion')} {raw_manifest.get('kind')} is not a supported resource type"
         )
-    return _convert_and_validate(data, kind.type)
+    return _convert_and_validate(raw_manifest, kind.type)
 
 
-def _convert_and_validate(data: Any, kind: type[TopLevel]) -> TopLevel:
+def _convert_and_validate(raw_manifest: Any, kind: type[TopLevel]) -> TopLevel:
     try:
-        obj: TopLevel = msgspec.convert(data, kind)
+        decoded_object: TopLevel = msgspec.convert(raw_manifest, kind)
     except msgspec.ValidationError as error:
         raise InputError(str(error)) from error
-    for path, raw in QuantityCheck().find_invalid(obj):
-        raise InputError(quantity_message(path, raw))
-    return obj
+    for path, raw_quantity in QuantityCheck().find_invalid(decoded_object):
+        raise InputError(quantity_message(path, raw_quantity))
+    return decoded_object
 
 
-def resolve_reference(reference: Mapping[str, Any]) -> tuple[type[TopLevel], str, str]:
+def resolve_reference(object_reference: Mapping[str, Any]) -> tuple[type[TopLevel], str, str]:
     """Return the type, name and namespace of a referenced object.
 
     Raises:
         UnsupportedError: The kind is not used in scheduling.
     """
-    kind = next((candidate.type for candidate in KINDS if candidate.kind == reference["kind"]), None)
+    kind = next((candidate.type for candidate in KINDS if candidate.kind == object_reference["kind"]), None)
     if kind is None:
-        raise UnsupportedError(f"{reference['kind']} is not a supported resource type")
-    return kind, reference["name"], reference.get("namespace") or "default"
+        raise UnsupportedError(f"{object_reference['kind']} is not a supported resource type")
+    return kind, object_reference["name"], object_reference.get("namespace") or "default"
 
 
 def _apply_patch(patch: Mapping[str, Any], api: ApiServer, admission: AdmissionChain) -> None:
     kind, name, namespace = resolve_reference(patch)
-    old = find_object(api, kind, name, namespace)
-    if old is not None:
-        merged = merge_patch(msgspec.to_builtins(old), patch["merge"])
+    old_object = find_object(api, kind, name, namespace)
+    if old_object is not None:
+        merged_manifest = merge_patch(msgspec.to_builtins(old_object), patch["merge"])
         try:
-            new = _convert_and_validate(merged, kind)
+            new_object = _convert_and_validate(merged_manifest, kind)
         except InputError as error:
-            raise InputError(f"patch of {old.kind} {old.name}: {error.message}") from error
-        put_object(api, new, admission)
+            raise InputError(f"patch of {old_object.kind} {old_object.name}: {error.message}") from error
+        put_object(api, new_object, admission)

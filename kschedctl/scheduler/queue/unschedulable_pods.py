@@ -66,11 +66,11 @@ class UnschedulablePods:
         bucket.pods[pod.key] = pod
         self._bucket_key_by_pod[pod.key] = bucket_key
 
-    def remove(self, key: str) -> None:
+    def remove(self, pod_key: str) -> None:
         """Remove a pod."""
-        bucket_key = self._bucket_key_by_pod.pop(key)
+        bucket_key = self._bucket_key_by_pod.pop(pod_key)
         bucket = self._buckets[bucket_key]
-        del bucket.pods[key]
+        del bucket.pods[pod_key]
         if not bucket.pods:
             del self._buckets[bucket_key]
             for topic in bucket.topics:
@@ -80,26 +80,28 @@ class UnschedulablePods:
         self,
         should_requeue: Callable[[EquivalentPods], bool],
         topics: Iterable[Hashable] | None,
-        cache: HintCache,
+        hint_cache: HintCache,
     ) -> list[EquivalentPods]:
         """Return the kinds that an event requeues, evaluating only those that are not cached yet.
 
         Args:
             should_requeue: Evaluates the hints for one kind.
             topics: Consider only kinds with one of these rejectors or topics, or all if None.
-            cache: The cache for equivalent events. It is updated.
+            hint_cache: The cache for equivalent events. It is updated.
         """
-        if cache.last_evaluated_serial < self._last_serial:
+        if hint_cache.last_evaluated_serial < self._last_serial:
             buckets = self._buckets.values() if topics is None else self._buckets_with_topics(topics)
-            cache.buckets_to_requeue += [
+            hint_cache.buckets_to_requeue += [
                 bucket
                 for bucket in buckets
-                if bucket.serial > cache.last_evaluated_serial and should_requeue(bucket)
+                if bucket.serial > hint_cache.last_evaluated_serial and should_requeue(bucket)
             ]
-            cache.last_evaluated_serial = self._last_serial
-        if not all(bucket.pods for bucket in cache.buckets_to_requeue):
-            cache.buckets_to_requeue = [bucket for bucket in cache.buckets_to_requeue if bucket.pods]
-        return cache.buckets_to_requeue
+            hint_cache.last_evaluated_serial = self._last_serial
+        if not all(bucket.pods for bucket in hint_cache.buckets_to_requeue):
+            hint_cache.buckets_to_requeue = [
+                bucket for bucket in hint_cache.buckets_to_requeue if bucket.pods
+            ]
+        return hint_cache.buckets_to_requeue
 
     def _buckets_with_topics(self, topics: Iterable[Hashable]) -> Iterable[EquivalentPods]:
         buckets: dict[Hashable, EquivalentPods] = {}

@@ -31,7 +31,9 @@ class WaitingPod(Struct, eq=False):
     @property
     def earliest_deadline(self) -> tuple[float, float, str]:
         """The earliest deadline, with its timeout and plugin."""
-        plugin, (deadline, timeout) = min(self.deadlines.items(), key=lambda item: item[1])
+        plugin, (deadline, timeout) = min(
+            self.deadlines.items(), key=lambda plugin_deadline: plugin_deadline[1]
+        )
         return deadline, timeout, plugin
 
 
@@ -39,20 +41,22 @@ class WaitingPods:
     """The pods waiting in Permit, in order of arrival."""
 
     def __init__(self) -> None:
-        self._waiting: dict[int, WaitingPod] = {}
+        self._waiting_by_id: dict[int, WaitingPod] = {}
         self._timeout_counts: dict[str, int] = {}
 
     def __contains__(self, pod: int) -> bool:
-        return pod in self._waiting
+        return pod in self._waiting_by_id
 
-    def add(self, pod: QueuedPod, decision: Decision, waits: Mapping[str, PermitWait], now: float) -> None:
-        """Start a pod's wait. `waits` has the timeout of each plugin."""
-        deadlines = {plugin: self._deadline(plugin, wait, now) for plugin, wait in waits.items()}
-        self._waiting[decision.pod.id] = WaitingPod(pod, decision, deadlines)
+    def add(
+        self, pod: QueuedPod, decision: Decision, permit_waits: Mapping[str, PermitWait], now: float
+    ) -> None:
+        """Start a pod's wait. `permit_waits` has the timeout of each plugin."""
+        deadlines = {plugin: self._deadline(plugin, wait, now) for plugin, wait in permit_waits.items()}
+        self._waiting_by_id[decision.pod.id] = WaitingPod(pod, decision, deadlines)
 
     def _deadline(self, plugin: str, wait: PermitWait, now: float) -> tuple[float, float]:
         linked_deadlines = [
-            self._waiting[pod].deadlines for pod in wait.times_out_with if pod in self._waiting
+            self._waiting_by_id[pod].deadlines for pod in wait.times_out_with if pod in self._waiting_by_id
         ]
         deadline = min(
             [
@@ -64,39 +68,52 @@ class WaitingPods:
 
     def waiting_on(self, plugin: str) -> tuple[PodRecord, ...]:
         """Return the pods that are waiting for a plugin."""
-        return tuple(w.decision.pod for w in self._waiting.values() if plugin in w.deadlines)
+        return tuple(
+            waiting_pod.decision.pod
+            for waiting_pod in self._waiting_by_id.values()
+            if plugin in waiting_pod.deadlines
+        )
 
     def allow(self, pod: int, plugin: str) -> WaitingPod | None:
         """Record that a plugin allows a pod. Return the pod if that ends its wait."""
-        waiting = self._waiting.get(pod)
-        if waiting is None or waiting.deadlines.pop(plugin, None) is None or waiting.deadlines:
+        waiting_pod = self._waiting_by_id.get(pod)
+        if waiting_pod is None or waiting_pod.deadlines.pop(plugin, None) is None or waiting_pod.deadlines:
             return None
         return self.remove(pod)
 
     def remove(self, pod: int) -> WaitingPod:
         """Remove a pod, regardless of the plugins that it waits for."""
-        return self._waiting.pop(pod)
+        return self._waiting_by_id.pop(pod)
 
-    def by_key(self, key: str) -> WaitingPod | None:
+    def by_key(self, pod_key: str) -> WaitingPod | None:
         """Return a waiting pod by `namespace/name`, or None."""
-        return next((w for w in self._waiting.values() if w.queued.key == key), None)
+        return next(
+            (
+                waiting_pod
+                for waiting_pod in self._waiting_by_id.values()
+                if waiting_pod.queued.key == pod_key
+            ),
+            None,
+        )
 
     def next_deadline(self, *, has_no_end_time: bool) -> float | None:
         """Return the next deadline. With `has_no_end_time`, skip pods that have reached `MAX_TIMEOUTS`."""
         deadlines = [
-            w.earliest_deadline[0]
-            for w in self._waiting.values()
-            if not has_no_end_time or self._may_time_out(w)
+            waiting_pod.earliest_deadline[0]
+            for waiting_pod in self._waiting_by_id.values()
+            if not has_no_end_time or self._may_time_out(waiting_pod)
         ]
         return min(deadlines, default=None)
 
-    def _may_time_out(self, waiting: WaitingPod) -> bool:
-        return self._timeout_counts.get(waiting.queued.key, 0) < MAX_TIMEOUTS
+    def _may_time_out(self, waiting_pod: WaitingPod) -> bool:
+        return self._timeout_counts.get(waiting_pod.queued.key, 0) < MAX_TIMEOUTS
 
     def pop_timed_out(self, now: float) -> list[WaitingPod]:
         """Remove and return the pods that have timed out."""
-        timed_out = [pod for pod, waiting in self._waiting.items() if waiting.earliest_deadline[0] <= now]
-        for pod in timed_out:
-            key = self._waiting[pod].queued.key
-            self._timeout_counts[key] = self._timeout_counts.get(key, 0) + 1
-        return [self.remove(pod) for pod in timed_out]
+        timed_out_pod_ids = [
+            pod for pod, waiting_pod in self._waiting_by_id.items() if waiting_pod.earliest_deadline[0] <= now
+        ]
+        for pod in timed_out_pod_ids:
+            pod_key = self._waiting_by_id[pod].queued.key
+            self._timeout_counts[pod_key] = self._timeout_counts.get(pod_key, 0) + 1
+        return [self.remove(pod) for pod in timed_out_pod_ids]

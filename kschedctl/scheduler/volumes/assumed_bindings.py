@@ -57,40 +57,49 @@ class AssumedBindings(Struct):
     node_by_claim: dict[ClaimKey, str] = field(default_factory=dict)
     changes: ChangeLog[str] = field(default_factory=lambda: ChangeLog(_MAX_CHANGES))
 
-    def commit(self, plan: BindingPlan) -> Callable[[], None]:
+    def commit(self, binding_plan: BindingPlan) -> Callable[[], None]:
         """Apply a plan and return an undo function. Undo commits in reverse order."""
-        undo: list[Callable[[], object]] = []
-        undo += [
-            _set_with_undo(self.claim_by_volume, volume, reference)
-            for volume, reference in plan.static_bindings
+        undo_steps: list[Callable[[], object]] = []
+        undo_steps += [
+            _set_with_undo(self.claim_by_volume, volume, claim_reference)
+            for volume, claim_reference in binding_plan.static_bindings
         ]
-        undo += [_set_with_undo(self.node_by_claim, claim, plan.node) for claim in plan.claims_to_provision]
-        self.changes.extend(volume for volume, _ in plan.static_bindings)
-        return partial(self._undo, plan, undo)
+        undo_steps += [
+            _set_with_undo(self.node_by_claim, claim, binding_plan.node)
+            for claim in binding_plan.claims_to_provision
+        ]
+        self.changes.extend(volume for volume, _ in binding_plan.static_bindings)
+        return partial(self._undo, binding_plan, undo_steps)
 
-    def release(self, plan: BindingPlan) -> Callable[[], None]:
+    def release(self, binding_plan: BindingPlan) -> Callable[[], None]:
         """Revert a plan, regardless of later commits, and return an undo function."""
-        undo = [_remove_with_undo(self.claim_by_volume, volume) for volume, _ in plan.static_bindings]
-        undo += [_remove_with_undo(self.node_by_claim, claim) for claim in plan.claims_to_provision]
-        self.changes.extend(volume for volume, _ in plan.static_bindings)
-        return partial(self._undo, plan, undo)
+        undo_steps = [
+            _remove_with_undo(self.claim_by_volume, volume) for volume, _ in binding_plan.static_bindings
+        ]
+        undo_steps += [
+            _remove_with_undo(self.node_by_claim, claim) for claim in binding_plan.claims_to_provision
+        ]
+        self.changes.extend(volume for volume, _ in binding_plan.static_bindings)
+        return partial(self._undo, binding_plan, undo_steps)
 
-    def _undo(self, plan: BindingPlan, steps: Sequence[Callable[[], object]]) -> None:
-        for step in reversed(steps):
-            step()
-        self.changes.extend(volume for volume, _ in plan.static_bindings)
+    def _undo(self, binding_plan: BindingPlan, undo_steps: Sequence[Callable[[], object]]) -> None:
+        for undo_step in reversed(undo_steps):
+            undo_step()
+        self.changes.extend(volume for volume, _ in binding_plan.static_bindings)
 
 
 def _remove_with_undo(table: dict[K, V], key: K) -> Callable[[], object]:
     """Remove an entry, and return a function that restores it."""
     if key not in table:  # the binding has since been written to the API objects
         return lambda: None
-    previous = table.pop(key)
-    return partial(table.__setitem__, key, previous)
+    previous_value = table.pop(key)
+    return partial(table.__setitem__, key, previous_value)
 
 
 def _set_with_undo(table: dict[K, V], key: K, value: V) -> Callable[[], object]:
     """Set an entry, and return a function that restores the previous state."""
-    previous = table.get(key)
+    previous_value = table.get(key)
     table[key] = value
-    return partial(table.pop, key) if previous is None else partial(table.__setitem__, key, previous)
+    return (
+        partial(table.pop, key) if previous_value is None else partial(table.__setitem__, key, previous_value)
+    )

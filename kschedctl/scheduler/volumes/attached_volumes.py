@@ -45,8 +45,10 @@ class AttachedVolumes:
         self._cluster = cluster
         self._catalog = catalog
         self._counted_plugins = counted_plugins
-        self._by_pod_class: dict[tuple[int, CountedPlugins], PodAttachments] = {}
-        self._volume_attachments = [_volume_attachment_drivers(name, catalog) for name in cluster.nodes.names]
+        self._attachments_by_class: dict[tuple[int, CountedPlugins], PodAttachments] = {}
+        self._volume_attachments = [
+            _volume_attachment_drivers(node_name, catalog) for node_name in cluster.nodes.names
+        ]
         self._may_attach = np.zeros(0, bool)
         self._rebuild()
 
@@ -66,34 +68,36 @@ class AttachedVolumes:
 
     def sync(self) -> AttachedVolumes:
         """Apply the cluster's changes since the last call. The node table must not have changed."""
-        changes = self._change_cursor.read_new()
-        if changes is None:
+        pod_changes = self._change_cursor.read_new()
+        if pod_changes is None:
             self._rebuild()
             return self
-        for change in changes:
-            self._apply_pod_change(change.pod, change.row, change.sign)
+        for pod_change in pod_changes:
+            self._apply_pod_change(pod_change.pod, pod_change.row, pod_change.sign)
         return self
 
     def may_attach(self, pods: Ints) -> Mask:
         """Return which of the pods have a volume that could count, ids int64 (k,) -> bool (k,)."""
-        table = self._cluster.pods
-        new = [may_attach(pod_class.pod) for pod_class in table.classes.since(len(self._may_attach))]
-        if new:
-            self._may_attach = np.append(self._may_attach, new)
-        return self._may_attach[table.pod_class[pods]]
+        pod_table = self._cluster.pods
+        new_class_flags = [
+            may_attach(pod_class.pod) for pod_class in pod_table.classes.since(len(self._may_attach))
+        ]
+        if new_class_flags:
+            self._may_attach = np.append(self._may_attach, new_class_flags)
+        return self._may_attach[pod_table.pod_class[pods]]
 
     def pod_attachments(self, pod: int, row: int) -> PodAttachments:
         """Return the volumes that a pod attaches on a node, ignoring missing PVCs."""
         return self._cached_attachments(self._cluster.pods.records[pod], row)
 
-    def _cached_attachments(self, record: PodRecord, row: int) -> PodAttachments:
-        pod_class, counted_plugins = record.pod_class, self._counted_plugins[row]
-        attachments = self._by_pod_class.get((pod_class.index, counted_plugins))
+    def _cached_attachments(self, pod_record: PodRecord, row: int) -> PodAttachments:
+        pod_class, counted_plugins = pod_record.pod_class, self._counted_plugins[row]
+        attachments = self._attachments_by_class.get((pod_class.index, counted_plugins))
         if attachments is None:
-            attachments = _pod_attachments(record, self._catalog, counted_plugins)
+            attachments = _pod_attachments(pod_record, self._catalog, counted_plugins)
             # A generic ephemeral volume's PVC is named after the pod, so it differs between equivalent pods.
             if all(volume.ephemeral is None for volume in pod_class.spec.volumes):
-                self._by_pod_class[pod_class.index, counted_plugins] = attachments
+                self._attachments_by_class[pod_class.index, counted_plugins] = attachments
         return attachments
 
     def attached_counts(self, driver: str) -> Ints:
@@ -104,68 +108,68 @@ class AttachedVolumes:
         """Return the rows with a pod whose attachments cannot be determined, int64, ascending."""
         return np.array(sorted(row for row, pods in self._errors_by_row.items() if pods), np.int64)
 
-    def pod_count(self, name: str, row: int) -> int:
+    def pod_count(self, volume_name: str, row: int) -> int:
         """Return how many pods on a node use a volume."""
-        return self._pod_counts[name].get(row, 0) if name in self._pod_counts else 0
+        return self._pod_counts[volume_name].get(row, 0) if volume_name in self._pod_counts else 0
 
-    def nodes_using(self, name: str) -> Mask:
+    def nodes_using(self, volume_name: str) -> Mask:
         """Return the nodes on which some pod uses a volume, bool (N,)."""
-        mask = np.zeros(self._cluster.nodes.count, bool)
-        if name in self._pod_counts:
-            mask[list(self._pod_counts[name])] = True
-        return mask
+        node_mask = np.zeros(self._cluster.nodes.count, bool)
+        if volume_name in self._pod_counts:
+            node_mask[list(self._pod_counts[volume_name])] = True
+        return node_mask
 
-    def has_volume_attachment(self, name: str, row: int) -> bool:
+    def has_volume_attachment(self, volume_name: str, row: int) -> bool:
         """Return whether a VolumeAttachment exists for this volume and node."""
-        return name in self._volume_attachments[row]
+        return volume_name in self._volume_attachments[row]
 
     def pod_errors(self, row: int) -> Mapping[int, str]:
         """Return the error for each pod on a node whose attachments cannot be determined."""
         return self._errors_by_row.get(row, {})
 
     def _driver_counts(self, driver: str) -> Ints:
-        counts = self._counts_by_driver.get(driver)
-        if counts is None:
-            counts = self._counts_by_driver[driver] = np.zeros(self._cluster.nodes.count, np.int64)
-        return counts
+        attached_counts = self._counts_by_driver.get(driver)
+        if attached_counts is None:
+            attached_counts = self._counts_by_driver[driver] = np.zeros(self._cluster.nodes.count, np.int64)
+        return attached_counts
 
     def _apply_pod_change(self, pod: PodRecord, row: int, sign: int) -> None:
-        attached = self._cached_attachments(pod, row)
-        if attached.error is not None:
+        pod_attachments = self._cached_attachments(pod, row)
+        if pod_attachments.error is not None:
             if sign > 0:
-                self._errors_by_row[row][pod.id] = attached.error
+                self._errors_by_row[row][pod.id] = pod_attachments.error
             else:
                 del self._errors_by_row[row][pod.id]
             return
-        for name, driver in attached.volumes.items():
-            pod_counts = self._pod_counts[name]
-            before = pod_counts.get(row, 0)
-            after = before + sign
-            if after:
-                pod_counts[row] = after
+        for volume_name, driver in pod_attachments.volumes.items():
+            pod_counts = self._pod_counts[volume_name]
+            old_pod_count = pod_counts.get(row, 0)
+            new_pod_count = old_pod_count + sign
+            if new_pod_count:
+                pod_counts[row] = new_pod_count
             else:
                 del pod_counts[row]
-            if not (before and after) and name not in self._volume_attachments[row]:
+            if not (old_pod_count and new_pod_count) and volume_name not in self._volume_attachments[row]:
                 self._driver_counts(driver)[row] += sign
 
 
 def _pod_attachments(
-    record: PodRecord, catalog: StorageCatalog, counted_plugins: CountedPlugins
+    pod_record: PodRecord, catalog: StorageCatalog, counted_plugins: CountedPlugins
 ) -> PodAttachments:
-    if not may_attach(record.pod):
+    if not may_attach(pod_record.pod):
         return NO_ATTACHMENTS
     try:
-        return PodAttachments(attachable_volumes(record.pod, catalog, counted_plugins, strict=False))
+        return PodAttachments(attachable_volumes(pod_record.pod, catalog, counted_plugins, strict=False))
     except AttachmentError as error:
         return PodAttachments(error=str(error))
 
 
 def _volume_attachment_drivers(node: str, catalog: StorageCatalog) -> dict[str, str]:
     """Return a node's VolumeAttachments as drivers by unique name. Only existing CSI volumes count."""
-    drivers = {}
+    driver_by_volume = {}
     for attachment in catalog.attachments_by_node.get(node, ()):
         spec = attachment.spec
         volume = catalog.volumes.get(spec.source.persistent_volume_name or "")
         if spec.attacher and volume is not None and volume.spec.csi is not None:
-            drivers[f"{spec.attacher}/{volume.spec.csi.volume_handle}"] = spec.attacher
-    return drivers
+            driver_by_volume[f"{spec.attacher}/{volume.spec.csi.volume_handle}"] = spec.attacher
+    return driver_by_volume

@@ -38,8 +38,10 @@ class AttachmentError(ValueError):
 def may_attach(pod: PodWithVolumes) -> bool:
     """Return whether some volume of the pod could count against a limit."""
     return any(
-        v.persistent_volume_claim is not None or v.ephemeral is not None or in_tree_plugin(v) is not None
-        for v in pod.spec.volumes
+        volume.persistent_volume_claim is not None
+        or volume.ephemeral is not None
+        or in_tree_plugin(volume) is not None
+        for volume in pod.spec.volumes
     )
 
 
@@ -58,38 +60,38 @@ def attachable_volumes(
         MissingClaimError: `strict`, and a claim is missing.
         AttachmentError: A claim belongs to another pod, or an inline volume cannot be translated.
     """
-    uses = {use.volume: use for use in claim_uses(pod)}
-    drivers: dict[str, str] = {}
+    claim_use_by_volume = {claim_use.volume: claim_use for claim_use in claim_uses(pod)}
+    driver_by_volume: dict[str, str] = {}
     for volume in pod.spec.volumes:
-        use = uses.get(volume.name)
-        if use is not None:
-            claim = _usable_claim(use, pod, catalog, strict=strict)
+        claim_use = claim_use_by_volume.get(volume.name)
+        if claim_use is not None:
+            claim = _usable_claim(claim_use, pod, catalog, strict=strict)
             driver_and_handle = (
                 None if claim is None else _claim_driver_and_handle(claim, catalog, counted_plugins)
             )
         else:
             driver_and_handle = _inline_driver_and_handle(volume, counted_plugins)
         if driver_and_handle is not None:
-            driver, handle = driver_and_handle
-            drivers[f"{driver}/{handle}"] = driver
-    return drivers
+            driver, volume_handle = driver_and_handle
+            driver_by_volume[f"{driver}/{volume_handle}"] = driver
+    return driver_by_volume
 
 
 def _usable_claim(
-    use: ClaimUse, pod: PodWithVolumes, catalog: StorageCatalog, *, strict: bool
+    claim_use: ClaimUse, pod: PodWithVolumes, catalog: StorageCatalog, *, strict: bool
 ) -> PersistentVolumeClaim | None:
-    if not use.key.name:
+    if not claim_use.key.name:
         raise AttachmentError("PersistentVolumeClaim had no name")
-    claim = catalog.claims.get(use.key)
+    claim = catalog.claims.get(claim_use.key)
     if claim is None:
         if strict:
             raise MissingClaimError(
-                f'looking up PVC {use.key}: persistentvolumeclaim "{use.key.name}" not found'
+                f'looking up PVC {claim_use.key}: persistentvolumeclaim "{claim_use.key.name}" not found'
             )
         return None
-    if use.ephemeral and not is_owned_by(claim, pod):
+    if claim_use.ephemeral and not is_owned_by(claim, pod):
         raise AttachmentError(
-            f"PVC {use.key} was not created for pod {pod.namespace}/{pod.name} (pod is not owner)"
+            f"PVC {claim_use.key} was not created for pod {pod.namespace}/{pod.name} (pod is not owner)"
         )
     return claim
 
@@ -116,18 +118,22 @@ def _claim_driver_and_handle(
 def _pv_driver_and_handle(
     volume: PersistentVolume, counted_plugins: Collection[str]
 ) -> tuple[str, str] | None:
-    csi = volume.spec.csi
-    if csi is not None:
-        return (csi.driver, csi.volume_handle) if csi.driver and csi.volume_handle else None
+    csi_source = volume.spec.csi
+    if csi_source is not None:
+        return (
+            (csi_source.driver, csi_source.volume_handle)
+            if csi_source.driver and csi_source.volume_handle
+            else None
+        )
     plugin = in_tree_plugin(volume.spec)
     if plugin is None or plugin.name not in counted_plugins:
         return None
     try:
-        handle = csi_volume_handle(plugin, volume.spec, volume.metadata.labels)
+        volume_handle = csi_volume_handle(plugin, volume.spec, volume.metadata.labels)
     # Upstream does not count a PV that it cannot translate.
     except TranslationError:
         return None
-    return (plugin.driver, handle) if handle else None
+    return (plugin.driver, volume_handle) if volume_handle else None
 
 
 def _inline_driver_and_handle(volume: Volume, counted_plugins: Collection[str]) -> tuple[str, str] | None:

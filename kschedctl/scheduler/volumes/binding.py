@@ -93,24 +93,26 @@ class BindingResult(Struct, frozen=True):
 
     def nodes_with_conflict(self, node_count: int, *reasons: ConflictReason) -> Mask:
         """Return the nodes with one of the obstacles, bool (N,)."""
-        mask = np.zeros(node_count, bool)
+        node_mask = np.zeros(node_count, bool)
         for conflict in self.conflicts:
             if conflict.reason in reasons:
-                mask |= conflict.mask
-        return mask
+                node_mask |= conflict.mask
+        return node_mask
 
     def binding_plan(self, row: int, node: str) -> BindingPlan:
         """Return the bindings for placing the pod on a node, which must have no findings."""
-        static = tuple(
+        static_bindings = tuple(
             (
-                b.pool.volumes[b.volume_by_node[row]].name,
-                ClaimReference(claim_key(b.claim), claim_uid(b.claim)),
+                binding.pool.volumes[binding.volume_by_node[row]].name,
+                ClaimReference(claim_key(binding.claim), claim_uid(binding.claim)),
             )
-            for b in self.static_bindings
-            if b.volume_by_node[row] != NO_VOLUME
+            for binding in self.static_bindings
+            if binding.volume_by_node[row] != NO_VOLUME
         )
-        provisioned = tuple(claim_key(p.claim) for p in self.provisions if p.mask[row])
-        return BindingPlan(node, static, provisioned)
+        claims_to_provision = tuple(
+            claim_key(provision.claim) for provision in self.provisions if provision.mask[row]
+        )
+        return BindingPlan(node, static_bindings, claims_to_provision)
 
 
 class VolumeBinder:
@@ -135,32 +137,32 @@ class VolumeBinder:
         self.csi_nodes = csi_nodes
         self.assumed = assumed
         self._row_by_name = nodes.row_of
-        self._pools: dict[str, VolumePool] = {}
+        self._pools_by_class: dict[str, VolumePool] = {}
         self._provisioning: dict[str, Provisioning] = {}
 
     def find_pod_volumes(self, volumes: PodVolumes, *, attributes_classes: bool = True) -> BindingResult:
         """Evaluate a pod's PVCs on every node. `attributes_classes` is the VolumeAttributesClass gate."""
-        conflicts, failures = self._check_bound_claims(volumes.bound)
-        search = _DelayedBindingSearch(self, volumes.delayed, attributes_classes)
-        search.run()
+        conflicts, node_errors = self._check_bound_claims(volumes.bound)
+        binding_search = _DelayedBindingSearch(self, volumes.delayed, attributes_classes)
+        binding_search.run()
         return BindingResult(
-            (*conflicts, *search.conflicts),
-            (*failures, *search.errors),
-            tuple(search.static_bindings),
-            tuple(search.provisions),
+            (*conflicts, *binding_search.conflicts),
+            (*node_errors, *binding_search.errors),
+            tuple(binding_search.static_bindings),
+            tuple(binding_search.provisions),
         )
 
     def selected_node(self, claim: PersistentVolumeClaim) -> str | None:
         """Return the node that was chosen for a claim to be provisioned, or None if none was."""
-        assumed = self.assumed.node_by_claim.get(claim_key(claim))
-        return assumed or claim.metadata.annotations.get(SELECTED_NODE_ANNOTATION)
+        assumed_node = self.assumed.node_by_claim.get(claim_key(claim))
+        return assumed_node or claim.metadata.annotations.get(SELECTED_NODE_ANNOTATION)
 
     def volume_pool(self, class_name: str) -> VolumePool:
         """Return the volumes of a class."""
-        pool = self._pools.get(class_name)
+        pool = self._pools_by_class.get(class_name)
         if pool is None:
             volumes = self.catalog.volumes_by_class.get(class_name, ())
-            pool = self._pools[class_name] = VolumePool(volumes, self.topology, self.assumed)
+            pool = self._pools_by_class[class_name] = VolumePool(volumes, self.topology, self.assumed)
         return pool
 
     def provisioning(self, class_name: str) -> Provisioning:
@@ -174,31 +176,33 @@ class VolumeBinder:
 
     def node_mask(self, name: str) -> Mask:
         """Return the node of this name, bool (N,)."""
-        mask = np.zeros(self.topology.count, bool)
+        node_mask = np.zeros(self.topology.count, bool)
         row = self._row_by_name.get(name)
         if row is not None:
-            mask[row] = True
-        return mask
+            node_mask[row] = True
+        return node_mask
 
     def _check_bound_claims(
         self, claims: Sequence[PersistentVolumeClaim]
     ) -> tuple[list[ClaimConflict], list[tuple[Mask, str]]]:
         """Return whether the volumes of bound claims are reachable; each node stops at its first problem."""
         conflicts: list[ClaimConflict] = []
-        failures: list[tuple[Mask, str]] = []
-        feasible = np.ones(self.topology.count, bool)
+        node_errors: list[tuple[Mask, str]] = []
+        feasible_mask = np.ones(self.topology.count, bool)
         for claim in claims:
             volume = self.catalog.volumes.get(claim.spec.volume_name)
             if volume is None:
-                conflicts.append(ClaimConflict(ConflictReason.VOLUME_MISSING, claim, feasible))
+                conflicts.append(ClaimConflict(ConflictReason.VOLUME_MISSING, claim, feasible_mask))
                 break
-            reachable, failure = self._reachable_nodes(volume)
-            if failure is not None:
-                failures.append((feasible & failure[0], failure[1]))
-                feasible = feasible & ~failure[0]
-            conflicts.append(ClaimConflict(ConflictReason.VOLUME_UNREACHABLE, claim, feasible & ~reachable))
-            feasible = feasible & reachable
-        return conflicts, failures
+            reachable_mask, translation_failure = self._reachable_nodes(volume)
+            if translation_failure is not None:
+                node_errors.append((feasible_mask & translation_failure[0], translation_failure[1]))
+                feasible_mask = feasible_mask & ~translation_failure[0]
+            conflicts.append(
+                ClaimConflict(ConflictReason.VOLUME_UNREACHABLE, claim, feasible_mask & ~reachable_mask)
+            )
+            feasible_mask = feasible_mask & reachable_mask
+        return conflicts, node_errors
 
     def _reachable_nodes(self, volume: PersistentVolume) -> tuple[Mask, tuple[Mask, str] | None]:
         """Return the nodes that can reach a bound PV, bool (N,), and any nodes with a translation error.
@@ -206,18 +210,18 @@ class VolumeBinder:
         Nodes on which the volume's in-tree plugin is migrated look at the translated volume.
         """
         affinity = volume.spec.node_affinity
-        reachable = self.topology.mask(affinity_terms(affinity.required if affinity else None))
+        reachable_mask = self.topology.mask(affinity_terms(affinity.required if affinity else None))
         plugin = in_tree_plugin(volume.spec)
         if plugin is None or not plugin.migrated:
-            return reachable, None
-        migrated = self.csi_nodes.migrated_nodes(plugin)
-        if not migrated.any():
-            return reachable, None
+            return reachable_mask, None
+        migrated_mask = self.csi_nodes.migrated_nodes(plugin)
+        if not migrated_mask.any():
+            return reachable_mask, None
         try:
-            translated = affinity_terms(translated_affinity(plugin, volume))
+            translated_terms = affinity_terms(translated_affinity(plugin, volume))
         except TranslationError as error:
-            return reachable, (migrated, f"could not translate pv: {error}")
-        return np.where(migrated, self.topology.mask(translated), reachable), None
+            return reachable_mask, (migrated_mask, f"could not translate pv: {error}")
+        return np.where(migrated_mask, self.topology.mask(translated_terms), reachable_mask), None
 
 
 class _DelayedBindingSearch:
@@ -232,33 +236,37 @@ class _DelayedBindingSearch:
         self.provisions: list[DynamicProvision] = []
         self._binder = binder
         self._attributes_classes = attributes_classes
-        self._feasible = np.ones(binder.topology.count, bool)
-        selected = [(claim, binder.selected_node(claim)) for claim in claims]
-        self._selected = [(claim, node) for claim, node in selected if node is not None]
-        self._unselected = [claim for claim, node in selected if node is None]
+        self._feasible_mask = np.ones(binder.topology.count, bool)
+        claims_with_node = [(claim, binder.selected_node(claim)) for claim in claims]
+        self._claims_with_node = [(claim, node) for claim, node in claims_with_node if node is not None]
+        self._claims_without_node = [claim for claim, node in claims_with_node if node is None]
         # Upstream matches the smallest PVC first, and its unstable sort breaks ties.
-        go_sort(self._unselected, lambda left, right: requested_storage(left) < requested_storage(right))
+        go_sort(
+            self._claims_without_node, lambda left, right: requested_storage(left) < requested_storage(right)
+        )
 
     def run(self) -> None:
         """Honor already selected nodes, then match existing PVs, then check provisioning."""
-        for claim, node in self._selected:
+        for claim, node in self._claims_with_node:
             is_selected_node = self._binder.node_mask(node)
             self.conflicts.append(
-                ClaimConflict(ConflictReason.SELECTED_ELSEWHERE, claim, self._feasible & ~is_selected_node)
+                ClaimConflict(
+                    ConflictReason.SELECTED_ELSEWHERE, claim, self._feasible_mask & ~is_selected_node
+                )
             )
-            self._feasible = self._feasible & is_selected_node
-        if not self._feasible.any():
+            self._feasible_mask = self._feasible_mask & is_selected_node
+        if not self._feasible_mask.any():
             return
-        to_provision = [(claim, self._feasible) for claim, _ in self._selected]
-        for claim in self._unselected:
+        to_provision = [(claim, self._feasible_mask) for claim, _ in self._claims_with_node]
+        for claim in self._claims_without_node:
             try:
                 volume_by_node = self._find_matching_volumes(claim)
             except _UnmatchableError as error:
-                self.errors.append((self._feasible, str(error)))
+                self.errors.append((self._feasible_mask, str(error)))
                 return
             to_provision.append((claim, volume_by_node == NO_VOLUME))
-        for claim, mask in to_provision:
-            self._check_volume_provisions(claim, mask)
+        for claim, node_mask in to_provision:
+            self._check_volume_provisions(claim, node_mask)
 
     def _find_matching_volumes(self, claim: PersistentVolumeClaim) -> Ints:
         selector = _claim_selector(claim)
@@ -273,19 +281,19 @@ class _DelayedBindingSearch:
         self.static_bindings.append(StaticBinding(claim, pool, volume_by_node))
         return volume_by_node
 
-    def _check_volume_provisions(self, claim: PersistentVolumeClaim, mask: Mask) -> None:
-        """Check provisioning on `mask`. Each node reports only the first PVC that fails."""
-        options = self._binder.provisioning(claim_class_name(claim)).options_for(claim)
-        self.provisions.append(DynamicProvision(claim, options, mask))
-        for reason, passes in (
-            (ConflictReason.NOT_PROVISIONED, np.full(len(mask), options.has_provisioner)),
-            (ConflictReason.OUTSIDE_TOPOLOGY, options.allowed_nodes),
-            (ConflictReason.NOT_ENOUGH_SPACE, options.has_enough_capacity),
+    def _check_volume_provisions(self, claim: PersistentVolumeClaim, node_mask: Mask) -> None:
+        """Check provisioning on `node_mask`. Each node reports only the first PVC that fails."""
+        provision_options = self._binder.provisioning(claim_class_name(claim)).options_for(claim)
+        self.provisions.append(DynamicProvision(claim, provision_options, node_mask))
+        for reason, passing_mask in (
+            (ConflictReason.NOT_PROVISIONED, np.full(len(node_mask), provision_options.has_provisioner)),
+            (ConflictReason.OUTSIDE_TOPOLOGY, provision_options.allowed_nodes),
+            (ConflictReason.NOT_ENOUGH_SPACE, provision_options.has_enough_capacity),
         ):
-            rejected = self._feasible & mask & ~passes
-            if rejected.any():
-                self.conflicts.append(ClaimConflict(reason, claim, rejected))
-                self._feasible = self._feasible & ~rejected
+            rejected_mask = self._feasible_mask & node_mask & ~passing_mask
+            if rejected_mask.any():
+                self.conflicts.append(ClaimConflict(reason, claim, rejected_mask))
+                self._feasible_mask = self._feasible_mask & ~rejected_mask
 
 
 class _UnmatchableError(ValueError):

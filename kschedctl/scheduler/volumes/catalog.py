@@ -58,17 +58,21 @@ class StorageCatalog(Struct, frozen=True):
             drivers=_by_name(store.all(CsiDriver)),
             volumes_by_class=_grouped(store.all(PersistentVolume), volume_class_name),
             capacities_by_class=_grouped(store.all(CsiStorageCapacity), lambda c: c.storage_class_name),
-            attachments_by_node=_grouped(store.all(VolumeAttachment), lambda a: a.spec.node_name),
+            attachments_by_node=_grouped(
+                store.all(VolumeAttachment), lambda attachment: attachment.spec.node_name
+            ),
         )
 
 
-def _by_name(items: Mapping[tuple[str, str], T]) -> dict[str, T]:
-    return {item.name: item for item in items.values()}
+def _by_name(objects_by_key: Mapping[tuple[str, str], T]) -> dict[str, T]:
+    return {api_object.name: api_object for api_object in objects_by_key.values()}
 
 
-def _grouped(items: Mapping[tuple[str, str], T], group: Callable[[T], str]) -> dict[str, tuple[T, ...]]:
+def _grouped(
+    objects_by_key: Mapping[tuple[str, str], T], group_key_of: Callable[[T], str]
+) -> dict[str, tuple[T, ...]]:
     """Return the items by group, each group in order of namespace and name."""
-    groups: dict[str, list[T]] = defaultdict(list)
-    for _, item in sorted(items.items()):
-        groups[group(item)].append(item)
-    return {name: tuple(members) for name, members in groups.items()}
+    objects_by_group: dict[str, list[T]] = defaultdict(list)
+    for _, api_object in sorted(objects_by_key.items()):
+        objects_by_group[group_key_of(api_object)].append(api_object)
+    return {name: tuple(group_objects) for name, group_objects in objects_by_group.items()}

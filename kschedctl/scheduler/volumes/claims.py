@@ -64,15 +64,15 @@ class PodWithVolumes(Protocol):
 
 def claim_uses(pod: PodWithVolumes) -> tuple[ClaimUse, ...]:
     """Return a pod's PVCs in volume order. A PVC used by two volumes appears twice."""
-    uses = []
+    pod_claim_uses = []
     for volume in pod.spec.volumes:
         if volume.persistent_volume_claim is not None:
             key = ClaimKey(pod.namespace, volume.persistent_volume_claim.claim_name)
-            uses.append(ClaimUse(volume.name, key, ephemeral=False))
+            pod_claim_uses.append(ClaimUse(volume.name, key, ephemeral=False))
         elif volume.ephemeral is not None:
             key = ClaimKey(pod.namespace, f"{pod.name}-{volume.name}")
-            uses.append(ClaimUse(volume.name, key, ephemeral=True))
-    return tuple(uses)
+            pod_claim_uses.append(ClaimUse(volume.name, key, ephemeral=True))
+    return tuple(pod_claim_uses)
 
 
 def is_owned_by(claim: PersistentVolumeClaim, pod: PodWithVolumes) -> bool:
@@ -101,8 +101,8 @@ def volume_class_name(volume: PersistentVolume) -> str:
     return _class_name(volume.metadata, volume.spec.storage_class_name)
 
 
-def _class_name(metadata: ObjectMeta, field: str) -> str:
-    return metadata.annotations.get(CLASS_ANNOTATION, field)
+def _class_name(metadata: ObjectMeta, spec_class_name: str) -> str:
+    return metadata.annotations.get(CLASS_ANNOTATION, spec_class_name)
 
 
 def is_fully_bound(claim: PersistentVolumeClaim) -> bool:
@@ -112,11 +112,11 @@ def is_fully_bound(claim: PersistentVolumeClaim) -> bool:
 
 def requested_storage(claim: PersistentVolumeClaim) -> Quantity:
     """Return a PVC's storage request, or 0 if unset."""
-    raw = claim.spec.resources.requests.get("storage")
-    return ZERO if raw is None else parse_quantity(raw)
+    raw_quantity = claim.spec.resources.requests.get("storage")
+    return ZERO if raw_quantity is None else parse_quantity(raw_quantity)
 
 
 def volume_capacity(volume: PersistentVolume) -> Quantity:
     """Return a PV's capacity, or 0 if unset."""
-    raw = volume.spec.capacity.get("storage")
-    return ZERO if raw is None else parse_quantity(raw)
+    raw_quantity = volume.spec.capacity.get("storage")
+    return ZERO if raw_quantity is None else parse_quantity(raw_quantity)

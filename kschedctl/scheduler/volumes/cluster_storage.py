@@ -30,7 +30,7 @@ class ClusterStorage:
         self.catalog = StorageCatalog.from_store(cluster.objects)
         self.assumed = AssumedBindings()
         self._cluster = cluster
-        self._users = VolumeUsers(cluster.pods)
+        self._volume_users = VolumeUsers(cluster.pods)
         self._columns = _NodeStorageColumns(cluster, self.catalog, self.assumed)
 
     @classmethod
@@ -61,7 +61,7 @@ class ClusterStorage:
     @property
     def volume_users(self) -> VolumeUsers:
         """The index of the pods that reference each PVC and disk."""
-        return self._users.sync()
+        return self._volume_users.sync()
 
     def reserve(self, plan: BindingPlan) -> None:
         """Assume a plan's bindings. The change is journaled."""
@@ -82,13 +82,15 @@ class ClusterStorage:
 class _NodeStorageColumns:
     """Per-row data, valid until rows are renumbered. The binder is also rebuilt when labels change."""
 
-    def __init__(self, cluster: ClusterState, catalog: StorageCatalog, assumed: AssumedBindings) -> None:
+    def __init__(
+        self, cluster: ClusterState, catalog: StorageCatalog, assumed_bindings: AssumedBindings
+    ) -> None:
         self.change_log = cluster.changes
         self._binder: tuple[NodeLabels, VolumeBinder] | None = None
         self._cluster = cluster
         self._catalog = catalog
-        self._assumed = assumed
-        self._attached: dict[bool, AttachedVolumes] = {}
+        self._assumed_bindings = assumed_bindings
+        self._attached_volumes: dict[bool, AttachedVolumes] = {}
         self._nodes_by_plugins: dict[bool, dict[CountedPlugins, Mask]] = {}
 
     @cached_property
@@ -99,27 +101,27 @@ class _NodeStorageColumns:
     def binder(self) -> VolumeBinder:
         nodes = self._cluster.nodes
         if self._binder is None or self._binder[0] is not nodes.label_columns:
-            binder = VolumeBinder(self._catalog, nodes, self.csi_nodes, self._assumed)
+            binder = VolumeBinder(self._catalog, nodes, self.csi_nodes, self._assumed_bindings)
             self._binder = nodes.label_columns, binder
         return self._binder[1]
 
     def attached(self, portworx_by_annotation: bool) -> AttachedVolumes:
-        attached = self._attached.get(portworx_by_annotation)
-        if attached is None:
+        attached_volumes = self._attached_volumes.get(portworx_by_annotation)
+        if attached_volumes is None:
             counted_plugins = self.csi_nodes.counted_plugins(portworx_by_annotation=portworx_by_annotation)
-            attached = AttachedVolumes(self._cluster, self._catalog, counted_plugins)
-            self._attached[portworx_by_annotation] = attached
-        return attached
+            attached_volumes = AttachedVolumes(self._cluster, self._catalog, counted_plugins)
+            self._attached_volumes[portworx_by_annotation] = attached_volumes
+        return attached_volumes
 
     def nodes_by_counted_plugins(self, portworx_by_annotation: bool) -> dict[CountedPlugins, Mask]:
-        masks = self._nodes_by_plugins.get(portworx_by_annotation)
-        if masks is None:
+        mask_by_plugins = self._nodes_by_plugins.get(portworx_by_annotation)
+        if mask_by_plugins is None:
             counted_plugins = self.csi_nodes.counted_plugins(portworx_by_annotation=portworx_by_annotation)
-            masks = {
+            mask_by_plugins = {
                 plugins: np.fromiter(
                     (node_plugins == plugins for node_plugins in counted_plugins), bool, len(counted_plugins)
                 )
                 for plugins in dict.fromkeys(counted_plugins)
             }
-            self._nodes_by_plugins[portworx_by_annotation] = masks
-        return masks
+            self._nodes_by_plugins[portworx_by_annotation] = mask_by_plugins
+        return mask_by_plugins

@@ -75,7 +75,7 @@ PLUGIN_BY_PROVISIONER: Final[Mapping[str, InTreePlugin]] = {plugin.name: plugin 
 
 def in_tree_plugin(source: Volume | PersistentVolumeSpec) -> InTreePlugin | None:
     """Return the in-tree plugin that the source belongs to, None for every other kind of volume."""
-    return next((p for p in IN_TREE_PLUGINS if getattr(source, p.field) is not None), None)
+    return next((plugin for plugin in IN_TREE_PLUGINS if getattr(source, plugin.field) is not None), None)
 
 
 def csi_volume_handle(
@@ -98,8 +98,8 @@ def csi_volume_handle(
         return _pd_handle(disk.pd_name, labels)
     if isinstance(disk, AzureDisk):
         return _azure_handle(disk)
-    handle: str = disk.volume_id
-    return handle
+    volume_handle: str = disk.volume_id
+    return volume_handle
 
 
 def _ebs_handle(volume_id: str) -> str:
@@ -128,13 +128,13 @@ def _pd_handle(name: str, labels: Mapping[str, str]) -> str:
 def _region_from_zones(zones: list[str]) -> str:
     regions = set()
     for zone in zones:
-        parts = zone.split("-")
-        if len(parts) != 3:
+        zone_parts = zone.split("-")
+        if len(zone_parts) != 3:
             raise TranslationError(
                 "failed to get region from zones: zone in unexpected format, "
                 f"expected: {{locale}}-{{region}}-{{zone}}, got: {zone}"
             )
-        regions.add("-".join(parts[:2]))
+        regions.add("-".join(zone_parts[:2]))
     if len(regions) != 1:
         region_list = " ".join(f"{region}:{{}}" for region in sorted(regions))
         raise TranslationError(
@@ -168,7 +168,9 @@ def translated_affinity(plugin: InTreePlugin, volume: PersistentVolume) -> NodeS
     if _has_values(selector, zone):
         selector = _with_key_replaced(selector, zone, plugin.topology_key)
     else:
-        zones = {part.strip() for part in volume.metadata.labels.get(zone, "").split(ZONE_SEPARATOR)} - {""}
+        zones = {
+            zone_name.strip() for zone_name in volume.metadata.labels.get(zone, "").split(ZONE_SEPARATOR)
+        } - {""}
         if zones:
             selector = _with_expression(selector, plugin.topology_key, sorted(zones))
     if region == BETA_REGION and _has_values(selector, region):
@@ -178,15 +180,15 @@ def translated_affinity(plugin: InTreePlugin, volume: PersistentVolume) -> NodeS
 
 def _topology_labels(selector: NodeSelector | None, labels: Mapping[str, str]) -> tuple[str, str]:
     """Return the zone and region keys, GA or beta, that the PV uses."""
-    ga, beta = (ZONE, REGION), (BETA_ZONE, BETA_REGION)
-    keys = {expression.key for expression in _expressions(selector)}
-    for pair in (ga, beta):
-        if pair[0] in keys:
-            return pair
-    for pair in (ga, beta):
-        if pair[0] in labels:
-            return pair
-    return ga
+    ga_labels, beta_labels = (ZONE, REGION), (BETA_ZONE, BETA_REGION)
+    selector_keys = {expression.key for expression in _expressions(selector)}
+    for label_pair in (ga_labels, beta_labels):
+        if label_pair[0] in selector_keys:
+            return label_pair
+    for label_pair in (ga_labels, beta_labels):
+        if label_pair[0] in labels:
+            return label_pair
+    return ga_labels
 
 
 def _expressions(selector: NodeSelector | None) -> list[NodeSelectorRequirement]:
@@ -194,32 +196,37 @@ def _expressions(selector: NodeSelector | None) -> list[NodeSelectorRequirement]
     return [expression for term in terms for expression in term.match_expressions]
 
 
-def _has_values(selector: NodeSelector | None, key: str) -> bool:
+def _has_values(selector: NodeSelector | None, label_key: str) -> bool:
     """Return whether some expression with this key has a value."""
-    return any(expression.values for expression in _expressions(selector) if expression.key == key)
+    return any(expression.values for expression in _expressions(selector) if expression.key == label_key)
 
 
-def _with_key_replaced(selector: NodeSelector | None, key: str, new_key: str) -> NodeSelector | None:
+def _with_key_replaced(selector: NodeSelector | None, label_key: str, new_key: str) -> NodeSelector | None:
     if selector is None:
         return None
 
-    def renamed(term: NodeSelectorTerm) -> NodeSelectorTerm:
+    def with_renamed_key(term: NodeSelectorTerm) -> NodeSelectorTerm:
         return msgspec.structs.replace(
             term,
             match_expressions=tuple(
-                msgspec.structs.replace(e, key=new_key) if e.key == key else e for e in term.match_expressions
+                msgspec.structs.replace(expression, key=new_key)
+                if expression.key == label_key
+                else expression
+                for expression in term.match_expressions
             ),
         )
 
-    return NodeSelector(node_selector_terms=tuple(renamed(term) for term in selector.node_selector_terms))
+    return NodeSelector(
+        node_selector_terms=tuple(with_renamed_key(term) for term in selector.node_selector_terms)
+    )
 
 
-def _with_expression(selector: NodeSelector | None, key: str, values: list[str]) -> NodeSelector:
-    added = NodeSelectorRequirement(key=key, operator="In", values=tuple(values))
+def _with_expression(selector: NodeSelector | None, label_key: str, values: list[str]) -> NodeSelector:
+    added_requirement = NodeSelectorRequirement(key=label_key, operator="In", values=tuple(values))
     terms = (selector.node_selector_terms if selector is not None else ()) or (NodeSelectorTerm(),)
     return NodeSelector(
         node_selector_terms=tuple(
-            msgspec.structs.replace(term, match_expressions=(*term.match_expressions, added))
+            msgspec.structs.replace(term, match_expressions=(*term.match_expressions, added_requirement))
             for term in terms
         )
     )

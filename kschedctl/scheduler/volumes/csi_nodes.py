@@ -31,24 +31,26 @@ class CsiNodeColumns:
         has_attach_limit: bool (N,), nodes with an attach limit for some driver.
     """
 
-    def __init__(self, names: Sequence[str], csi_nodes: Mapping[str, CsiNode]) -> None:
-        self._nodes = [csi_nodes.get(name) for name in names]
-        self._limits = [_attach_limits(node) for node in self._nodes]
+    def __init__(self, node_names: Sequence[str], csi_nodes: Mapping[str, CsiNode]) -> None:
+        self._nodes = [csi_nodes.get(name) for name in node_names]
+        self._limits_by_row = [_attach_limits(node) for node in self._nodes]
         self.has_csi_node = self._to_mask([node is not None for node in self._nodes])
-        self.has_attach_limit = self._to_mask([bool(limits) for limits in self._limits])
+        self.has_attach_limit = self._to_mask([bool(limits) for limits in self._limits_by_row])
         self._limit_columns: dict[str, Ints] = {}
         self._migrated_columns: dict[str, Mask] = {}
 
-    def _to_mask(self, values: list[bool]) -> Mask:
-        return np.fromiter(values, bool, len(values))
+    def _to_mask(self, node_flags: list[bool]) -> Mask:
+        return np.fromiter(node_flags, bool, len(node_flags))
 
     def attach_limits(self, driver: str) -> Ints:
         """Return each node's attach limit for a driver, int64 (N,), or `NO_LIMIT`."""
-        column = self._limit_columns.get(driver)
-        if column is None:
-            values = (limits.get(driver, NO_LIMIT) for limits in self._limits)
-            column = self._limit_columns[driver] = np.fromiter(values, np.int64, len(self._limits))
-        return column
+        limit_column = self._limit_columns.get(driver)
+        if limit_column is None:
+            node_limits = (limits.get(driver, NO_LIMIT) for limits in self._limits_by_row)
+            limit_column = self._limit_columns[driver] = np.fromiter(
+                node_limits, np.int64, len(self._limits_by_row)
+            )
+        return limit_column
 
     def nodes_with_driver(self, driver: str) -> Mask:
         """Return the nodes on which a driver runs, bool (N,)."""
@@ -72,11 +74,11 @@ class CsiNodeColumns:
 
     def migrated_nodes(self, plugin: InTreePlugin) -> Mask:
         """Return the nodes that list an in-tree plugin as migrated, bool (N,); read-only."""
-        column = self._migrated_columns.get(plugin.name)
-        if column is None:
-            column = self._to_mask([plugin.name in _migrated_plugins(node) for node in self._nodes])
-            self._migrated_columns[plugin.name] = column
-        return column
+        migrated_mask = self._migrated_columns.get(plugin.name)
+        if migrated_mask is None:
+            migrated_mask = self._to_mask([plugin.name in _migrated_plugins(node) for node in self._nodes])
+            self._migrated_columns[plugin.name] = migrated_mask
+        return migrated_mask
 
 
 def _driver_names(node: CsiNode | None) -> set[str]:
@@ -88,9 +90,9 @@ def _attach_limits(node: CsiNode | None) -> dict[str, int]:
     """Return the attach limit of each driver that has one. If a driver is listed twice, the last limit wins."""
     drivers = node.spec.drivers if node is not None else ()
     return {
-        d.name: d.allocatable.count
-        for d in drivers
-        if d.allocatable is not None and d.allocatable.count is not None
+        driver.name: driver.allocatable.count
+        for driver in drivers
+        if driver.allocatable is not None and driver.allocatable.count is not None
     }
 
 

@@ -11,37 +11,42 @@ from kschedctl.scheduler.volumes.pod_volumes import UnusableClaim, VolumeClaimPr
 
 def storage_hint(pod: PodWithVolumes, catalog: StorageCatalog) -> str | None:
     """Return a hint if a storage problem rejects the pod in PreFilter."""
-    classified = classify_claims(pod, catalog)
-    if isinstance(classified, UnusableClaim):
-        return _unusable_claim_hint(classified, catalog)
+    classified_claims = classify_claims(pod, catalog)
+    if isinstance(classified_claims, UnusableClaim):
+        return _unusable_claim_hint(classified_claims, catalog)
     claim = first_claim_with_missing_pv(pod, catalog)
     return None if claim is None else missing_object_hint("PersistentVolume", claim.spec.volume_name)
 
 
 def first_claim_with_missing_pv(pod: PodWithVolumes, catalog: StorageCatalog) -> PersistentVolumeClaim | None:
     """Return the pod's first PVC whose PV is missing. All of its PVCs must exist."""
-    claims = (catalog.claims[use.key] for use in claim_uses(pod))
-    return next((c for c in claims if c.spec.volume_name and c.spec.volume_name not in catalog.volumes), None)
+    claims = (catalog.claims[claim_use.key] for claim_use in claim_uses(pod))
+    return next(
+        (
+            claim
+            for claim in claims
+            if claim.spec.volume_name and claim.spec.volume_name not in catalog.volumes
+        ),
+        None,
+    )
 
 
-def _unusable_claim_hint(unusable: UnusableClaim, catalog: StorageCatalog) -> str:
-    name = unusable.use.key.name
-    match unusable.problem:
+def _unusable_claim_hint(unusable_claim: UnusableClaim, catalog: StorageCatalog) -> str:
+    claim_name = unusable_claim.use.key.name
+    match unusable_claim.problem:
         case VolumeClaimProblem.MISSING:
-            return missing_object_hint("PersistentVolumeClaim", str(unusable.use.key))
+            return missing_object_hint("PersistentVolumeClaim", str(unusable_claim.use.key))
         case VolumeClaimProblem.EPHEMERAL_MISSING:
-            return f"PVC {name} is created after the pod. Add it to the input to evaluate the pod."
+            return f"PVC {claim_name} is created after the pod. Add it to the input to evaluate the pod."
         case VolumeClaimProblem.LOST:
-            return f"PVC {name} has lost its PV. Restore the PV or recreate the PVC."
+            return f"PVC {claim_name} has lost its PV. Restore the PV or recreate the PVC."
         case VolumeClaimProblem.DELETED:
-            return f"PVC {name} is being deleted. Recreate it once it is gone, or use another PVC."
+            return f"PVC {claim_name} is being deleted. Recreate it once it is gone, or use another PVC."
         case VolumeClaimProblem.NOT_OWNER:
-            return (
-                f"PVC {name} clashes with the name of the pod's ephemeral volume. Rename the pod or the PVC."
-            )
+            return f"PVC {claim_name} clashes with the name of the pod's ephemeral volume. Rename the pod or the PVC."
         case VolumeClaimProblem.UNBOUND:
-            assert unusable.claim is not None
-            return _unbound_claim_hint(unusable.claim, catalog)
+            assert unusable_claim.claim is not None
+            return _unbound_claim_hint(unusable_claim.claim, catalog)
 
 
 def _unbound_claim_hint(claim: PersistentVolumeClaim, catalog: StorageCatalog) -> str:

@@ -46,7 +46,9 @@ def describe_topology(terms: TopologyTerms) -> str:
         return "nowhere"
     if () in terms:
         return "anywhere"
-    return ", or ".join(" and ".join(_describe_requirement(r) for r in term) for term in terms)
+    return ", or ".join(
+        " and ".join(_describe_requirement(requirement) for requirement in term) for term in terms
+    )
 
 
 def describe_label_values(key: str, values: tuple[str, ...]) -> str:
@@ -82,12 +84,12 @@ def conflict_group_key(conflict: ClaimConflict, binder: VolumeBinder, row: int) 
                 f"{_describe_allowed_topology(conflict, binder.catalog)}"
             )
         case ConflictReason.NOT_ENOUGH_SPACE:
-            name = claim_class_name(claim)
-            published = binder.provisioning(name).max_volume_sizes[row] != NO_CAPACITY
+            class_name = claim_class_name(claim)
+            has_published_capacity = binder.provisioning(class_name).max_volume_sizes[row] != NO_CAPACITY
             return (
-                f"{CLASS_STORAGE_PREFIX}{name}"
-                if published
-                else f"StorageClass {name} has no CSIStorageCapacity"
+                f"{CLASS_STORAGE_PREFIX}{class_name}"
+                if has_published_capacity
+                else f"StorageClass {class_name} has no CSIStorageCapacity"
             )
 
 
@@ -95,33 +97,35 @@ def capacity_shortfall(conflict: ClaimConflict, binder: VolumeBinder, row: int) 
     """Return the requested and provisionable bytes, or None if capacity is not the problem."""
     if conflict.reason is not ConflictReason.NOT_ENOUGH_SPACE:
         return None
-    largest = int(binder.provisioning(claim_class_name(conflict.claim)).max_volume_sizes[row])
-    return None if largest == NO_CAPACITY else (requested_storage(conflict.claim).value(), largest)
+    max_volume_size = int(binder.provisioning(claim_class_name(conflict.claim)).max_volume_sizes[row])
+    return (
+        None
+        if max_volume_size == NO_CAPACITY
+        else (requested_storage(conflict.claim).value(), max_volume_size)
+    )
 
 
 def describe_conflict(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
     """Explain why a PVC cannot be used on one node."""
-    claim, prefix = conflict.claim, f"PVC {conflict.claim.name}"
+    claim, claim_label = conflict.claim, f"PVC {conflict.claim.name}"
     match conflict.reason:
         case ConflictReason.VOLUME_MISSING:
-            return f"{prefix} is bound to PV {claim.spec.volume_name}, which does not exist"
+            return f"{claim_label} is bound to PV {claim.spec.volume_name}, which does not exist"
         case ConflictReason.VOLUME_UNREACHABLE:
-            name = claim.spec.volume_name
+            volume_name = claim.spec.volume_name
             return (
-                f"{prefix} is bound to PV {name}, which is only reachable "
-                f"{_describe_node_affinity(name, binder.catalog)}"
+                f"{claim_label} is bound to PV {volume_name}, which is only reachable "
+                f"{_describe_node_affinity(volume_name, binder.catalog)}"
             )
         case ConflictReason.SELECTED_ELSEWHERE:
-            return f"{prefix} is being provisioned on node {binder.selected_node(claim)}"
+            return f"{claim_label} is being provisioned on node {binder.selected_node(claim)}"
         case ConflictReason.NOT_PROVISIONED:
-            return f"{prefix}: {_describe_no_match(conflict, binder, row)}, and the class has no provisioner"
+            return f"{claim_label}: {_describe_no_match(conflict, binder, row)}, and the class has no provisioner"
         case ConflictReason.OUTSIDE_TOPOLOGY:
-            allowed = _describe_allowed_topology(conflict, binder.catalog)
-            return f"{prefix}: StorageClass {claim_class_name(claim)} provisions only {allowed}"
+            allowed_topology = _describe_allowed_topology(conflict, binder.catalog)
+            return f"{claim_label}: StorageClass {claim_class_name(claim)} provisions only {allowed_topology}"
         case ConflictReason.NOT_ENOUGH_SPACE:
-            return (
-                f"{prefix} requests {requested_storage(claim)}: {_describe_capacity(conflict, binder, row)}"
-            )
+            return f"{claim_label} requests {requested_storage(claim)}: {_describe_capacity(conflict, binder, row)}"
 
 
 def _describe_node_affinity(volume: str, catalog: StorageCatalog) -> str:
@@ -140,25 +144,29 @@ def _describe_allowed_topology(conflict: ClaimConflict, catalog: StorageCatalog)
 
 
 def _describe_no_match(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
-    name = claim_class_name(conflict.claim)
-    counts = _describe_mismatches(binder.volume_pool(name), conflict, row)
-    return f"no matching PV of StorageClass {name}" + (f" ({counts})" if counts else "")
+    class_name = claim_class_name(conflict.claim)
+    mismatch_summary = _describe_mismatches(binder.volume_pool(class_name), conflict, row)
+    return f"no matching PV of StorageClass {class_name}" + (
+        f" ({mismatch_summary})" if mismatch_summary else ""
+    )
 
 
 def _describe_mismatches(pool: VolumePool, conflict: ClaimConflict, row: int) -> str:
     mismatches = pool.mismatches_by_reason(conflict.claim, row)
     return "; ".join(
-        f"{_format_volume_names(names)} {reason}" for reason, names in mismatches.items() if names
+        f"{_format_volume_names(volume_names)} {reason}"
+        for reason, volume_names in mismatches.items()
+        if volume_names
     )
 
 
-def _format_volume_names(names: list[str]) -> str:
-    return ", ".join(names) if len(names) <= _MAX_VOLUMES_SHOWN else str(len(names))
+def _format_volume_names(volume_names: list[str]) -> str:
+    return ", ".join(volume_names) if len(volume_names) <= _MAX_VOLUMES_SHOWN else str(len(volume_names))
 
 
 def _describe_capacity(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
-    name = claim_class_name(conflict.claim)
-    largest = int(binder.provisioning(name).max_volume_sizes[row])
-    if largest == NO_CAPACITY:
-        return f"StorageClass {name} has no CSIStorageCapacity for this node"
-    return f"StorageClass {name} can provision at most {format_resource_amount('storage', largest)} here"
+    class_name = claim_class_name(conflict.claim)
+    max_volume_size = int(binder.provisioning(class_name).max_volume_sizes[row])
+    if max_volume_size == NO_CAPACITY:
+        return f"StorageClass {class_name} has no CSIStorageCapacity for this node"
+    return f"StorageClass {class_name} can provision at most {format_resource_amount('storage', max_volume_size)} here"

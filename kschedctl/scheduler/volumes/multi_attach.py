@@ -22,19 +22,19 @@ class ClaimUsers:
 
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster
-        classes = cluster.pods.classes
+        pod_classes = cluster.pods.classes
         claims_by_class = {
-            index: claims
-            for index in range(len(classes))
-            if (claims := _claim_keys(classes[index].spec, classes[index].namespace))
+            class_index: claims
+            for class_index in range(len(pod_classes))
+            if (claims := _claim_keys(pod_classes[class_index].spec, pod_classes[class_index].namespace))
         }
         self._first_pod_by_node: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
         """For each PVC, the first pod on up to two nodes. That is enough to find a user on any other node."""
         has_claims = np.isin(cluster.pods.pod_class, np.array(list(claims_by_class), np.int64))
         for pod in np.flatnonzero(has_claims & (cluster.pods.node >= 0)).tolist():
             row = int(cluster.pods.node[pod])
-            for key in claims_by_class[int(cluster.pods.pod_class[pod])]:
-                pod_by_row = self._first_pod_by_node[key]
+            for claim_key in claims_by_class[int(cluster.pods.pod_class[pod])]:
+                pod_by_row = self._first_pod_by_node[claim_key]
                 if len(pod_by_row) < _MAX_NODES_PER_CLAIM:
                     pod_by_row.setdefault(row, pod)
 
@@ -44,22 +44,22 @@ class ClaimUsers:
         The pod must be unassigned or on `node`.
         """
         cluster = self._cluster
-        for key in _claim_keys(pod.pod.spec, pod.namespace):
-            claim = cluster.objects.find(PersistentVolumeClaim, key[1], key[0])
+        for claim_key in _claim_keys(pod.pod.spec, pod.namespace):
+            claim = cluster.objects.find(PersistentVolumeClaim, claim_key[1], claim_key[0])
             if claim is None:
                 continue
             # Upstream's IsMultiAttachAllowed reads the modes of the PersistentVolume, which may exceed the PVC's.
             volume = cluster.objects.find(PersistentVolume, claim.spec.volume_name)
-            modes = (volume and volume.spec.access_modes) or claim.spec.access_modes
+            access_modes = (volume and volume.spec.access_modes) or claim.spec.access_modes
             if (
-                _READ_WRITE_ONCE not in modes
-                or _SHARED_ACCESS_MODES & set(modes)
-                or requires_attachment(cluster, *key) is False
+                _READ_WRITE_ONCE not in access_modes
+                or _SHARED_ACCESS_MODES & set(access_modes)
+                or requires_attachment(cluster, *claim_key) is False
             ):
                 continue
-            for row, other in self._first_pod_by_node.get(key, {}).items():
+            for row, other_pod_id in self._first_pod_by_node.get(claim_key, {}).items():
                 if row != node:
-                    return key[1], cluster.pods.records[other]
+                    return claim_key[1], cluster.pods.records[other_pod_id]
         return None
 
 
@@ -75,8 +75,8 @@ def requires_attachment(cluster: ClusterState, namespace: str, name: str) -> boo
         spec = volume.spec
         if spec.local or spec.host_path or spec.azure_file:
             return False
-        disks = (spec.aws_elastic_block_store, spec.gce_persistent_disk, spec.azure_disk, spec.cinder)
-        return any((*disks, spec.iscsi, spec.rbd, spec.vsphere_volume)) or None
+        cloud_disks = (spec.aws_elastic_block_store, spec.gce_persistent_disk, spec.azure_disk, spec.cinder)
+        return any((*cloud_disks, spec.iscsi, spec.rbd, spec.vsphere_volume)) or None
     else:
         driver_name = volume.spec.csi.driver
     if (driver := objects.find(CsiDriver, driver_name)) is not None:
@@ -87,5 +87,7 @@ def requires_attachment(cluster: ClusterState, namespace: str, name: str) -> boo
 
 def _claim_keys(spec: PodSpec, namespace: str) -> list[tuple[str, str]]:
     """Return the claims that a pod names, as namespace and name."""
-    sources = (volume.persistent_volume_claim for volume in spec.volumes)
-    return [(namespace, source.claim_name) for source in sources if source is not None]
+    claim_sources = (volume.persistent_volume_claim for volume in spec.volumes)
+    return [
+        (namespace, claim_source.claim_name) for claim_source in claim_sources if claim_source is not None
+    ]

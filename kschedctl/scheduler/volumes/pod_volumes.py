@@ -64,46 +64,48 @@ class PodVolumes(Struct, frozen=True):
 
 def classify_claims(pod: PodWithVolumes, catalog: StorageCatalog) -> PodVolumes | UnusableClaim:
     """Classify a pod's PVCs. Missing, lost and wrongly owned PVCs are reported before unbound ones."""
-    usable = []
-    for use in claim_uses(pod):
-        claim = catalog.claims.get(use.key)
-        problem = _claim_state_problem(claim, use, pod)
-        if problem is not None:
-            return UnusableClaim(problem, use, claim)
+    usable_claims = []
+    for claim_use in claim_uses(pod):
+        claim = catalog.claims.get(claim_use.key)
+        volume_claim_problem = _claim_state_problem(claim, claim_use, pod)
+        if volume_claim_problem is not None:
+            return UnusableClaim(volume_claim_problem, claim_use, claim)
         assert claim is not None
-        usable.append((use, claim))
-    bound, delayed = [], []
-    for use, claim in usable:
+        usable_claims.append((claim_use, claim))
+    bound_claims, delayed_claims = [], []
+    for claim_use, claim in usable_claims:
         if is_fully_bound(claim):
-            bound.append(claim)
+            bound_claims.append(claim)
         elif is_delay_binding(claim, catalog):
-            delayed.append(claim)
+            delayed_claims.append(claim)
         else:
-            return UnusableClaim(VolumeClaimProblem.UNBOUND, use, claim)
-    return PodVolumes(tuple(bound), tuple(delayed))
+            return UnusableClaim(VolumeClaimProblem.UNBOUND, claim_use, claim)
+    return PodVolumes(tuple(bound_claims), tuple(delayed_claims))
 
 
-def claim_problem(use: ClaimUse, pod: PodWithVolumes, catalog: StorageCatalog) -> VolumeClaimProblem | None:
+def claim_problem(
+    claim_use: ClaimUse, pod: PodWithVolumes, catalog: StorageCatalog
+) -> VolumeClaimProblem | None:
     """Return why a PVC makes the pod unschedulable on every node, if it does."""
-    claim = catalog.claims.get(use.key)
-    problem = _claim_state_problem(claim, use, pod)
-    if problem is not None:
-        return problem
+    claim = catalog.claims.get(claim_use.key)
+    volume_claim_problem = _claim_state_problem(claim, claim_use, pod)
+    if volume_claim_problem is not None:
+        return volume_claim_problem
     assert claim is not None
-    usable = is_fully_bound(claim) or is_delay_binding(claim, catalog)
-    return None if usable else VolumeClaimProblem.UNBOUND
+    is_usable = is_fully_bound(claim) or is_delay_binding(claim, catalog)
+    return None if is_usable else VolumeClaimProblem.UNBOUND
 
 
 def _claim_state_problem(
-    claim: PersistentVolumeClaim | None, use: ClaimUse, pod: PodWithVolumes
+    claim: PersistentVolumeClaim | None, claim_use: ClaimUse, pod: PodWithVolumes
 ) -> VolumeClaimProblem | None:
     if claim is None:
-        return VolumeClaimProblem.EPHEMERAL_MISSING if use.ephemeral else VolumeClaimProblem.MISSING
+        return VolumeClaimProblem.EPHEMERAL_MISSING if claim_use.ephemeral else VolumeClaimProblem.MISSING
     if claim.status.phase == "Lost":
         return VolumeClaimProblem.LOST
     if claim.metadata.deletion_timestamp is not None:
         return VolumeClaimProblem.DELETED
-    if use.ephemeral and not is_owned_by(claim, pod):
+    if claim_use.ephemeral and not is_owned_by(claim, pod):
         return VolumeClaimProblem.NOT_OWNER
     return None
 

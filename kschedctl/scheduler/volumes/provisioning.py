@@ -53,45 +53,56 @@ class Provisioning:
         driver = catalog.drivers.get(storage_class.provisioner)
         self._checks_capacity = driver is not None and bool(driver.spec.storage_capacity)
         self._capacities = [
-            (limit, selector_terms(capacity.node_topology), capacity)
+            (size_limit, selector_terms(capacity.node_topology), capacity)
             for capacity in catalog.capacities_by_class.get(storage_class.name, ())
-            if (limit := volume_limit(capacity)) is not None
+            if (size_limit := volume_limit(capacity)) is not None
         ]
-        self._size_limits = sorted({limit for limit, _, _ in self._capacities})
+        self._size_limits = sorted({size_limit for size_limit, _, _ in self._capacities})
         self._options_cache: dict[int | None, ProvisionOptions] = {}
 
     def options_for(self, claim: PersistentVolumeClaim) -> ProvisionOptions:
         """Return where a PVC can be provisioned. As upstream, other PVCs do not reduce the capacity."""
-        raw = claim.spec.resources.requests.get("storage")
-        size = None if raw is None or not self._checks_capacity else parse_quantity(raw).value()
+        raw_quantity = claim.spec.resources.requests.get("storage")
+        requested_bytes = (
+            None
+            if raw_quantity is None or not self._checks_capacity
+            else parse_quantity(raw_quantity).value()
+        )
         # Sizes that fit the same set of capacities share one offer.
-        size_bucket = None if size is None else bisect_left(self._size_limits, size)
-        options = self._options_cache.get(size_bucket)
-        if options is None:
-            options = self._options_cache[size_bucket] = self._build_options(size)
-        return options
+        size_bucket = None if requested_bytes is None else bisect_left(self._size_limits, requested_bytes)
+        provision_options = self._options_cache.get(size_bucket)
+        if provision_options is None:
+            provision_options = self._options_cache[size_bucket] = self._build_options(requested_bytes)
+        return provision_options
 
-    def _build_options(self, size: int | None) -> ProvisionOptions:
-        """Build the offer for `size` bytes. None skips the capacity check."""
+    def _build_options(self, requested_bytes: int | None) -> ProvisionOptions:
+        """Build the offer for `requested_bytes` bytes. None skips the capacity check."""
         has_provisioner = self._storage_class.provisioner not in ("", NO_PROVISIONER)
         capacity_index = np.full(self._topology.count, NO_CAPACITY)
-        if size is None:
+        if requested_bytes is None:
             return ProvisionOptions(has_provisioner, self._allowed_nodes, None, capacity_index)
-        fitting = [(terms, c) for limit, terms, c in self._capacities if limit >= size and terms != NOWHERE]
-        for i in reversed(range(len(fitting))):
-            capacity_index[self._topology.matching_rows(fitting[i][0])] = i
+        fitting_capacities = [
+            (terms, storage_capacity)
+            for size_limit, terms, storage_capacity in self._capacities
+            if size_limit >= requested_bytes and terms != NOWHERE
+        ]
+        for i in reversed(range(len(fitting_capacities))):
+            capacity_index[self._topology.matching_rows(fitting_capacities[i][0])] = i
         return ProvisionOptions(
-            has_provisioner, self._allowed_nodes, tuple(c for _, c in fitting), capacity_index
+            has_provisioner,
+            self._allowed_nodes,
+            tuple(storage_capacity for _, storage_capacity in fitting_capacities),
+            capacity_index,
         )
 
     @cached_property
     def max_volume_sizes(self) -> Ints:
         """int64 (N,): the largest provisionable volume in bytes on each node, as published, or `NO_CAPACITY`."""
-        largest = np.full(self._topology.count, NO_CAPACITY)
-        for limit, terms, _ in self._capacities:
+        max_size_by_row = np.full(self._topology.count, NO_CAPACITY)
+        for size_limit, terms, _ in self._capacities:
             rows = self._topology.matching_rows(terms)
-            largest[rows] = np.maximum(largest[rows], limit)
-        return largest
+            max_size_by_row[rows] = np.maximum(max_size_by_row[rows], size_limit)
+        return max_size_by_row
 
     @cached_property
     def _allowed_nodes(self) -> Mask:
@@ -100,5 +111,5 @@ class Provisioning:
 
 def volume_limit(capacity: CsiStorageCapacity) -> int | None:
     """Return the largest volume that can be made, in bytes rounded up, or None if nothing is published."""
-    raw = capacity.capacity if capacity.maximum_volume_size is None else capacity.maximum_volume_size
-    return None if raw is None else parse_quantity(raw).value()
+    raw_quantity = capacity.capacity if capacity.maximum_volume_size is None else capacity.maximum_volume_size
+    return None if raw_quantity is None else parse_quantity(raw_quantity).value()

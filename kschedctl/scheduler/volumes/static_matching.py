@@ -31,15 +31,15 @@ _FILESYSTEM = "Filesystem"
 class Reservations:
     """The reservations of P volumes, from their `claimRef` and from assumed bindings."""
 
-    def __init__(self, volumes: Sequence[PersistentVolume], assumed: AssumedBindings) -> None:
+    def __init__(self, volumes: Sequence[PersistentVolume], assumed_bindings: AssumedBindings) -> None:
         self._volumes = volumes
-        self._assumed = assumed
+        self._assumed_bindings = assumed_bindings
         self._index_by_name = {volume.name: i for i, volume in enumerate(volumes)}
         self._claim_refs = [_claim_ref(volume) for volume in volumes]
         self._current_refs: list[ClaimReference | None] = [None] * len(volumes)
         self._indexes_by_claim: dict[ClaimKey, set[int]] = defaultdict(set)
-        self._claimed = np.zeros(len(volumes), bool)
-        self._change_cursor = assumed.changes.cursor()
+        self._claimed_mask = np.zeros(len(volumes), bool)
+        self._change_cursor = assumed_bindings.changes.cursor()
         self._refresh(self._index_by_name)
 
     def sync(self) -> Reservations:
@@ -48,46 +48,47 @@ class Reservations:
         self._refresh(self._index_by_name if changed_names is None else changed_names)
         return self
 
-    def _refresh(self, names: Iterable[str]) -> None:
+    def _refresh(self, volume_names: Iterable[str]) -> None:
         """Refresh the named PVs, skipping those in other pools."""
-        for name in names:
-            position = self._index_by_name.get(name)
-            if position is not None:
+        for name in volume_names:
+            volume_index = self._index_by_name.get(name)
+            if volume_index is not None:
                 self._set_reference(
-                    position, self._assumed.claim_by_volume.get(name, self._claim_refs[position])
+                    volume_index,
+                    self._assumed_bindings.claim_by_volume.get(name, self._claim_refs[volume_index]),
                 )
 
     @property
     def claimed(self) -> Mask:
         """The PVs that are reserved for a PVC, bool (P,). Read-only."""
-        return self._claimed
+        return self._claimed_mask
 
     def reserved_for(self, claim: PersistentVolumeClaim) -> list[int]:
         """Return the indices of the PVs reserved for this PVC, sorted by name."""
         key, uid = claim_key(claim), claim_uid(claim)
-        indexes = self._indexes_by_claim.get(key, ())
-        matching = [
+        volume_indexes = self._indexes_by_claim.get(key, ())
+        matching_indexes = [
             i
-            for i in indexes
-            if (reference := self._current_refs[i]) is not None and reference.matches(key, uid)
+            for i in volume_indexes
+            if (claim_reference := self._current_refs[i]) is not None and claim_reference.matches(key, uid)
         ]
-        return sorted(matching, key=lambda i: self._volumes[i].name)
+        return sorted(matching_indexes, key=lambda i: self._volumes[i].name)
 
-    def _set_reference(self, position: int, reference: ClaimReference | None) -> None:
-        previous = self._current_refs[position]
-        if previous is not None:
-            self._indexes_by_claim[previous.key].discard(position)
-        if reference is not None:
-            self._indexes_by_claim[reference.key].add(position)
-        self._current_refs[position] = reference
-        self._claimed[position] = reference is not None
+    def _set_reference(self, volume_index: int, claim_reference: ClaimReference | None) -> None:
+        previous_reference = self._current_refs[volume_index]
+        if previous_reference is not None:
+            self._indexes_by_claim[previous_reference.key].discard(volume_index)
+        if claim_reference is not None:
+            self._indexes_by_claim[claim_reference.key].add(volume_index)
+        self._current_refs[volume_index] = claim_reference
+        self._claimed_mask[volume_index] = claim_reference is not None
 
 
 def _claim_ref(volume: PersistentVolume) -> ClaimReference | None:
-    reference = volume.spec.claim_ref
-    if reference is None:
+    claim_reference = volume.spec.claim_ref
+    if claim_reference is None:
         return None
-    return ClaimReference(ClaimKey(reference.namespace, reference.name), reference.uid)
+    return ClaimReference(ClaimKey(claim_reference.namespace, claim_reference.name), claim_reference.uid)
 
 
 class VolumePool:
@@ -101,15 +102,27 @@ class VolumePool:
     """
 
     def __init__(
-        self, volumes: Sequence[PersistentVolume], topology: NodeTopology, assumed: AssumedBindings
+        self, volumes: Sequence[PersistentVolume], topology: NodeTopology, assumed_bindings: AssumedBindings
     ) -> None:
-        self.volumes = tuple(sorted(volumes, key=lambda v: (volume_capacity(v).nano, v.name)))
+        self.volumes = tuple(
+            sorted(
+                volumes,
+                key=lambda persistent_volume: (
+                    volume_capacity(persistent_volume).nano,
+                    persistent_volume.name,
+                ),
+            )
+        )
         self._topology = topology
-        self._reservations = Reservations(self.volumes, assumed)
-        self._sizes = [volume_capacity(volume).nano for volume in self.volumes]
-        self._available = self._to_mask([v.status.phase == "Available" for v in self.volumes])
-        self._deleted = self._to_mask([v.metadata.deletion_timestamp is not None for v in self.volumes])
-        mode_keys = [_mode_key(v) for v in self.volumes]
+        self._reservations = Reservations(self.volumes, assumed_bindings)
+        self._volume_sizes = [volume_capacity(volume).nano for volume in self.volumes]
+        self._available_mask = self._to_mask(
+            [persistent_volume.status.phase == "Available" for persistent_volume in self.volumes]
+        )
+        self._deleted_mask = self._to_mask(
+            [persistent_volume.metadata.deletion_timestamp is not None for persistent_volume in self.volumes]
+        )
+        mode_keys = [_mode_key(persistent_volume) for persistent_volume in self.volumes]
         self._mode_keys = list(dict.fromkeys(mode_keys))
         index_by_key = {mode_key: i for i, mode_key in enumerate(self._mode_keys)}
         self._masks_by_selector: dict[Selector, Mask] = {}
@@ -117,8 +130,8 @@ class VolumePool:
             (index_by_key[mode_key] for mode_key in mode_keys), np.int64, len(mode_keys)
         )
 
-    def _to_mask(self, values: list[bool]) -> Mask:
-        return np.fromiter(values, bool, len(values))
+    def _to_mask(self, volume_flags: list[bool]) -> Mask:
+        return np.fromiter(volume_flags, bool, len(volume_flags))
 
     def find_matching_volume(
         self, claim: PersistentVolumeClaim, selector: Selector | None, already_matched: Sequence[Ints]
@@ -134,69 +147,78 @@ class VolumePool:
             int64 (N,), position in `volumes`, `NO_VOLUME` where none fits.
         """
         reservations = self._reservations.sync()
-        suitable = self._matches_size_and_mode(claim)
+        suitable_mask = self._matches_size_and_mode(claim)
         volume_by_node = self._smallest_per_node(
-            suitable & self._available_for(claim, selector) & ~reservations.claimed, already_matched
+            suitable_mask & self._available_for(claim, selector) & ~reservations.claimed, already_matched
         )
-        undecided = np.ones(self._topology.count, bool)
-        for position in reservations.reserved_for(claim):
-            if suitable[position]:
+        undecided_nodes = np.ones(self._topology.count, bool)
+        for volume_index in reservations.reserved_for(claim):
+            if suitable_mask[volume_index]:
                 # A PV reserved for the PVC is the only option: a node that cannot reach it gets no volume.
-                applies = undecided.copy()
-                for earlier in already_matched:
-                    applies &= earlier != position
-                reachable = self._topology.mask(self._affinity_terms[position])
-                volume_by_node = np.where(applies, np.where(reachable, position, NO_VOLUME), volume_by_node)
-                undecided &= ~applies
+                affected_nodes = undecided_nodes.copy()
+                for earlier_matches in already_matched:
+                    affected_nodes &= earlier_matches != volume_index
+                reachable_mask = self._topology.mask(self._affinity_terms[volume_index])
+                volume_by_node = np.where(
+                    affected_nodes, np.where(reachable_mask, volume_index, NO_VOLUME), volume_by_node
+                )
+                undecided_nodes &= ~affected_nodes
         return volume_by_node
 
     def mismatches_by_reason(self, claim: PersistentVolumeClaim, row: int) -> dict[str, list[str]]:
         """Return PV names grouped by why they do not match a PVC on one node. Each PV appears once."""
         reservations = self._reservations.sync()
-        claimed = reservations.claimed.copy()
-        claimed[reservations.reserved_for(claim)] = False
-        reachable = np.array(
+        claimed_mask = reservations.claimed.copy()
+        claimed_mask[reservations.reserved_for(claim)] = False
+        reachable_mask = np.array(
             [row in self._topology.matching_rows(terms) for terms in self._affinity_ids], bool
         )
-        remaining = np.ones(len(self.volumes), bool)
+        unexplained_mask = np.ones(len(self.volumes), bool)
         selector = None if claim.spec.selector is None else parse_label_selector(claim.spec.selector)
         match_labels = claim.spec.selector.match_labels if claim.spec.selector else {}
         labels = ",".join(f"{key}={value}" for key, value in match_labels.items())
-        by_reason = {}
+        volumes_by_reason = {}
         for reason, mask in (
             (
                 "Released, with its old claimRef",
-                self._to_mask([v.status.phase == "Released" for v in self.volumes]),
+                self._to_mask(
+                    [persistent_volume.status.phase == "Released" for persistent_volume in self.volumes]
+                ),
             ),
-            ("bound to another PVC", claimed),
-            ("too small", self._to_mask([size < requested_storage(claim).nano for size in self._sizes])),
-            ("not available", ~self._available),
+            ("bound to another PVC", claimed_mask),
+            (
+                "too small",
+                self._to_mask([size < requested_storage(claim).nano for size in self._volume_sizes]),
+            ),
+            ("not available", ~self._available_mask),
             (
                 f"not matching the PVC's selector {labels}".rstrip(),
-                ~remaining if selector is None else ~self._matches_selector(selector),
+                ~unexplained_mask if selector is None else ~self._matches_selector(selector),
             ),
-            ("not reachable", ~reachable[self._affinity_id_by_volume]),
-            ("with another access mode, volume mode or attributes class", remaining),
+            ("not reachable", ~reachable_mask[self._affinity_id_by_volume]),
+            ("with another access mode, volume mode or attributes class", unexplained_mask),
         ):
-            by_reason[reason] = [self.volumes[index].name for index in np.flatnonzero(remaining & mask)]
-            remaining = remaining & ~mask
-        return by_reason
+            volumes_by_reason[reason] = [
+                self.volumes[index].name for index in np.flatnonzero(unexplained_mask & mask)
+            ]
+            unexplained_mask = unexplained_mask & ~mask
+        return volumes_by_reason
 
     def _matches_size_and_mode(self, claim: PersistentVolumeClaim) -> Mask:
         """Return the undeleted PVs with a matching size, mode and attributes class, bool (P,). Checked first."""
-        fits = ~self._deleted
-        fits[: bisect_left(self._sizes, requested_storage(claim).nano)] = False
+        fitting_mask = ~self._deleted_mask
+        fitting_mask[: bisect_left(self._volume_sizes, requested_storage(claim).nano)] = False
         claim_mode = (claim.spec.volume_mode or _FILESYSTEM, claim.spec.volume_attributes_class_name or "")
         mode_matches = [mode_key[:2] == claim_mode for mode_key in self._mode_keys]
-        fits &= np.array(mode_matches, bool)[self._mode_key_index]
-        return fits
+        fitting_mask &= np.array(mode_matches, bool)[self._mode_key_index]
+        return fitting_mask
 
     def _available_for(self, claim: PersistentVolumeClaim, selector: Selector | None) -> Mask:
         """Return the available PVs with matching access modes and labels, bool (P,). Reserved PVs skip this."""
-        modes = frozenset(claim.spec.access_modes)
-        mode_matches = [modes <= mode_key[2] for mode_key in self._mode_keys]
-        free: Mask = self._available & np.array(mode_matches, bool)[self._mode_key_index]
-        return free if selector is None else free & self._matches_selector(selector)
+        access_modes = frozenset(claim.spec.access_modes)
+        mode_matches = [access_modes <= mode_key[2] for mode_key in self._mode_keys]
+        available_mask: Mask = self._available_mask & np.array(mode_matches, bool)[self._mode_key_index]
+        return available_mask if selector is None else available_mask & self._matches_selector(selector)
 
     def _matches_selector(self, selector: Selector) -> Mask:
         """Return the volumes whose labels the selector selects, bool (P,)."""
@@ -216,30 +238,41 @@ class VolumePool:
         affinity_ids = self._affinity_id_by_volume[volume_indexes]
         if not len(volume_indexes):
             return np.full(self._topology.count, NO_VOLUME)
-        starts = np.flatnonzero(np.r_[True, affinity_ids[1:] != affinity_ids[:-1]])
-        rank = np.arange(len(volume_indexes)) - np.repeat(starts, np.diff(np.r_[starts, len(volume_indexes)]))
-        positions, rows = self._volume_node_pairs(volume_indexes[rank <= len(already_matched)])
-        for earlier in already_matched:
-            kept = earlier[rows] != positions
-            positions, rows = positions[kept], rows[kept]
-        best = np.full(self._topology.count, len(self.volumes))
-        np.minimum.at(best, rows, positions)
-        best[best == len(self.volumes)] = NO_VOLUME
-        return best
+        affinity_starts = np.flatnonzero(np.r_[True, affinity_ids[1:] != affinity_ids[:-1]])
+        rank_in_affinity = np.arange(len(volume_indexes)) - np.repeat(
+            affinity_starts, np.diff(np.r_[affinity_starts, len(volume_indexes)])
+        )
+        positions, rows = self._volume_node_pairs(volume_indexes[rank_in_affinity <= len(already_matched)])
+        for earlier_matches in already_matched:
+            is_unmatched = earlier_matches[rows] != positions
+            positions, rows = positions[is_unmatched], rows[is_unmatched]
+        best_volume_by_node = np.full(self._topology.count, len(self.volumes))
+        np.minimum.at(best_volume_by_node, rows, positions)
+        best_volume_by_node[best_volume_by_node == len(self.volumes)] = NO_VOLUME
+        return best_volume_by_node
 
     def _volume_node_pairs(self, volume_indexes: Ints) -> tuple[Ints, Ints]:
         """Return every (PV index, reachable row) pair for `volume_indexes`, as two int64 arrays."""
         affinity_ids = self._affinity_id_by_volume[volume_indexes]
-        starts, counts = self._affinity_offsets[affinity_ids], self._affinity_node_counts[affinity_ids]
-        offsets = np.arange(counts.sum()) - np.repeat(np.cumsum(counts) - counts, counts)
-        return np.repeat(volume_indexes, counts), self._affinity_rows[np.repeat(starts, counts) + offsets]
+        affinity_starts, node_counts = (
+            self._affinity_offsets[affinity_ids],
+            self._affinity_node_counts[affinity_ids],
+        )
+        offsets = np.arange(node_counts.sum()) - np.repeat(np.cumsum(node_counts) - node_counts, node_counts)
+        return np.repeat(volume_indexes, node_counts), self._affinity_rows[
+            np.repeat(affinity_starts, node_counts) + offsets
+        ]
 
     @cached_property
     def _affinity_terms(self) -> list[TopologyTerms]:
         """Each volume's node affinity terms. Static matching never translates in-tree volumes."""
         return [
-            affinity_terms(v.spec.node_affinity.required if v.spec.node_affinity else None)
-            for v in self.volumes
+            affinity_terms(
+                persistent_volume.spec.node_affinity.required
+                if persistent_volume.spec.node_affinity
+                else None
+            )
+            for persistent_volume in self.volumes
         ]
 
     @cached_property
@@ -250,7 +283,11 @@ class VolumePool:
     @cached_property
     def _affinity_id_by_volume(self) -> Ints:
         """int64 (P,): the index of each volume's reach."""
-        return np.fromiter((self._affinity_ids[t] for t in self._affinity_terms), np.int64, len(self.volumes))
+        return np.fromiter(
+            (self._affinity_ids[topology_terms] for topology_terms in self._affinity_terms),
+            np.int64,
+            len(self.volumes),
+        )
 
     @cached_property
     def _volumes_by_affinity(self) -> Ints:
@@ -260,8 +297,8 @@ class VolumePool:
     @cached_property
     def _affinity_node_counts(self) -> Ints:
         """int64 (distinct,): the number of nodes in each reach."""
-        sizes = [len(self._topology.matching_rows(terms)) for terms in self._affinity_ids]
-        return np.array(sizes, np.int64)
+        node_counts = [len(self._topology.matching_rows(terms)) for terms in self._affinity_ids]
+        return np.array(node_counts, np.int64)
 
     @cached_property
     def _affinity_offsets(self) -> Ints:

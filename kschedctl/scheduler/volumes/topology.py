@@ -41,15 +41,15 @@ class NodeLabelColumns(Protocol):
         """Return which nodes meet a requirement, bool (N,)."""
 
 
-def affinity_terms(required: NodeSelector | None) -> TopologyTerms:
+def affinity_terms(required_selector: NodeSelector | None) -> TopologyTerms:
     """Convert a PV's required node affinity to terms.
 
     Only labels count: the node's name is not given to the matcher, so a term of fields alone matches every
     node. A malformed term matches nothing.
     """
-    if required is None:
+    if required_selector is None:
         return EVERYWHERE
-    return tuple(term.expressions for term in lenient_node_terms(required))
+    return tuple(term.expressions for term in lenient_node_terms(required_selector))
 
 
 def allowed_topology_terms(storage_class: StorageClass) -> TopologyTerms:
@@ -59,8 +59,10 @@ def allowed_topology_terms(storage_class: StorageClass) -> TopologyTerms:
     terms = tuple(
         NodeSelectorTerm(
             match_expressions=tuple(
-                NodeSelectorRequirement(key=e.key, operator="In", values=e.values)
-                for e in term.match_label_expressions
+                NodeSelectorRequirement(
+                    key=label_expression.key, operator="In", values=label_expression.values
+                )
+                for label_expression in term.match_label_expressions
             )
         )
         for term in storage_class.allowed_topologies
@@ -71,10 +73,10 @@ def allowed_topology_terms(storage_class: StorageClass) -> TopologyTerms:
 def selector_terms(selector: LabelSelector | None) -> TopologyTerms:
     """Return the nodes that a capacity's topology selects: none without a selector or with a malformed one."""
     try:
-        parsed = parse_label_selector(selector)
+        parsed_selector = parse_label_selector(selector)
     except SelectorError:
         return NOWHERE
-    return NOWHERE if parsed.matches_nothing else (parsed.requirements,)
+    return NOWHERE if parsed_selector.matches_nothing else (parsed_selector.requirements,)
 
 
 class NodeTopology:
@@ -82,18 +84,18 @@ class NodeTopology:
 
     def __init__(self, nodes: NodeLabelColumns) -> None:
         self._nodes = nodes
-        self._count = len(nodes.names)
-        self._rows: dict[TopologyTerms, Ints] = {}
+        self._node_count = len(nodes.names)
+        self._rows_by_terms: dict[TopologyTerms, Ints] = {}
         self._rows_by_value: dict[str, dict[str, Ints]] = {}
 
     @property
     def count(self) -> int:
         """Number of nodes N."""
-        return self._count
+        return self._node_count
 
     def matching_rows(self, terms: TopologyTerms) -> Ints:
         """Return the rows that match one of the terms, int64, ascending, read-only."""
-        rows = self._rows.get(terms)
+        rows = self._rows_by_terms.get(terms)
         if rows is None:
             rows_per_term = [self._rows_matching_term(term) for term in terms]
             rows = (
@@ -101,25 +103,29 @@ class NodeTopology:
                 if len(rows_per_term) == 1
                 else np.unique(np.concatenate([_NO_ROWS, *rows_per_term]))
             )
-            self._rows[terms] = rows
+            self._rows_by_terms[terms] = rows
         return rows
 
     def mask(self, terms: TopologyTerms) -> Mask:
         """Return which nodes match one of the terms, bool (N,)."""
-        mask = np.zeros(self._count, bool)
+        mask = np.zeros(self._node_count, bool)
         mask[self.matching_rows(terms)] = True
         return mask
 
     def _rows_matching_term(self, term: tuple[Requirement, ...]) -> Ints:
         if len(term) == 1 and term[0].operator == "In":
-            by_value = self._label_value_index(term[0].key)
-            rows_per_value = [by_value[value] for value in sorted(set(term[0].values)) if value in by_value]
+            rows_by_label_value = self._label_value_index(term[0].key)
+            rows_per_value = [
+                rows_by_label_value[value]
+                for value in sorted(set(term[0].values))
+                if value in rows_by_label_value
+            ]
             return (
                 rows_per_value[0]
                 if len(rows_per_value) == 1
                 else np.sort(np.concatenate([_NO_ROWS, *rows_per_value]))
             )
-        mask = np.ones(self._count, bool)
+        mask = np.ones(self._node_count, bool)
         for requirement in term:
             mask &= self._nodes.match_requirement(requirement)
         return np.flatnonzero(mask)
@@ -128,11 +134,14 @@ class NodeTopology:
         """Return the rows that have each value of a label, in ascending order."""
         rows_by_value = self._rows_by_value.get(key)
         if rows_by_value is None:
-            column = self._nodes.column(key)
-            order = np.argsort(column.codes, kind="stable")
-            starts = np.searchsorted(column.codes[order], np.arange(len(column.values) + 1))
+            label_column = self._nodes.column(key)
+            rows_by_code = np.argsort(label_column.codes, kind="stable")
+            code_starts = np.searchsorted(
+                label_column.codes[rows_by_code], np.arange(len(label_column.values) + 1)
+            )
             rows_by_value = {
-                value: order[starts[code] : starts[code + 1]] for code, value in enumerate(column.values)
+                value: rows_by_code[code_starts[code] : code_starts[code + 1]]
+                for code, value in enumerate(label_column.values)
             }
             self._rows_by_value[key] = rows_by_value
         return rows_by_value

@@ -20,15 +20,15 @@ def utilizations(binding_result: BindingResult, row: int) -> tuple[int, ...]:
     Statically bound PVs count against their own size. Only if there are none, provisioned volumes count
     against the published capacity for the node.
     """
-    requested: dict[str, int] = defaultdict(int)
-    capacity: dict[str, int] = defaultdict(int)
+    requested_by_class: dict[str, int] = defaultdict(int)
+    capacity_by_class: dict[str, int] = defaultdict(int)
     for binding in binding_result.static_bindings:
         if binding.volume_by_node[row] != NO_VOLUME:
             volume = binding.pool.volumes[binding.volume_by_node[row]]
-            name = volume.spec.storage_class_name
-            requested[name] += requested_storage(binding.claim).value()
-            capacity[name] += volume_capacity(volume).value()
-    if not requested:
+            class_name = volume.spec.storage_class_name
+            requested_by_class[class_name] += requested_storage(binding.claim).value()
+            capacity_by_class[class_name] += volume_capacity(volume).value()
+    if not requested_by_class:
         for provision in binding_result.provisions:
             capacity_index = int(provision.options.source[row])
             if (
@@ -36,16 +36,19 @@ def utilizations(binding_result: BindingResult, row: int) -> tuple[int, ...]:
                 and provision.options.capacities is not None
                 and capacity_index != NO_CAPACITY
             ):
-                name = provision.claim.spec.storage_class_name or ""
-                requested[name] += requested_storage(provision.claim).value()
+                class_name = provision.claim.spec.storage_class_name or ""
+                requested_by_class[class_name] += requested_storage(provision.claim).value()
                 # The last PVC of a StorageClass wins, because upstream assigns here instead of adding.
-                capacity[name] = parse_quantity(
+                capacity_by_class[class_name] = parse_quantity(
                     provision.options.capacities[capacity_index].capacity or 0
                 ).value()
-    return tuple(_percent(requested[name], capacity[name]) for name in requested)
+    return tuple(
+        _percent(requested_by_class[class_name], capacity_by_class[class_name])
+        for class_name in requested_by_class
+    )
 
 
-def _percent(requested: int, capacity: int) -> int:
-    if capacity == 0 or requested > capacity:
+def _percent(requested_bytes: int, capacity_bytes: int) -> int:
+    if capacity_bytes == 0 or requested_bytes > capacity_bytes:
         return MAX_UTILIZATION
-    return truncating_div(requested * 100, capacity)
+    return truncating_div(requested_bytes * 100, capacity_bytes)

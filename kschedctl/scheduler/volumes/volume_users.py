@@ -20,18 +20,18 @@ class VolumeUsers:
         self._pods = pods
         self._indexed_count = 0
         self._classes_by_claim_name: dict[str, Counter[int]] = defaultdict(Counter)
-        self._disks: dict[tuple[str, ...], list[tuple[int, LegacyDisk]]] = defaultdict(list)
+        self._disk_users_by_address: dict[tuple[str, ...], list[tuple[int, LegacyDisk]]] = defaultdict(list)
 
     def sync(self) -> VolumeUsers:
         """Index the pod classes that were added since the last call."""
         classes = self._pods.classes
         for pod_class in classes.since(self._indexed_count):
-            for use in claim_uses(pod_class.pod):
-                if not use.ephemeral:
-                    self._classes_by_claim_name[use.key.name][pod_class.index] += 1
+            for claim_use in claim_uses(pod_class.pod):
+                if not claim_use.ephemeral:
+                    self._classes_by_claim_name[claim_use.key.name][pod_class.index] += 1
             for disk in legacy_disks(pod_class.spec):
                 for address in disk.addresses:
-                    self._disks[address].append((pod_class.index, disk))
+                    self._disk_users_by_address[address].append((pod_class.index, disk))
         self._indexed_count = len(classes)
         return self
 
@@ -43,7 +43,9 @@ class VolumeUsers:
         """Return the ids of the pods on nodes that use a claim."""
         classes = self._pods.classes
         pod_classes = [
-            k for k in self.volume_counts_for_claim(claim.name) if classes[k].namespace == claim.namespace
+            class_index
+            for class_index in self.volume_counts_for_claim(claim.name)
+            if classes[class_index].namespace == claim.namespace
         ]
         if not pod_classes:
             return []
@@ -54,10 +56,10 @@ class VolumeUsers:
 
     def conflicting_classes(self, disks: Sequence[LegacyDisk]) -> Ints:
         """Return 1 for each pod class that conflicts with these disks, int64 (C,)."""
-        weights = np.zeros(len(self._pods.classes), np.int64)
+        pod_class_weights = np.zeros(len(self._pods.classes), np.int64)
         for disk in disks:
             for address in disk.addresses:
-                for pod_class, other in self._disks.get(address, ()):
-                    if disk.conflicts_with(other):
-                        weights[pod_class] = 1
-        return weights
+                for pod_class, other_disk in self._disk_users_by_address.get(address, ()):
+                    if disk.conflicts_with(other_disk):
+                        pod_class_weights[pod_class] = 1
+        return pod_class_weights

@@ -58,35 +58,35 @@ def zone_constraints(
 ) -> tuple[ZoneConstraint, ...] | UnknownZones:
     """Return the constraints of all bound volumes of a pod; generic ephemeral volumes have none."""
     constraints: list[ZoneConstraint] = []
-    for use in claim_uses(pod):
+    for claim_use in claim_uses(pod):
         # Upstream checks the zones of persistentVolumeClaim volumes only.
-        if use.ephemeral:
+        if claim_use.ephemeral:
             continue
-        if not use.key.name:
+        if not claim_use.key.name:
             return UnknownZones(ZoneProblem.CLAIM_UNNAMED)
-        claim = catalog.claims.get(use.key)
+        claim = catalog.claims.get(claim_use.key)
         if claim is None:
-            return UnknownZones(ZoneProblem.CLAIM_MISSING, use.key.name)
+            return UnknownZones(ZoneProblem.CLAIM_MISSING, claim_use.key.name)
         if not claim.spec.volume_name:
-            problem = _unbound_problem(claim, catalog)
-            if problem is not None:
-                return problem
+            zone_problem = _unbound_problem(claim, catalog)
+            if zone_problem is not None:
+                return zone_problem
             continue
         volume = catalog.volumes.get(claim.spec.volume_name)
         if volume is None:
             return UnknownZones(ZoneProblem.VOLUME_MISSING, claim.spec.volume_name)
-        constraints += _volume_constraints(volume, use.key)
+        constraints += _volume_constraints(volume, claim_use.key)
     return tuple(constraints)
 
 
 def _unbound_problem(claim: PersistentVolumeClaim, catalog: StorageCatalog) -> UnknownZones | None:
     """Return why a claim has no volume; None for one that waits for its first consumer."""
-    name = claim_class_name(claim)
-    if not name:
+    class_name = claim_class_name(claim)
+    if not class_name:
         return UnknownZones(ZoneProblem.NEITHER_VOLUME_NOR_CLASS)
-    storage_class = catalog.classes.get(name)
+    storage_class = catalog.classes.get(class_name)
     if storage_class is None:
-        return UnknownZones(ZoneProblem.CLASS_MISSING, name)
+        return UnknownZones(ZoneProblem.CLASS_MISSING, class_name)
     if storage_class.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER:
         return None
     return UnknownZones(ZoneProblem.VOLUME_UNNAMED)
@@ -94,10 +94,15 @@ def _unbound_problem(claim: PersistentVolumeClaim, catalog: StorageCatalog) -> U
 
 def _volume_constraints(volume: PersistentVolume, claim: ClaimKey) -> list[ZoneConstraint]:
     constraints = []
-    for key in TOPOLOGY_LABELS:
-        parts = [part.strip() for part in volume.metadata.labels.get(key, "").split(ZONE_SEPARATOR)]
-        if all(parts):  # a label with an empty part is ignored
-            constraints.append(ZoneConstraint(claim, volume.name, key, tuple(sorted(set(parts)))))
+    for label_key in TOPOLOGY_LABELS:
+        label_values = [
+            label_value.strip()
+            for label_value in volume.metadata.labels.get(label_key, "").split(ZONE_SEPARATOR)
+        ]
+        if all(label_values):  # a label with an empty part is ignored
+            constraints.append(
+                ZoneConstraint(claim, volume.name, label_key, tuple(sorted(set(label_values))))
+            )
     return constraints
 
 
@@ -106,15 +111,15 @@ def violating_nodes(constraint: ZoneConstraint, nodes: NodeLabelColumns) -> Mask
 
     A beta label of the volume is also met by the node's GA label where the node has no beta label.
     """
-    inside = nodes.match_requirement(Requirement(constraint.key, "In", constraint.values))
+    in_zone_mask = nodes.match_requirement(Requirement(constraint.key, "In", constraint.values))
     ga_label = _GA_LABEL_BY_BETA.get(constraint.key)
     if ga_label is not None:
         lacks_beta_label = nodes.match_requirement(Requirement(constraint.key, "DoesNotExist"))
-        inside = inside | (
+        in_zone_mask = in_zone_mask | (
             lacks_beta_label & nodes.match_requirement(Requirement(ga_label, "In", constraint.values))
         )
     has_topology_label = np.logical_or.reduce(
-        [nodes.match_requirement(Requirement(key, "Exists")) for key in TOPOLOGY_LABELS]
+        [nodes.match_requirement(Requirement(label_key, "Exists")) for label_key in TOPOLOGY_LABELS]
     )
-    outside: Mask = has_topology_label & ~inside
-    return outside
+    violating_mask: Mask = has_topology_label & ~in_zone_mask
+    return violating_mask

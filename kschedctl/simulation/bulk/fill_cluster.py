@@ -109,10 +109,10 @@ class FillResult(Struct):
         """Whether a ResourceQuota ended the count."""
         return self.reason is not None and self.reason.code == BlockCode.QUOTA
 
-    def block(self, kind: int, reason: BlockReason) -> None:
+    def block(self, supply_index: int, reason: BlockReason) -> None:
         """Record a pod that does not reach the scheduler."""
         self.blocking_supply, self.outcome, self.message, self.reason = (
-            kind,
+            supply_index,
             Outcome.UNSCHEDULABLE,
             reason.message,
             reason,
@@ -127,7 +127,7 @@ def fill_cluster(
     session: Session,
     supplies: Sequence[PodSupply],
     max_sets: int,
-    inspect: DecisionInspector | None,
+    inspect_decision: DecisionInspector | None,
     scale_up: Callable[[FillResult, int], bool] | None = None,
 ) -> FillResult:
     """Schedule complete sets until a pod is blocked or unschedulable, a quota is used up, or `max_sets` is reached.
@@ -141,13 +141,13 @@ def fill_cluster(
         for supply_index, supply in enumerate(supplies)
         for _ in range(supply.pods_per_set)
     ]
-    hooked = any(map(NewPods(session).selects, template_pods))
+    has_hooks = any(map(NewPods(session).selects, template_pods))
     # A hook may change what a pod requests, so quota is then charged pod by pod.
-    allowed_sets = max_sets if hooked else session.quotas.max_sets([pod for _, pod in pods], max_sets)
-    if rejected := _first_rejected_object(session, supplies, allowed_sets):
-        allowed_sets = rejected.sets
+    allowed_sets = max_sets if has_hooks else session.quotas.max_sets([pod for _, pod in pods], max_sets)
+    if rejection_result := _first_rejected_object(session, supplies, allowed_sets):
+        allowed_sets = rejection_result.sets
     fill_result = (
-        _fill_existing_nodes(session, supplies, allowed_sets, inspect, hooked=hooked)
+        _fill_existing_nodes(session, supplies, allowed_sets, inspect_decision, has_hooks=has_hooks)
         if allowed_sets
         else FillResult()
     )
@@ -157,16 +157,21 @@ def fill_cluster(
         and not fill_result.reason
         and scale_up(fill_result, allowed_sets)
     ):
-        earlier, fill_result = (
+        earlier_result, fill_result = (
             fill_result,
-            _fill_existing_nodes(session, supplies, allowed_sets - fill_result.sets, inspect, hooked=hooked),
+            _fill_existing_nodes(
+                session, supplies, allowed_sets - fill_result.sets, inspect_decision, has_hooks=has_hooks
+            ),
         )
-        fill_result.sets += earlier.sets
-        for node, counts in earlier.by_node.items():
-            added = fill_result.by_node.get(node, [0] * len(counts))
-            fill_result.by_node[node] = [old + new for old, new in zip(counts, added, strict=True)]
-    if rejected and fill_result.sets == allowed_sets:
-        return replace(rejected, by_node=fill_result.by_node)
+        fill_result.sets += earlier_result.sets
+        for node, earlier_counts in earlier_result.by_node.items():
+            added_counts = fill_result.by_node.get(node, [0] * len(earlier_counts))
+            fill_result.by_node[node] = [
+                earlier_count + added_count
+                for earlier_count, added_count in zip(earlier_counts, added_counts, strict=True)
+            ]
+    if rejection_result and fill_result.sets == allowed_sets:
+        return replace(rejection_result, by_node=fill_result.by_node)
     if fill_result.sets == allowed_sets < max_sets:
         for _, pod in pods:
             session.quotas.charge(pod, allowed_sets)
@@ -181,16 +186,28 @@ def _first_rejected_object(
     session: Session, supplies: Sequence[PodSupply], max_sets: int
 ) -> FillResult | None:
     """Return the count that ends at the first set with a rejected PVC or ReplicaSet, if there is one."""
-    for sets in range(
-        min(max_sets, max((len(s.records) // s.pods_per_set or 1 for s in supplies), default=0))
+    for set_count in range(
+        min(
+            max_sets,
+            max(
+                (len(pod_supply.records) // pod_supply.pods_per_set or 1 for pod_supply in supplies),
+                default=0,
+            ),
+        )
     ):
         for supply_index, supply in enumerate(supplies):
-            records = supply.records[sets * supply.pods_per_set : (sets + 1) * supply.pods_per_set]
-            for pod in [supply.template_pod] if supply.template_pod else [record.pod for record in records]:
+            pod_records = supply.records[
+                set_count * supply.pods_per_set : (set_count + 1) * supply.pods_per_set
+            ]
+            for pod in (
+                [supply.template_pod]
+                if supply.template_pod
+                else [pod_record.pod for pod_record in pod_records]
+            ):
                 if reason := session.quotas.admit_objects(pod, session.admission.context):
-                    filling = FillResult(sets)
-                    filling.block(supply_index, reason)
-                    return filling
+                    fill_result = FillResult(set_count)
+                    fill_result.block(supply_index, reason)
+                    return fill_result
     return None
 
 
@@ -198,87 +215,91 @@ def _fill_existing_nodes(
     session: Session,
     supplies: Sequence[PodSupply],
     max_sets: int,
-    inspect: DecisionInspector | None,
+    inspect_decision: DecisionInspector | None,
     *,
-    hooked: bool,
+    has_hooks: bool,
 ) -> FillResult:
     fill_result, new_pods = FillResult(), NewPods(session)
     supply_indexes = [
         supply_index for supply_index, supply in enumerate(supplies) for _ in range(supply.pods_per_set)
     ]
-    equivalent = not hooked and all(
+    are_pods_equivalent = not has_hooks and all(
         supply.template_pod is not None and not supply.uses_pod_group for supply in supplies
     )
-    if equivalent and len(supply_indexes) == 1:
+    if are_pods_equivalent and len(supply_indexes) == 1:
         _fill_all_nodes_at_once(session, supplies[0], max_sets, fill_result)
-    last_node, streak, next_bulk_streak = "", 0, _BULK_STREAK
+    last_node, same_node_streak, next_bulk_streak = "", 0, _BULK_STREAK
     while fill_result.sets < max_sets:
         pods = [
-            (supply_index, record)
+            (supply_index, pod_record)
             for supply_index in supply_indexes
-            if (record := supplies[supply_index].next_pod(session)) is not None
+            if (pod_record := supplies[supply_index].next_pod(session)) is not None
         ]
-        fill_result.exhausted, mark = len(pods) < len(supply_indexes), session.cluster.mark()
-        if hooked and not fill_result.exhausted:
+        fill_result.exhausted, undo_mark = len(pods) < len(supply_indexes), session.cluster.mark()
+        if has_hooks and not fill_result.exhausted:
             pods = _create_set(session, new_pods, pods, fill_result)
         if (
             len(pods) < len(supply_indexes)
-            or (nodes := _place_set(session, supplies, pods, fill_result, inspect)) is None
+            or (nodes := _place_set(session, supplies, pods, fill_result, inspect_decision)) is None
         ):
-            session.cluster.undo_to(mark)
+            session.cluster.undo_to(undo_mark)
             break
-        for (_, record), node in zip(pods, nodes, strict=True) if hooked else ():
-            new_pods.bind(record, node)
-        sets = 1
+        for (_, pod_record), node in zip(pods, nodes, strict=True) if has_hooks else ():
+            new_pods.bind(pod_record, node)
+        set_count = 1
         if nodes.count(last_node) < len(nodes):
-            last_node, streak, next_bulk_streak = nodes[0], 0, _BULK_STREAK
-        elif equivalent and (streak := streak + len(nodes)) >= next_bulk_streak:
-            sets += _repeat_set(session, supplies, pods, max_sets - fill_result.sets - 1)
-            streak += (sets - 1) * len(nodes)
-            next_bulk_streak = 2 * streak
-        fill_result.sets += sets
+            last_node, same_node_streak, next_bulk_streak = nodes[0], 0, _BULK_STREAK
+        elif are_pods_equivalent and (same_node_streak := same_node_streak + len(nodes)) >= next_bulk_streak:
+            set_count += _repeat_set(session, supplies, pods, max_sets - fill_result.sets - 1)
+            same_node_streak += (set_count - 1) * len(nodes)
+            next_bulk_streak = 2 * same_node_streak
+        fill_result.sets += set_count
         for supply_index, node in zip(supply_indexes, nodes, strict=True):
-            fill_result.by_node.setdefault(node, [0] * len(supplies))[supply_index] += sets
+            fill_result.by_node.setdefault(node, [0] * len(supplies))[supply_index] += set_count
     return fill_result
 
 
 def _create_set(
-    session: Session, new_pods: NewPods, pods: _PodSet, filling: FillResult
+    session: Session, new_pods: NewPods, pods: _PodSet, fill_result: FillResult
 ) -> list[tuple[int, PodRecord]]:
     """Pass a set through the hooks and quotas. Return its pods up to the first blocked one, and record that one."""
-    created: list[tuple[int, PodRecord]] = []
-    for (kind, _), result in zip(pods, new_pods.admit([record for _, record in pods]), strict=True):
-        if isinstance(result, BlockedDecision):
-            filling.block(kind, result.reason)
+    created_pods: list[tuple[int, PodRecord]] = []
+    for (supply_index, _), admission_result in zip(
+        pods, new_pods.admit([pod_record for _, pod_record in pods]), strict=True
+    ):
+        if isinstance(admission_result, BlockedDecision):
+            fill_result.block(supply_index, admission_result.reason)
             break
-        if reason := session.quotas.block_reason(result.pod):
-            filling.block(kind, reason)
+        if reason := session.quotas.block_reason(admission_result.pod):
+            fill_result.block(supply_index, reason)
             break
-        session.quotas.charge(result.pod)
-        created.append((kind, result))
-    return created
+        session.quotas.charge(admission_result.pod)
+        created_pods.append((supply_index, admission_result))
+    return created_pods
 
 
 def _repeat_set(session: Session, supplies: Sequence[PodSupply], pods: _PodSet, max_sets: int) -> int:
     """Place more sets in bulk on the one node that `pods` were just scheduled on, and return their number."""
-    cluster, total = session.cluster, 0
-    placed = {supply_index: cluster.pods.records[record.id] for supply_index, record in reversed(pods)}
+    cluster, total_sets = session.cluster, 0
+    placed_by_supply = {
+        supply_index: cluster.pods.records[pod_record.id] for supply_index, pod_record in reversed(pods)
+    }
     replica_groups = [
-        ReplicaGroup(s.template_pod, placed[supply_index], s.pods_per_set)
-        for supply_index, s in enumerate(supplies)
-        if s.template_pod
+        ReplicaGroup(pod_supply.template_pod, placed_by_supply[supply_index], pod_supply.pods_per_set)
+        for supply_index, pod_supply in enumerate(supplies)
+        if pod_supply.template_pod
     ]
-    while sets := count_sets_that_fit(
-        session, replica_groups, int(cluster.pods.node[placed[0].id]), max_sets - total
+    while set_count := count_sets_that_fit(
+        session, replica_groups, int(cluster.pods.node[placed_by_supply[0].id]), max_sets - total_sets
     ):
-        copies = [
-            supplies[supply_index].next_copy(placed[supply_index].pod)
-            for _ in range(sets)
+        pod_copies = [
+            supplies[supply_index].next_copy(placed_by_supply[supply_index].pod)
+            for _ in range(set_count)
             for supply_index, _ in pods
         ]
-        cluster.assume_copies([placed[supply_index].id for supply_index, _ in pods], copies)
-        total += sets
-    return total
+        cluster.assume_copies([placed_by_supply[supply_index].id for supply_index, _ in pods], pod_copies)
+        total_sets += set_count
+    return total_sets
 
 
 def _place_set(
@@ -286,44 +307,44 @@ def _place_set(
     supplies: Sequence[PodSupply],
     pods: _PodSet,
     fill_result: FillResult,
-    inspect: DecisionInspector | None,
+    inspect_decision: DecisionInspector | None,
 ) -> list[str] | None:
     """Schedule one set and return its nodes, or record the pod that blocks it and return None."""
-    nodes: dict[int, str] = {}
-    for supply_index, record in pods:
+    node_by_pod_id: dict[int, str] = {}
+    for supply_index, pod_record in pods:
         if not supplies[supply_index].uses_pod_group:
-            result = run_cycle(session.scheduler, session.cluster, record)
-            if (node := result.node) is None:
-                _record_blocking_pod(fill_result, supply_index, result.decision, inspect)
+            cycle_result = run_cycle(session.scheduler, session.cluster, pod_record)
+            if (node := cycle_result.node) is None:
+                _record_blocking_pod(fill_result, supply_index, cycle_result.decision, inspect_decision)
                 return None
-            nodes[record.id] = node
-        elif record.id not in nodes:
+            node_by_pod_id[pod_record.id] = node
+        elif pod_record.id not in node_by_pod_id:
             from kschedctl.simulation.bulk.pod_group_sets import place_group
             from kschedctl.simulation.group_cycle import evaluate_member
 
-            group = place_group(
-                session, [pod for _, pod in pods if pod_group_key(pod) == pod_group_key(record)]
+            placed_group = place_group(
+                session, [pod for _, pod in pods if pod_group_key(pod) == pod_group_key(pod_record)]
             )
-            if group.blocking is not None:
-                with evaluate_member(session, group.blocking) as decision:
+            if placed_group.blocking is not None:
+                with evaluate_member(session, placed_group.blocking) as decision:
                     _record_blocking_pod(
                         fill_result,
-                        next(k for k, pod in pods if pod.id == group.blocking.id),
+                        next(k for k, pod in pods if pod.id == placed_group.blocking.id),
                         decision,
-                        inspect,
+                        inspect_decision,
                     )
                 return None
-            nodes |= group.nodes
-    return [nodes[record.id] for _, record in pods]
+            node_by_pod_id |= placed_group.nodes
+    return [node_by_pod_id[pod_record.id] for _, pod_record in pods]
 
 
 def _record_blocking_pod(
-    fill_result: FillResult, supply_index: int, decision: Decision, inspect: DecisionInspector | None
+    fill_result: FillResult, supply_index: int, decision: Decision, inspect_decision: DecisionInspector | None
 ) -> None:
     """Record the first unschedulable pod."""
     fill_result.blocking_supply, fill_result.outcome = supply_index, decision.outcome
     fill_result.message = decision.event or decision.message
-    fill_result.inspected = inspect(decision) if inspect else None
+    fill_result.inspected = inspect_decision(decision) if inspect_decision else None
 
 
 def _fill_all_nodes_at_once(
@@ -344,12 +365,12 @@ def _fill_all_nodes_at_once(
     for row in np.flatnonzero(copies_per_node).tolist():
         node = session.cluster.nodes.names[row]
         fill_result.by_node[node] = [int(copies_per_node[row])]
-        first = supply.next_pod(session)
-        assert first is not None
-        session.cluster.assume(first.id, row)
-        bound = session.cluster.pods.records[first.id].pod
-        copies = [supply.next_copy(bound) for _ in range(int(copies_per_node[row]) - 1)]
-        session.cluster.assume_copies([first.id], copies)
+        first_copy = supply.next_pod(session)
+        assert first_copy is not None
+        session.cluster.assume(first_copy.id, row)
+        bound_pod = session.cluster.pods.records[first_copy.id].pod
+        pod_copies = [supply.next_copy(bound_pod) for _ in range(int(copies_per_node[row]) - 1)]
+        session.cluster.assume_copies([first_copy.id], pod_copies)
     fill_result.sets = int(copies_per_node.sum())
 
 
@@ -366,27 +387,35 @@ def max_copies_per_node(session: Session, pod: PodRecord, max_pods: int) -> Ints
         return None
     if session.scheduler.extenders.interested_clients(pod.pod):
         return None  # an extender sees all nodes together
-    phase = framework.run_pre_filter_plugins(pod, cluster)
-    filters = [p for p in framework.plugins_at(ExtensionPoint.FILTER) if p.name not in phase.skipped]
-    if phase.status is not None or any(p.spec.reads not in NODE_LOCAL_READS for p in filters):
+    pre_filter_phase = framework.run_pre_filter_plugins(pod, cluster)
+    filter_plugins = [
+        p for p in framework.plugins_at(ExtensionPoint.FILTER) if p.name not in pre_filter_phase.skipped
+    ]
+    if pre_filter_phase.status is not None or any(
+        p.spec.reads not in NODE_LOCAL_READS for p in filter_plugins
+    ):
         return None
-    if not framework.has_additive_row_states(phase):
+    if not framework.has_additive_row_states(pre_filter_phase):
         return None
     open_rows, copies_per_node = (
-        rows_allowed_by_pre_filter(phase, cluster),
+        rows_allowed_by_pre_filter(pre_filter_phase, cluster),
         np.zeros(cluster.nodes.count, np.int64),
     )
-    step = 1
+    copies_per_step = 1
     while len(open_rows):
-        added_counts = copies_per_node[open_rows].repeat(step) + np.tile(np.arange(step), len(open_rows))
-        hypothetical_rows = rows_with_added_pods(
-            framework, phase, cluster, open_rows.repeat(step), {pod.id: added_counts}
+        added_counts = copies_per_node[open_rows].repeat(copies_per_step) + np.tile(
+            np.arange(copies_per_step), len(open_rows)
         )
-        filter_result = framework.run_filter_plugins_with_nominated_pods(pod, phase, hypothetical_rows)
-        fitted_counts = count_leading_true(filter_result.feasible.reshape(len(open_rows), step))
+        hypothetical_rows = rows_with_added_pods(
+            framework, pre_filter_phase, cluster, open_rows.repeat(copies_per_step), {pod.id: added_counts}
+        )
+        filter_result = framework.run_filter_plugins_with_nominated_pods(
+            pod, pre_filter_phase, hypothetical_rows
+        )
+        fitted_counts = count_leading_true(filter_result.feasible.reshape(len(open_rows), copies_per_step))
         copies_per_node[open_rows] += fitted_counts
         if int(copies_per_node.sum()) > max_pods:
             break
-        open_rows = open_rows[fitted_counts == step]
-        step = max(min(2 * step, MAX_HYPOTHETICAL_ROWS // max(len(open_rows), 1)), 1)
+        open_rows = open_rows[fitted_counts == copies_per_step]
+        copies_per_step = max(min(2 * copies_per_step, MAX_HYPOTHETICAL_ROWS // max(len(open_rows), 1)), 1)
     return copies_per_node

@@ -34,7 +34,7 @@ NODE_LOCAL_READS: Final = (Reads.NODES, Reads.USAGE, Reads.ROW)
 
 def rows_with_added_pods(
     framework: Framework,
-    phase: PreFilterPhase,
+    pre_filter_phase: PreFilterPhase,
     cluster: ClusterState,
     node_rows: Ints,
     added_counts: Mapping[int, Ints],
@@ -43,24 +43,24 @@ def rows_with_added_pods(
 
     Args:
         framework: The scheduler profile.
-        phase: The PreFilter result.
+        pre_filter_phase: The PreFilter result.
         cluster: The scheduler's cache.
         node_rows: The node row of each copy, int64 (W,).
         added_counts: For each pod ID, how many equivalent pods to add to each copy, int64 (W,). A count above 1
             requires `framework.has_additive_row_states`.
     """
-    hypothetical_rows = framework.hypothetical_rows(phase, cluster, node_rows)
-    for pod_id, counts in added_counts.items():
-        for bit in range(int(counts.max(initial=0)).bit_length()):
+    hypothetical_rows = framework.hypothetical_rows(pre_filter_phase, cluster, node_rows)
+    for pod_id, copies_per_row in added_counts.items():
+        for bit in range(int(copies_per_row.max(initial=0)).bit_length()):
             framework.add_or_remove_pods(
-                phase, hypothetical_rows, np.where(counts >> bit & 1, pod_id, -1), 1 << bit
+                pre_filter_phase, hypothetical_rows, np.where(copies_per_row >> bit & 1, pod_id, -1), 1 << bit
             )
     hypothetical_rows.non_zero = cluster.usage.non_zero[
         node_rows
     ]  # Score plugins read this, and only this module scores hypothetical rows
-    for pod_id, counts in added_counts.items():
+    for pod_id, copies_per_row in added_counts.items():
         hypothetical_rows.non_zero += (
-            counts[:, np.newaxis] * cluster.pods.classes.non_zero[cluster.pods.pod_class[pod_id]]
+            copies_per_row[:, np.newaxis] * cluster.pods.classes.non_zero[cluster.pods.pod_class[pod_id]]
         )
     return hypothetical_rows
 
@@ -79,7 +79,9 @@ class ReplicaGroup(Struct, frozen=True):
     pods_per_set: int
 
 
-def count_sets_that_fit(session: Session, groups: Sequence[ReplicaGroup], row: int, max_sets: int) -> int:
+def count_sets_that_fit(
+    session: Session, replica_groups: Sequence[ReplicaGroup], node_row: int, max_sets: int
+) -> int:
     """Count how many more consecutive sets would be scheduled entirely onto one node.
 
     The result is a lower bound. It can be 0 if adding pods to this node affects the feasibility or ranking of
@@ -87,31 +89,45 @@ def count_sets_that_fit(session: Session, groups: Sequence[ReplicaGroup], row: i
 
     Args:
         session: The cluster, which has just scheduled one such set.
-        groups: The pods of a set, in scheduling order.
-        row: The node.
+        replica_groups: The pods of a set, in scheduling order.
+        node_row: The node.
         max_sets: The maximum to count to.
     """
-    set_count = min(max_sets, max(MAX_HYPOTHETICAL_ROWS // max(group.pods_per_set for group in groups), 1))
+    set_count = min(
+        max_sets,
+        max(MAX_HYPOTHETICAL_ROWS // max(replica_group.pods_per_set for replica_group in replica_groups), 1),
+    )
     cluster = session.cluster
     with cluster.fork():
-        for group in groups:
-            pod = cluster.add_pod(group.template_pod)
-            if not set_count or (state := _RepeatedCycle.for_pod(session, pod, row)) is None:
+        for replica_group in replica_groups:
+            pod = cluster.add_pod(replica_group.template_pod)
+            if not set_count or (repeated_cycle := _RepeatedCycle.for_pod(session, pod, node_row)) is None:
                 return 0
-            earlier_sets = np.arange(set_count).repeat(group.pods_per_set)
-            added_counts = {other.placed_copy.id: earlier_sets * other.pods_per_set for other in groups}
-            added_counts[group.placed_copy.id] += np.tile(np.arange(group.pods_per_set), set_count)
-            hypothetical_rows = rows_with_added_pods(
-                state.framework, state.phase, cluster, np.full(len(earlier_sets), row), added_counts
+            earlier_sets = np.arange(set_count).repeat(replica_group.pods_per_set)
+            added_counts = {
+                other_group.placed_copy.id: earlier_sets * other_group.pods_per_set
+                for other_group in replica_groups
+            }
+            added_counts[replica_group.placed_copy.id] += np.tile(
+                np.arange(replica_group.pods_per_set), set_count
             )
-            set_count = state.count_unchanged(pod, hypothetical_rows) // group.pods_per_set
-            cluster.assume_copies([group.placed_copy.id], [group.template_pod] * group.pods_per_set)
+            hypothetical_rows = rows_with_added_pods(
+                repeated_cycle.framework,
+                repeated_cycle.phase,
+                cluster,
+                np.full(len(earlier_sets), node_row),
+                added_counts,
+            )
+            set_count = repeated_cycle.count_unchanged(pod, hypothetical_rows) // replica_group.pods_per_set
+            cluster.assume_copies(
+                [replica_group.placed_copy.id], [replica_group.template_pod] * replica_group.pods_per_set
+            )
     return set_count
 
 
-def count_leading_true(passes: npt.NDArray[np.bool_]) -> Ints:
+def count_leading_true(passes_filters: npt.NDArray[np.bool_]) -> Ints:
     """Count the leading true values of each row, bool (A, m) -> int64 (A,)."""
-    return np.asarray(np.logical_and.accumulate(passes, axis=1).sum(axis=1))
+    return np.asarray(np.logical_and.accumulate(passes_filters, axis=1).sum(axis=1))
 
 
 class _RepeatedCycle(Struct, frozen=True):
@@ -128,7 +144,7 @@ class _RepeatedCycle(Struct, frozen=True):
     scorers: Sequence[tuple[AnyPlugin, Any]] = ()
 
     @classmethod
-    def for_pod(cls, session: Session, pod: PodRecord, row: int) -> _RepeatedCycle | None:
+    def for_pod(cls, session: Session, pod: PodRecord, node_row: int) -> _RepeatedCycle | None:
         """Return the state, or None if the pod goes to another node or depends on more than this node's pods."""
         cluster, scheduler = session.cluster, session.scheduler
         framework = scheduler.framework(pod.pod.spec.scheduler_name)
@@ -140,57 +156,68 @@ class _RepeatedCycle(Struct, frozen=True):
             return None  # without Score plugins, the search stops at the first feasible node
         if cluster.nominations or scheduler.extenders.interested_clients(pod.pod):
             return None
-        if scheduler.decide(pod, cluster).selected != row:
+        if scheduler.decide(pod, cluster).selected != node_row:
             return None
-        phase = framework.run_pre_filter_plugins(pod, cluster)
+        pre_filter_phase = framework.run_pre_filter_plugins(pod, cluster)
         if (
-            not _depends_on_counts(framework, phase)
-            or len(rows_allowed_by_pre_filter(phase, cluster)) < cluster.present.count
+            not _depends_on_counts(framework, pre_filter_phase)
+            or len(rows_allowed_by_pre_filter(pre_filter_phase, cluster)) < cluster.present.count
         ):
             return None  # a narrowed node list moves the start of the next search
-        filter_result = framework.run_filter_plugins(pod, phase, Rows(cluster), row_mask=cluster.present.mask)
+        filter_result = framework.run_filter_plugins(
+            pod, pre_filter_phase, Rows(cluster), row_mask=cluster.present.mask
+        )
         if any(plugin.spec.reads not in NODE_LOCAL_READS for plugin, _ in filter_result.first_rejections()):
             return None
-        feasible = np.flatnonzero(filter_result.feasible)
-        if len(feasible) == 1:
-            return cls(framework, phase)
-        scorers = _node_local_scorers(session, framework, phase, pod, feasible)
+        feasible_rows = np.flatnonzero(filter_result.feasible)
+        if len(feasible_rows) == 1:
+            return cls(framework, pre_filter_phase)
+        scorers = _node_local_scorers(session, framework, pre_filter_phase, pod, feasible_rows)
         if scorers is None or any(
-            p.spec.reads not in NODE_LOCAL_READS for p in _active_filters(framework, phase)
+            p.spec.reads not in NODE_LOCAL_READS for p in _active_filters(framework, pre_filter_phase)
         ):
             return None
-        return cls(framework, phase, scorers)
+        return cls(framework, pre_filter_phase, scorers)
 
     def count_unchanged(self, pod: PodRecord, hypothetical_rows: HypotheticalRows) -> int:
         """Count the leading rows in which the pod fits with unchanged scores. Row 0 is the current state."""
-        unchanged = self.framework.run_filter_plugins(pod, self.phase, hypothetical_rows).feasible
-        for plugin, state in self.scorers:
-            raw = score_without_error(plugin, state, hypothetical_rows)
-            unchanged &= raw == raw[0]
-        return int(count_leading_true(unchanged[np.newaxis, :])[0])
+        is_row_unchanged = self.framework.run_filter_plugins(pod, self.phase, hypothetical_rows).feasible
+        for plugin, score_state in self.scorers:
+            raw_scores = score_without_error(plugin, score_state, hypothetical_rows)
+            is_row_unchanged &= raw_scores == raw_scores[0]
+        return int(count_leading_true(is_row_unchanged[np.newaxis, :])[0])
 
 
-def _active_filters(framework: Framework, phase: PreFilterPhase) -> list[AnyPlugin]:
+def _active_filters(framework: Framework, pre_filter_phase: PreFilterPhase) -> list[AnyPlugin]:
     return [
-        plugin for plugin in framework.plugins_at(ExtensionPoint.FILTER) if plugin.name not in phase.skipped
+        plugin
+        for plugin in framework.plugins_at(ExtensionPoint.FILTER)
+        if plugin.name not in pre_filter_phase.skipped
     ]
 
 
-def _depends_on_counts(framework: Framework, phase: PreFilterPhase) -> bool:
+def _depends_on_counts(framework: Framework, pre_filter_phase: PreFilterPhase) -> bool:
     """Return whether the plugin results for hypothetical rows depend only on the counts of added pods."""
-    binders = (*framework.plugins_at(ExtensionPoint.RESERVE), *framework.plugins_at(ExtensionPoint.PRE_BIND))
+    binding_plugins = (
+        *framework.plugins_at(ExtensionPoint.RESERVE),
+        *framework.plugins_at(ExtensionPoint.PRE_BIND),
+    )
     return (
-        framework.has_additive_row_states(phase)
-        and all(plugin.name in phase.skipped for plugin in binders)
+        framework.has_additive_row_states(pre_filter_phase)
+        and all(plugin.name in pre_filter_phase.skipped for plugin in binding_plugins)
         and all(
-            plugin.spec.reads in NODE_LOCAL_READS or framework.tracks_pod_changes(plugin, phase)
-            for plugin in _active_filters(framework, phase)
+            plugin.spec.reads in NODE_LOCAL_READS or framework.tracks_pod_changes(plugin, pre_filter_phase)
+            for plugin in _active_filters(framework, pre_filter_phase)
         )
     )
 
 
 def _node_local_scorers(
-    session: Session, framework: Framework, phase: PreFilterPhase, pod: PodRecord, feasible: Ints
+    session: Session,
+    framework: Framework,
+    pre_filter_phase: PreFilterPhase,
+    pod: PodRecord,
+    feasible_rows: Ints,
 ) -> list[tuple[AnyPlugin, Any]] | None:
     """Return the Score plugins that read a node's own pods, with their states.
 
@@ -201,17 +228,17 @@ def _node_local_scorers(
         return None
     scorers, pre_score_plugins = [], framework.plugins_at(ExtensionPoint.PRE_SCORE)
     for plugin in framework.plugins_at(ExtensionPoint.SCORE):
-        result = plugin.pre_score(pod, session.cluster, feasible)
-        if result.skip and plugin in pre_score_plugins:
+        pre_score_result = plugin.pre_score(pod, session.cluster, feasible_rows)
+        if pre_score_result.skip and plugin in pre_score_plugins:
             continue
-        if result.reads_devices or (
+        if pre_score_result.reads_devices or (
             plugin not in pre_score_plugins and plugin.score_state_missing is not None
         ):
             return None
         if plugin.spec.reads in (Reads.USAGE, Reads.ROW):
-            scorers.append((plugin, result.state))
+            scorers.append((plugin, pre_score_result.state))
         elif plugin.spec.reads is not Reads.NODES and (
-            plugin.spec.reads is Reads.PODS or plugin.name not in phase.skipped
+            plugin.spec.reads is Reads.PODS or plugin.name not in pre_filter_phase.skipped
         ):
             return None
     return scorers

@@ -25,15 +25,15 @@ def with_own_pod_group(session: Session, pod: AdmittedPod, set_number: int) -> A
     if group_ref is None:
         return pod
     cluster = session.cluster
-    group = cluster.objects.find(PodGroup, group_ref.pod_group_name, pod.namespace)
-    if group is None or group.spec.parent_composite_pod_group_name is not None:
+    pod_group = cluster.objects.find(PodGroup, group_ref.pod_group_name, pod.namespace)
+    if pod_group is None or pod_group.spec.parent_composite_pod_group_name is not None:
         return pod
-    name = f"{group.name}-set-{set_number}"
-    if cluster.objects.find(PodGroup, name, pod.namespace) is None:
-        metadata = replace(group.metadata, name=name, uid="")
-        copy = replace(group, metadata=metadata, status=type(group.status)())
-        cluster.set_objects(cluster.objects.with_object(copy), keep_derived=True)
-    spec = replace(pod.spec, scheduling_group=replace(group_ref, pod_group_name=name))
+    copy_name = f"{pod_group.name}-set-{set_number}"
+    if cluster.objects.find(PodGroup, copy_name, pod.namespace) is None:
+        metadata = replace(pod_group.metadata, name=copy_name, uid="")
+        group_copy = replace(pod_group, metadata=metadata, status=type(pod_group.status)())
+        cluster.set_objects(cluster.objects.with_object(group_copy), keep_derived=True)
+    spec = replace(pod.spec, scheduling_group=replace(group_ref, pod_group_name=copy_name))
     return AdmittedPod(pod.metadata, spec, pod.status, pod.node_name, pod.source, pod.mutations)
 
 
@@ -53,20 +53,20 @@ def place_group(session: Session, members: Sequence[PodRecord]) -> PlacedGroup:
     """Place all members of one group, or none."""
     cluster = session.cluster
     queue_run = QueueRun(session.scheduler, cluster)
-    for record in members:
-        queue_run.add(record)
-    entity = queue_run.pop()
-    if not isinstance(entity, QueuedGroup):
+    for pod_record in members:
+        queue_run.add(pod_record)
+    queued_entity = queue_run.pop()
+    if not isinstance(queued_entity, QueuedGroup):
         return PlacedGroup({}, members[0])
-    decision = queue_run.decide(entity)
+    decision = queue_run.decide(queued_entity)
     assert isinstance(decision, GroupDecision)
-    mark = cluster.mark()
-    bound = queue_run.settle(decision).bound
-    if len(bound) == len(members):
-        return PlacedGroup({pod: cluster.nodes.names[row] for pod, row in bound.items()})
-    cluster.undo_to(mark)
-    failed = [
+    undo_mark = cluster.mark()
+    row_by_bound_pod = queue_run.settle(decision).bound
+    if len(row_by_bound_pod) == len(members):
+        return PlacedGroup({pod: cluster.nodes.names[row] for pod, row in row_by_bound_pod.items()})
+    cluster.undo_to(undo_mark)
+    failed_members = [
         member for member in decision.members() if member.attempt is None or member.attempt.placed_row is None
     ]
-    unbound = [member for member in decision.members() if member.pod.id not in bound]
-    return PlacedGroup({}, (failed or unbound)[0].pod)
+    unbound_members = [member for member in decision.members() if member.pod.id not in row_by_bound_pod]
+    return PlacedGroup({}, (failed_members or unbound_members)[0].pod)

@@ -34,8 +34,8 @@ def _autoscaler_deployments(store: Store, autoscaler: AutoscalerName) -> list[De
     ]
 
 
-def _is_running(api_state: ApiState, loaded: Deployment) -> bool:
-    deployment = api_state.find(Deployment, loaded.name, loaded.namespace)
+def _is_running(api_state: ApiState, loaded_deployment: Deployment) -> bool:
+    deployment = api_state.find(Deployment, loaded_deployment.name, loaded_deployment.namespace)
     if deployment is None or deployment.spec.replicas == 0:
         return False
     pods = api_state.descendant_pods(workload_key(deployment))  # a partial input may have none

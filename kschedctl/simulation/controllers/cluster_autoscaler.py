@@ -19,9 +19,9 @@ from kschedctl.simulation.nodes import launch_nodes
 from kschedctl.simulation.tracked_pod import TrackedPod
 
 
-def scale_up(api_state: ApiState, pending: Sequence[TrackedPod]) -> ScaleUp:
+def scale_up(api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> ScaleUp:
     """Run one round for unschedulable pods, without changing the world."""
-    pods = [tracked_pod.record for tracked_pod in pending if tracked_pod.record is not None]
+    pods = [tracked_pod.record for tracked_pod in pending_pods if tracked_pod.record is not None]
     return run_scale_up(discover_autoscaler(api_state), api_state.autoscaling, trial_cluster(api_state), pods)
 
 
@@ -42,17 +42,20 @@ def trial_cluster(api_state: ApiState) -> ClusterSnapshot:
 
 
 def _launch_trial_nodes(
-    api_state: ApiState, templates: Sequence[NewNode], with_daemons: bool
+    api_state: ApiState, node_templates: Sequence[NewNode], with_daemons: bool
 ) -> tuple[list[str], list[PodRecord]]:
     assert api_state.session is not None
-    fork = api_state.forked()
-    launched, informer = launch_nodes(fork, templates), Informer(fork, api_state.session)
+    forked_state = api_state.forked()
+    launched_nodes, informer = (
+        launch_nodes(forked_state, node_templates),
+        Informer(forked_state, api_state.session),
+    )
     if not with_daemons:
-        fork.watch.created.clear()
+        forked_state.watch.created.clear()
     informer.sync()
     daemon_pods = [
         tracked_pod.record
         for tracked_pod in informer.pod_creation.schedulable
         if tracked_pod.record is not None
     ]
-    return [new.node.name for new in launched], daemon_pods
+    return [new_node.node.name for new_node in launched_nodes], daemon_pods

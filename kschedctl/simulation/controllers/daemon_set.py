@@ -36,33 +36,40 @@ class DaemonSetController(Controller):
     def reconcile(self, api_state: ApiState) -> None:
         """Delete the pods that changed nodes no longer allow, and create those that they now need."""
         old_nodes, api_state.changed_nodes = api_state.changed_nodes, {}
-        nodes = {name: node for name in sorted(old_nodes) if (node := api_state.find(Node, name)) is not None}
+        nodes = {
+            node_name: node
+            for node_name in sorted(old_nodes)
+            if (node := api_state.find(Node, node_name)) is not None
+        }
         if not nodes:
             return
-        deleted: dict[WorkloadKey, list[str]] = defaultdict(list)
+        vacated_nodes_by_set: dict[WorkloadKey, list[str]] = defaultdict(list)
         for pod in daemon_pods(api_state, nodes.keys()):
-            spec, name = _daemon_pod_spec(api_state, pod), pod.spec.node_name or pinned_node(pod)
-            if not should_continue_running(spec, nodes[name]) and should_continue_running(
-                spec, old_nodes[name]
+            spec, node_name = _daemon_pod_spec(api_state, pod), pod.spec.node_name or pinned_node(pod)
+            if not should_continue_running(spec, nodes[node_name]) and should_continue_running(
+                spec, old_nodes[node_name]
             ):
-                deleted[api_state.workload_of(pod)].append(name)
+                vacated_nodes_by_set[api_state.workload_of(pod)].append(node_name)
                 api_state.delete_pod(pod)
-        for key, names in sorted(deleted.items()):
+        for daemon_set_key, node_names in sorted(vacated_nodes_by_set.items()):
             api_state.notes.append(
-                f"{key} no longer runs on {format_names(sorted(names))} after the label or taint change"
+                f"{daemon_set_key} no longer runs on {format_names(sorted(node_names))} "
+                "after the label or taint change"
             )
         for daemon_set in api_state.all(DaemonSet):
             spec = daemon_pod_spec(daemon_set)
-            newly_eligible = [
+            newly_eligible_nodes = [
                 n
                 for n in nodes.values()
                 if not should_run_on(spec, old_nodes[n.name]) and should_run_on(spec, n)
             ]
             nodes_with_pod = (
-                {pinned_node(pod) for pod in api_state.pods_of(daemon_set)} if newly_eligible else set()
+                {pinned_node(pod) for pod in api_state.pods_of(daemon_set)} if newly_eligible_nodes else set()
             )
             start_daemon_pods(
-                api_state, daemon_set, [node for node in newly_eligible if node.name not in nodes_with_pod]
+                api_state,
+                daemon_set,
+                [node for node in newly_eligible_nodes if node.name not in nodes_with_pod],
             )
 
 
@@ -89,67 +96,74 @@ class DaemonSetRollout(WorkloadRollout):
     ) -> None:
         super().__init__(api_state, workload, new_pods, updated_pods)
         self._new_pod_by_node = {pinned_node(pod): pod for pod in new_pods}
-        self._nodes = {*self._new_pod_by_node, *map(pinned_node, updated_pods)}
-        self._limits, self._is_on_delete = (
+        self._target_nodes = {*self._new_pod_by_node, *map(pinned_node, updated_pods)}
+        self._update_limits, self._is_on_delete = (
             update_limits(workload, len(new_pods) + len(updated_pods)),
             uses_on_delete_strategy(workload),
         )
-        self._spec, self._started = daemon_pod_spec(workload), False
+        self._pod_spec, self._has_started = daemon_pod_spec(workload), False
         if not self._is_on_delete:
             api_state.outdated_pods.update(map(pod_key, self._old_pods()))
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Fix nodes that have a pod too many or too few, whatever the strategy. Otherwise replace the next batch."""
         old_pods = self._old_pods()
-        misscheduled = (
-            [] if self._started else [pod for pod in old_pods if not self._should_continue_running(pod)]
+        misscheduled_pods = (
+            [] if self._has_started else [pod for pod in old_pods if not self._should_continue_running(pod)]
         )
         nodes_with_pod = {pinned_node(pod) for pod in old_pods}
         nodes_without_pod = [node for node in self._new_pod_by_node if node not in nodes_with_pod]
-        self._started = True
-        if misscheduled or nodes_without_pod:
-            self._delete(misscheduled)
+        self._has_started = True
+        if misscheduled_pods or nodes_without_pod:
+            self._delete_pods(misscheduled_pods)
             self._create_on_nodes(nodes_without_pod)
             return True
         if self._is_on_delete:
             return False
-        if not self._steps and (
+        if not self._step_count and (
             stuck_pods := [pod for pod in old_pods if shutdown_mode(api_state, pod) is ShutdownMode.STUCK]
         ):
-            self._delete(stuck_pods)  # not ready, even if the node failed only in this simulation
+            self._delete_pods(stuck_pods)  # not ready, even if the node failed only in this simulation
             return True
-        unavailable_nodes = {pinned_node(tracked_pod.pod) for tracked_pod in self._unscheduled()}
-        unavailable_nodes.update(map(pinned_node, self._unready_updated()))
-        if self._limits.surge:
-            updated = self._nodes - self._new_pod_by_node.keys() - unavailable_nodes
-            deleted = [pod for pod in old_pods if pinned_node(pod) in updated]
-            unready, ready = self._split_by_readiness(
+        unavailable_nodes = {pinned_node(tracked_pod.pod) for tracked_pod in self._unscheduled_pods()}
+        unavailable_nodes.update(map(pinned_node, self._unready_updated_pods()))
+        if self._update_limits.surge:
+            updated_nodes = self._target_nodes - self._new_pod_by_node.keys() - unavailable_nodes
+            pods_to_delete = [pod for pod in old_pods if pinned_node(pod) in updated_nodes]
+            unready_pods, ready_pods = self._split_by_readiness(
                 pod for pod in old_pods if pinned_node(pod) in self._new_pod_by_node
             )
-            batch = [*unready, *ready[: max(self._limits.surge - len(unavailable_nodes), 0)]]
+            pods_to_replace = [
+                *unready_pods,
+                *ready_pods[: max(self._update_limits.surge - len(unavailable_nodes), 0)],
+            ]
         else:
             unavailable_nodes.update(map(pinned_node, self._stuck_pods))
-            unready, ready = self._split_by_readiness(old_pods)
-            deleted = batch = [
-                *unready,
-                *ready[: max(self._limits.unavailable - len(unavailable_nodes) - len(unready), 0)],
+            unready_pods, ready_pods = self._split_by_readiness(old_pods)
+            pods_to_delete = pods_to_replace = [
+                *unready_pods,
+                *ready_pods[
+                    : max(self._update_limits.unavailable - len(unavailable_nodes) - len(unready_pods), 0)
+                ],
             ]
-        self._delete(deleted)
-        self._create_on_nodes(map(pinned_node, batch))
-        self._steps += bool(deleted or batch)
-        return bool(deleted or batch)
+        self._delete_pods(pods_to_delete)
+        self._create_on_nodes(map(pinned_node, pods_to_replace))
+        self._step_count += bool(pods_to_delete or pods_to_replace)
+        return bool(pods_to_delete or pods_to_replace)
 
     def _should_continue_running(self, pod: Pod) -> bool:
         node = self._api_state.find(Node, pinned_node(pod))
-        return node is not None and should_continue_running(self._spec, node)
+        return node is not None and should_continue_running(self._pod_spec, node)
 
     def _create_on_nodes(self, nodes: Iterable[str]) -> None:
-        self._create([self._new_pod_by_node.pop(node) for node in nodes if node in self._new_pod_by_node])
+        self._create_pods(
+            [self._new_pod_by_node.pop(node) for node in nodes if node in self._new_pod_by_node]
+        )
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
         return (
             super()._blocking_reason(old_pods)
-            if old_pods and not (self._is_on_delete or self._limits.surge)
+            if old_pods and not (self._is_on_delete or self._update_limits.surge)
             else ""
         )
 

@@ -15,7 +15,7 @@ class FargateScheduler(Controller):
         session = api_state.session
         if session is None or session.mutator is None or not session.mutator.has_fargate:
             return False
-        pending = [
+        pending_pods = [
             (tracked_pod, tracked_pod.record)
             for tracked_pod in api_state.tracked_by_key.values()
             if tracked_pod.node is None
@@ -24,11 +24,11 @@ class FargateScheduler(Controller):
             and session.runs_on_fargate(tracked_pod.record.pod)
             and tracked_pod.key not in api_state.uncreated_pods
         ]
-        used_names = {node.name for node in api_state.nodes} if pending else set()
-        for tracked_pod, record in pending:
-            node = fargate_node(record.pod, used_names)
+        used_names = {node.name for node in api_state.nodes} if pending_pods else set()
+        for tracked_pod, pod_record in pending_pods:
+            node = fargate_node(pod_record.pod, used_names)
             used_names.add(node.name)
             api_state.put(node)
             tracked_pod.outcome = None
-            api_state.assign(tracked_pod, record, node.name)
-        return bool(pending)
+            api_state.assign(tracked_pod, pod_record, node.name)
+        return bool(pending_pods)

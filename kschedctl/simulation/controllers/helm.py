@@ -23,40 +23,52 @@ from kschedctl.workloads.workload import user_facing_key
 
 
 def install_release(
-    api_state: ApiState, manifests: Sequence[TopLevel], rollout: RolloutMode, *, phased: bool = True
+    api_state: ApiState,
+    manifests: Sequence[TopLevel],
+    rollout_mode: RolloutMode,
+    *,
+    runs_in_phases: bool = True,
 ) -> None:
-    """Apply manifests, and leave the order of their pods to `HelmController` unless `phased` is false.
+    """Apply manifests, and leave the order of their pods to `HelmController` unless `runs_in_phases` is false.
 
     Workloads are stored at once, so that changes can refer to them.
     """
-    helm = HelmRelease(manifests, api_state.objects if any(map(is_hook, manifests)) else ())
-    pre_hooks, post_hooks, skipped = map(
-        _pods_and_workloads, (helm.pre_hooks, helm.post_hooks, helm.skipped_hooks)
+    helm_release = HelmRelease(manifests, api_state.objects if any(map(is_hook, manifests)) else ())
+    pre_hooks, post_hooks, skipped_hooks = map(
+        _pods_and_workloads, (helm_release.pre_hooks, helm_release.post_hooks, helm_release.skipped_hooks)
     )
-    for hooks, when in ((pre_hooks, "before"), (post_hooks, "after"), (skipped, "")):
+    for hooks, hook_timing in ((pre_hooks, "before"), (post_hooks, "after"), (skipped_hooks, "")):
         if hooks:
-            description = (
-                f"that run {when if phased else 'alongside'} the release"
-                if when
+            timing_description = (
+                f"that run {hook_timing if runs_in_phases else 'alongside'} the release"
+                if hook_timing
                 else "not part of this release"
             )
             api_state.notes.append(
-                f"Helm hooks {description}: {format_names([str(user_facing_key(hook)) for hook in hooks])}"
+                f"Helm hooks {timing_description}: {format_names([str(user_facing_key(hook)) for hook in hooks])}"
             )
     for hook in (*pre_hooks, *post_hooks):
-        if isinstance(hook, Job) and (old := api_state.ownership.workload(workload_key(hook))) is not None:
-            delete_workload(api_state, old)  # the default policy, before-hook-creation
-    objects = list({id(obj): obj for obj in (*helm.pre_hooks, *helm.resources, *helm.post_hooks)}.values())
-    if phased and (pre_hooks or post_hooks):
-        late_objects = list(_created_too_late(api_state, pre_hooks, helm.resources))
-        main_step = [*late_objects, *_pods_and_workloads(helm.resources)]
+        if (
+            isinstance(hook, Job)
+            and (old_hook_job := api_state.ownership.workload(workload_key(hook))) is not None
+        ):
+            delete_workload(api_state, old_hook_job)  # the default policy, before-hook-creation
+    objects = list(
+        {
+            id(obj): obj
+            for obj in (*helm_release.pre_hooks, *helm_release.resources, *helm_release.post_hooks)
+        }.values()
+    )
+    if runs_in_phases and (pre_hooks or post_hooks):
+        late_objects = list(_created_too_late(api_state, pre_hooks, helm_release.resources))
+        main_step = [*late_objects, *_pods_and_workloads(helm_release.resources)]
         api_state.release_steps = [
             *([hook] for hook in pre_hooks),
             main_step,
             *([hook] for hook in post_hooks),
         ]
         objects = [obj for obj in objects if not isinstance(obj, Pod) and obj not in late_objects]
-    apply_manifests(api_state, objects, rollout)
+    apply_manifests(api_state, objects, rollout_mode)
 
 
 def _pods_and_workloads(objects: Sequence[TopLevel]) -> list[TopLevel]:
@@ -67,16 +79,18 @@ def _created_too_late(
     api_state: ApiState, pre_hooks: Sequence[TopLevel], release_objects: Sequence[TopLevel]
 ) -> Iterator[TopLevel]:
     """Yield the release's new PVCs and PriorityClasses that a pre hook needs before they exist."""
-    needed: set[tuple[type[TopLevel], tuple[str, str | None]]] = set()
+    objects_hooks_need: set[tuple[type[TopLevel], tuple[str, str | None]]] = set()
     for hook in pre_hooks:
         if isinstance(hook, Pod | Job):
             spec = hook.spec if isinstance(hook, Pod) else hook.spec.template.spec
             claims = (volume.persistent_volume_claim for volume in spec.volumes)
-            needed |= {(PersistentVolumeClaim, (hook.namespace, c.claim_name)) for c in claims if c}
-            needed.add((PriorityClass, ("", spec.priority_class_name)))
+            objects_hooks_need |= {
+                (PersistentVolumeClaim, (hook.namespace, c.claim_name)) for c in claims if c
+            }
+            objects_hooks_need.add((PriorityClass, ("", spec.priority_class_name)))
     for obj in release_objects:
         namespace, name = key = object_key(obj)
-        if (type(obj), key) in needed and api_state.find(type(obj), name, namespace) is None:
+        if (type(obj), key) in objects_hooks_need and api_state.find(type(obj), name, namespace) is None:
             yield obj
 
 
@@ -87,18 +101,18 @@ class HelmController(Controller):
         self._deferred_workloads: dict[WorkloadKey, AppliedWorkload] = {}
         self._is_next_step_due = True
         self._current_hook: WorkloadKey | None = None
-        self._blocked: list[TrackedPod] = []
-        self._progress: tuple[int, ...] = ()
+        self._hook_blocked_pods: list[TrackedPod] = []
+        self._last_progress: tuple[int, ...] = ()
 
     def reconcile(self, api_state: ApiState) -> None:
         """Hold back the workloads of later steps, and start the next step if it is due."""
-        for key in (workload_key(obj) for step in api_state.release_steps for obj in step):
+        for key in (workload_key(obj) for release_step in api_state.release_steps for obj in release_step):
             if key in api_state.deployed:
                 self._deferred_workloads[key] = api_state.deployed.pop(key)
             api_state.scaled_workloads.pop(key, None)
         if not (self._is_next_step_due and api_state.release_steps):
             return
-        self._is_next_step_due, self._current_hook, self._progress = False, None, ()
+        self._is_next_step_due, self._current_hook, self._last_progress = False, None, ()
         for obj in api_state.release_steps.pop(0):
             key = workload_key(obj)
             if not isinstance(obj, WORKLOAD_TYPES):
@@ -107,8 +121,8 @@ class HelmController(Controller):
                 key in self._deferred_workloads
                 and (workload := api_state.ownership.workload(key)) is not None
             ):
-                applied = api_state.deployed[key] = self._deferred_workloads[key]
-                if applied.rollout is RolloutMode.RECREATE and not is_hook(obj):
+                applied_workload = api_state.deployed[key] = self._deferred_workloads[key]
+                if applied_workload.rollout is RolloutMode.RECREATE and not is_hook(obj):
                     delete_old_pods(api_state, workload)
             if runs_to_completion(obj):
                 self._current_hook = (
@@ -117,8 +131,8 @@ class HelmController(Controller):
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Complete the current hook's pods. If one cannot start, report the later steps as not created."""
-        while self._blocked:
-            api_state.tracked_pods.pop(self._blocked.pop(), None)
+        while self._hook_blocked_pods:
+            api_state.tracked_pods.pop(self._hook_blocked_pods.pop(), None)
         if self._current_hook is not None:
             tracked_pods = [
                 tracked_pod
@@ -131,18 +145,21 @@ class HelmController(Controller):
             if any(tracked_pod.placed for tracked_pod in tracked_pods):
                 return True
             if tracked_pods:
-                self._blocked = list(self._blocked_pods(api_state))
-                api_state.tracked_pods.update(dict.fromkeys(self._blocked))
+                self._hook_blocked_pods = list(self._blocked_pods(api_state))
+                api_state.tracked_pods.update(dict.fromkeys(self._hook_blocked_pods))
                 return False
             self._current_hook, self._is_next_step_due = None, True
         elif api_state.release_steps:
             # As with `helm --wait`, continue only after a whole round in which no rollout advanced.
-            progress = (
+            progress_counts = (
                 len(api_state.tracked_pods),
                 sum(tracked_pod.placed for tracked_pod in api_state.tracked_pods),
                 len(api_state.outdated_pods),
             )
-            self._is_next_step_due, self._progress = progress == self._progress, progress
+            self._is_next_step_due, self._last_progress = (
+                progress_counts == self._last_progress,
+                progress_counts,
+            )
         return bool(api_state.release_steps)
 
     def _blocked_pods(self, api_state: ApiState) -> Iterator[TrackedPod]:
@@ -150,13 +167,16 @@ class HelmController(Controller):
             Stage.APPLY, BlockCode.HELM_HOOK, self._current_hook, f"Helm hook {self._current_hook}"
         )
         for obj in (
-            obj for step in api_state.release_steps for obj in step if workload_key(obj) != self._current_hook
+            obj
+            for release_step in api_state.release_steps
+            for obj in release_step
+            if workload_key(obj) != self._current_hook
         ):
             pods: Sequence[Pod] = [obj] if isinstance(obj, Pod) else []
-            if (applied := self._deferred_workloads.get(workload_key(obj))) and (
+            if (applied_workload := self._deferred_workloads.get(workload_key(obj))) and (
                 workload := api_state.ownership.workload(workload_key(obj))
             ):
-                keeps_pods = applied.rollout is RolloutMode.ROLLING and not applied.rolls
+                keeps_pods = applied_workload.rollout is RolloutMode.ROLLING and not applied_workload.rolls
                 pods = expand(
                     workload, nodes=api_state.nodes, taken=api_state.pod_names_in(obj.namespace)
                 ).pods

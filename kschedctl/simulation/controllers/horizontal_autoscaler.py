@@ -20,91 +20,108 @@ class HorizontalAutoscaler(Controller):
     """Clamps replica counts, or moves them to the bound in `ApiState.replica_mode`."""
 
     def __init__(self) -> None:
-        self._deferred: dict[WorkloadKey, AppliedWorkload] = {}
+        self._deferred_workloads: dict[WorkloadKey, AppliedWorkload] = {}
 
     def reconcile(self, api_state: ApiState) -> None:
         """Check every workload at the start, and later only those that changed or whose autoscaler changed."""
-        mode, api_state.replica_mode = api_state.replica_mode, ReplicaMode.CURRENT
-        scale_to_bound = mode is not ReplicaMode.CURRENT
-        updated = {
+        replica_mode, api_state.replica_mode = api_state.replica_mode, ReplicaMode.CURRENT
+        scale_to_bound = replica_mode is not ReplicaMode.CURRENT
+        updated_autoscalers = {
             key for key in api_state.watch.objects if key[0] in (HorizontalPodAutoscaler, ScaledObject)
         }
         if not (
             scale_to_bound
-            or updated
+            or updated_autoscalers
             or api_state.deployed
             or api_state.scaled_workloads
             or api_state.session is None
         ):
             return
-        targets = replica_bounds_by_workload(api_state)
-        if scale_to_bound and not targets:
+        bounds_by_workload = replica_bounds_by_workload(api_state)
+        if scale_to_bound and not bounds_by_workload:
             api_state.ignored_scaling.append(
-                f"replicas {mode} has no effect: the input has no HorizontalPodAutoscaler or ScaledObject"
+                f"replicas {replica_mode} has no effect: the input has no HorizontalPodAutoscaler or ScaledObject"
             )
-        changed = (
+        changed_workloads = (
             api_state.ownership.workload(key) for key in (*api_state.deployed, *api_state.scaled_workloads)
         )
         changed_keys = {
             key
-            for workload in changed
+            for workload in changed_workloads
             if workload
             for key in (workload_key(workload), user_facing_key(workload))
         }
-        for key, bounds in targets.items():
-            requested = (
+        for key, replica_bounds in bounds_by_workload.items():
+            is_scaling_requested = (
                 scale_to_bound
                 or key in changed_keys
-                or (type(bounds.source), object_key(bounds.source)) in updated
+                or (type(replica_bounds.source), object_key(replica_bounds.source)) in updated_autoscalers
             )
-            if not requested and (api_state.session is not None or api_state.ownership.workload(key) is None):
+            if not is_scaling_requested and (
+                api_state.session is not None or api_state.ownership.workload(key) is None
+            ):
                 continue
             if (workload := scale_target(api_state, key)) is not None:
-                self._scale(api_state, workload, bounds, mode)
-            elif requested:
+                self._scale_within_bounds(api_state, workload, replica_bounds, replica_mode)
+            elif is_scaling_requested:
                 api_state.ignored_scaling.append(
-                    f"{bounds} was ignored: {key} is not in the input or cannot be scaled"
+                    f"{replica_bounds} was ignored: {key} is not in the input or cannot be scaled"
                 )
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Start the rollouts that waited for their old revision to reach its peak."""
-        deferred, self._deferred = self._deferred, {}
-        api_state.deployed.update(deferred)
-        return bool(deferred)
+        deferred_workloads, self._deferred_workloads = self._deferred_workloads, {}
+        api_state.deployed.update(deferred_workloads)
+        return bool(deferred_workloads)
 
-    def _scale(
-        self, api_state: ApiState, workload: Workload, bounds: ReplicaBounds, mode: ReplicaMode
+    def _scale_within_bounds(
+        self,
+        api_state: ApiState,
+        workload: Workload,
+        replica_bounds: ReplicaBounds,
+        replica_mode: ReplicaMode,
     ) -> None:
         key, replicas = workload_key(workload), replica_count(workload) or 0
-        applied, desired = api_state.deployed.get(key), bounds.clamp(replicas)
-        if mode is not ReplicaMode.CURRENT and bounds.is_active(replicas):
-            desired = bounds.maximum if mode is ReplicaMode.MAX else bounds.minimum
-        elif key in api_state.scaled_workloads or (applied and applied.scaled):
-            if desired < replicas:
+        applied_workload, desired_replicas = api_state.deployed.get(key), replica_bounds.clamp(replicas)
+        if replica_mode is not ReplicaMode.CURRENT and replica_bounds.is_active(replicas):
+            desired_replicas = (
+                replica_bounds.maximum if replica_mode is ReplicaMode.MAX else replica_bounds.minimum
+            )
+        elif key in api_state.scaled_workloads or (applied_workload and applied_workload.scaled):
+            if desired_replicas < replicas:
                 api_state.ignored_scaling.append(
-                    f"{replicas} replicas of {user_facing_key(workload)} were not simulated: {bounds} allows {desired}"
+                    f"{replicas} replicas of {user_facing_key(workload)} were not simulated: "
+                    f"{replica_bounds} allows {desired_replicas}"
                 )
-        elif applied is not None and bounds.is_active(replicas):
+        elif applied_workload is not None and replica_bounds.is_active(replicas):
             # Under the same load, the autoscaler returns to the count from before the apply.
-            desired = bounds.clamp(max(replicas, _replicas_before(api_state, workload, applied)))
-        if desired != replicas:
-            scale(api_state, workload, desired)
-            api_state.notes.append(f"{user_facing_key(workload)}: replicas set to {desired} by {bounds}")
+            desired_replicas = replica_bounds.clamp(
+                max(replicas, _replicas_before(api_state, workload, applied_workload))
+            )
+        if desired_replicas != replicas:
+            scale(api_state, workload, desired_replicas)
+            api_state.notes.append(
+                f"{user_facing_key(workload)}: replicas set to {desired_replicas} by {replica_bounds}"
+            )
         if (
-            mode is ReplicaMode.MAX
-            and applied
-            and applied.rolls
-            and isinstance(old := applied.before, Deployment)
+            replica_mode is ReplicaMode.MAX
+            and applied_workload
+            and applied_workload.rolls
+            and isinstance(old_deployment := applied_workload.before, Deployment)
         ):
             # A rollout at peak surges on top of a full set of old pods.
-            create_missing_pods(api_state, replace(old, spec=replace(old.spec, replicas=desired)), None)
-            self._deferred[key] = api_state.deployed.pop(key)
+            create_missing_pods(
+                api_state,
+                replace(old_deployment, spec=replace(old_deployment.spec, replicas=desired_replicas)),
+                None,
+            )
+            self._deferred_workloads[key] = api_state.deployed.pop(key)
             api_state.scaled_workloads.pop(key, None)
 
 
-def _replicas_before(api_state: ApiState, workload: Workload, applied: AppliedWorkload) -> int:
-    if applied.before is not None:
-        return replica_count(applied.before) or 0
+def _replicas_before(api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload) -> int:
+    if applied_workload.before is not None:
+        return replica_count(applied_workload.before) or 0
     # Applying a custom resource has already deleted its pods.
     store = api_state if user_facing_key(workload) == workload_key(workload) else api_state.loaded
     return sum(not pod.is_terminating for pod in store.descendant_pods(user_facing_key(workload)))
@@ -120,10 +137,12 @@ def scale_target(api_state: ApiState, key: WorkloadKey) -> Workload | None:
     workload = api_state.ownership.workload(key)
     if isinstance(workload, Deployment | StatefulSet | ReplicaSet | ReplicationController):
         return workload
-    owned = [
-        rs for rs in api_state.all(ReplicaSet) if rs.namespace == key.namespace and user_facing_key(rs) == key
+    owned_replica_sets = [
+        replica_set
+        for replica_set in api_state.all(ReplicaSet)
+        if replica_set.namespace == key.namespace and user_facing_key(replica_set) == key
     ]
-    current = [rs for rs in owned if workload_key(rs) in api_state.deployed] or [
-        rs for rs in owned if replica_count(rs)
-    ]
-    return current[0] if len(current) == 1 else None
+    current_replica_sets = [
+        replica_set for replica_set in owned_replica_sets if workload_key(replica_set) in api_state.deployed
+    ] or [replica_set for replica_set in owned_replica_sets if replica_count(replica_set)]
+    return current_replica_sets[0] if len(current_replica_sets) == 1 else None

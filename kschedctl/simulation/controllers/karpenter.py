@@ -33,35 +33,39 @@ from kschedctl.simulation.store import Key, Store
 from kschedctl.simulation.tracked_pod import TrackedPod
 
 
-def scale_up(api_state: ApiState, pending: Sequence[TrackedPod]) -> ScaleUp:
+def scale_up(api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> ScaleUp:
     """Return the nodes that Karpenter launches next or, if there are none, why each pod gets no node."""
-    return _KarpenterPass(api_state, pending).run()
+    return _KarpenterPass(api_state, pending_pods).run()
 
 
 class _KarpenterPass:
-    def __init__(self, api_state: ApiState, pending: Sequence[TrackedPod]) -> None:
-        self._api_state, self._result = api_state, ScaleUp(unmodeled=list(cluster_caveats(api_state)))
+    def __init__(self, api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> None:
+        self._api_state, self._scale_up = api_state, ScaleUp(unmodeled=list(cluster_caveats(api_state)))
         pods = {
-            t.key: Pod(metadata=t.record.pod.metadata, spec=t.record.pod.spec) for t in pending if t.record
+            t.key: Pod(metadata=t.record.pod.metadata, spec=t.record.pod.spec)
+            for t in pending_pods
+            if t.record
         }
-        self._keys = {pod.full_name: key for key, pod in pods.items()}
+        self._pod_key_by_name = {pod.full_name: key for key, pod in pods.items()}
         self._unusable_pools: list[NoScaleUpReason] = []
         self._types_by_pool: dict[str, NodeClassTypes] = {}
-        pools = []
+        usable_pools = []
         for pool in api_state.all(NodePool):
-            if problem := unusable_reason(pool) or _node_pool_problem(api_state, pool):
-                self._unusable_pools.append(_no_node_reason(NoScaleUpCode.UNAVAILABLE, problem, pool.name))
+            if pool_problem := unusable_reason(pool) or _node_pool_problem(api_state, pool):
+                self._unusable_pools.append(
+                    _no_node_reason(NoScaleUpCode.UNAVAILABLE, pool_problem, pool.name)
+                )
             else:
                 instance_types = self._types_by_pool[pool.name] = _node_class_types(
                     api_state, pool.spec.template.spec.node_class_ref
                 )
-                pools.append(
+                usable_pools.append(
                     (pool, instance_types.table.excluding_domains(api_state.autoscaling.failed_domains))
                 )
         is_partial = any(instance_types.is_partial for instance_types in self._types_by_pool.values())
         self._provisioner = Provisioner(
             api_state,
-            pools=pools,
+            pools=usable_pools,
             nodes=_state_nodes_with_usage(api_state),
             daemon_pods=daemon_pods(
                 api_state,
@@ -71,99 +75,105 @@ class _KarpenterPass:
                     for pod in instance_types.sample_daemon_pods
                 ],
             ),
-            pending=pods.values(),
+            pending_pods=pods.values(),
             settings=KarpenterSettings(try_all_ties=True, relax_min_values=is_partial),
         )
 
     def run(self) -> ScaleUp:
         self._provisioner.run()
-        for host in self._provisioner.existing_nodes:
-            if self._pending_keys(host.pods):
-                self._use_existing(host)
+        for existing_host in self._provisioner.existing_nodes:
+            if self._pending_keys(existing_host.pods):
+                self._use_existing_host(existing_host)
         self._launch_claims()
-        if not self._result.nodes:
+        if not self._scale_up.nodes:
             self._explain_failures()
-        return self._result
+        return self._scale_up
 
     def _pending_keys(self, pods: Iterable[Pod]) -> tuple[Key, ...]:
         """Return the keys of pending pods. The others are on deleting nodes, where the simulation leaves them."""
-        return tuple(self._keys[pod.full_name] for pod in pods if not pod.spec.node_name)
+        return tuple(self._pod_key_by_name[pod.full_name] for pod in pods if not pod.spec.node_name)
 
-    def _reject(self, pods: Iterable[Pod], *reasons: NoScaleUpReason) -> None:
-        self._result.reasons.update(dict.fromkeys(self._pending_keys(pods), reasons))
+    def _record_no_scale_up(self, pods: Iterable[Pod], *reasons: NoScaleUpReason) -> None:
+        self._scale_up.reasons.update(dict.fromkeys(self._pending_keys(pods), reasons))
 
-    def _use_existing(self, host: ExistingHost) -> None:
-        state = host.state
-        if state.node is None and state.claim is not None:
+    def _use_existing_host(self, existing_host: ExistingHost) -> None:
+        state_node = existing_host.state
+        if state_node.node is None and state_node.claim is not None:
             new_node = node_from_launched_claim(
-                state.claim, _node_class_types(self._api_state, state.claim.spec.node_class_ref)
+                state_node.claim, _node_class_types(self._api_state, state_node.claim.spec.node_class_ref)
             )
-            self._result.nodes.append(replace(new_node, pods=self._pending_keys(host.pods)))
-            self._result.notes.append(f"NodeClaim {state.name} is already launching")
-        elif state.is_initialized:
-            message = f"expects the pod to fit on node {state.name}, but kube-scheduler rejects it there"
-            self._reject(host.pods, _no_node_reason(NoScaleUpCode.INCOMPATIBLE, message))
+            self._scale_up.nodes.append(replace(new_node, pods=self._pending_keys(existing_host.pods)))
+            self._scale_up.notes.append(f"NodeClaim {state_node.name} is already launching")
+        elif state_node.is_initialized:
+            message = f"expects the pod to fit on node {state_node.name}, but kube-scheduler rejects it there"
+            self._record_no_scale_up(existing_host.pods, _no_node_reason(NoScaleUpCode.INCOMPATIBLE, message))
         else:
-            self._reject(
-                host.pods,
-                _no_node_reason(NoScaleUpCode.UNKNOWN, f"waits for node {state.name} to finish starting"),
+            self._record_no_scale_up(
+                existing_host.pods,
+                _no_node_reason(
+                    NoScaleUpCode.UNKNOWN, f"waits for node {state_node.name} to finish starting"
+                ),
             )
 
     def _launch_claims(self) -> None:
-        launched: dict[Hashable, NewNode] = {}
-        counts: Counter[str] = Counter()
+        node_by_launch_key: dict[Hashable, NewNode] = {}
+        node_count_by_pool: Counter[str] = Counter()
         for claim in self._provisioner.new_claims:
-            pool, pods = claim.template.pool, self._pending_keys(claim.pods)
-            if not pods:
+            pool, pod_keys = claim.template.pool, self._pending_keys(claim.pods)
+            if not pod_keys:
                 continue
             # A pass can plan more nodes than `limits.nodes`. Whether those launch is a race, so do not count on it.
-            if counts[pool.name] * NANOS_PER_UNIT >= claim.template.remaining_limits.get(NODES, inf):
-                self._result.add_assumptions(
+            if node_count_by_pool[pool.name] * NANOS_PER_UNIT >= claim.template.remaining_limits.get(
+                NODES, inf
+            ):
+                self._scale_up.add_assumptions(
                     [
                         f"Karpenter can overshoot limits.nodes of NodePool {pool.name}; assuming that it does not"
                     ]
                 )
                 continue
             if not (self._api_state.original.find(NodePool, pool.name) or pool).is_ready:
-                self._result.add_assumptions(
+                self._scale_up.add_assumptions(
                     [f"NodePool {pool.name} is not Ready; assuming that the change repairs it"]
                 )
-            instance_types, key = self._types_by_pool[pool.name], (claim.labels, claim.options)
-            if (new_node := launched.get(key)) is None:
-                new_node = launched[key] = launch_claim(claim, instance_types)
-            self._result.add_assumptions(
+            instance_types, launch_key = self._types_by_pool[pool.name], (claim.labels, claim.options)
+            if (new_node := node_by_launch_key.get(launch_key)) is None:
+                new_node = node_by_launch_key[launch_key] = launch_claim(claim, instance_types)
+            self._scale_up.add_assumptions(
                 launch_caveats(self._api_state, claim, instance_types, new_node),
                 launch_notes(instance_types, new_node),
             )
             if self._api_state.autoscaling.is_in_failed_domain(new_node.node.metadata.labels):
-                self._reject(
+                self._record_no_scale_up(
                     claim.pods,
                     _no_node_reason(NoScaleUpCode.UNKNOWN, "the node may be in a failed domain", pool.name),
                 )
             else:
-                counts[pool.name] += 1
-                self._result.nodes.append(replace(new_node, pods=pods))
+                node_count_by_pool[pool.name] += 1
+                self._scale_up.nodes.append(replace(new_node, pods=pod_keys))
 
     def _explain_failures(self) -> None:
         provisioner = self._provisioner
-        for name, problem in provisioner.batch.ignored.items():
-            self._result.reasons[self._keys[name]] = (_no_node_reason(NoScaleUpCode.IGNORED, problem),)
-        failed: dict[PodData, list[Pod]] = {}
-        for pod, shape in provisioner.batch.pods:
+        for pod_name, ignore_reason in provisioner.batch.ignored.items():
+            self._scale_up.reasons[self._pod_key_by_name[pod_name]] = (
+                _no_node_reason(NoScaleUpCode.IGNORED, ignore_reason),
+            )
+        failed_pods_by_shape: dict[PodData, list[Pod]] = {}
+        for pod, pod_shape in provisioner.batch.pods:
             if pod.full_name in provisioner.errors or not provisioner.templates:
-                failed.setdefault(shape, []).append(pod)
-        for shape, pods in failed.items():
-            if shape.uses_dra:
+                failed_pods_by_shape.setdefault(pod_shape, []).append(pod)
+        for pod_shape, pods in failed_pods_by_shape.items():
+            if pod_shape.uses_dra:
                 message = "ignores pods with ResourceClaims unless IGNORE_DRA_REQUESTS=false, which is not simulated"
-                self._reject(pods, _no_node_reason(NoScaleUpCode.UNKNOWN, message))
+                self._record_no_scale_up(pods, _no_node_reason(NoScaleUpCode.UNKNOWN, message))
                 continue
             reasons = (
-                PoolDiagnosis(t, self._types_by_pool[t.pool.name], shape).reason(
-                    [*provisioner.outcomes_without_limits(shape, t)]
-                )
-                for t in provisioner.templates
+                PoolDiagnosis(
+                    claim_template, self._types_by_pool[claim_template.pool.name], pod_shape
+                ).reason([*provisioner.outcomes_without_limits(pod_shape, claim_template)])
+                for claim_template in provisioner.templates
             )
-            self._reject(pods, *reasons, *self._unusable_pools)
+            self._record_no_scale_up(pods, *reasons, *self._unusable_pools)
 
 
 def _no_node_reason(code: NoScaleUpCode, message: str, pool: str = "") -> NoScaleUpReason:
@@ -174,25 +184,37 @@ def _node_pool_problem(api_state: ApiState, pool: NodePool) -> str:
     """Explain why a NodePool cannot launch nodes although its own status does not say so, or return ""."""
     if api_state.autoscaling.is_in_failed_domain(pool.spec.template.metadata.labels | {NODE_POOL: pool.name}):
         return "is in a failed domain"
-    reference = pool.spec.template.spec.node_class_ref
-    if pool.status.conditions or not reference.is_ec2:
+    node_class_ref = pool.spec.template.spec.node_class_ref
+    if pool.status.conditions or not node_class_ref.is_ec2:
         return ""
-    node_class = api_state.find(Ec2NodeClass, reference.name)
+    node_class = api_state.find(Ec2NodeClass, node_class_ref.name)
     if node_class is None:
-        return f"EC2NodeClass {reference.name} not found" if api_state.original.all(Ec2NodeClass) else ""
+        return f"EC2NodeClass {node_class_ref.name} not found" if api_state.original.all(Ec2NodeClass) else ""
     is_broken = any(c.type == "Ready" and c.status == "False" for c in node_class.status.conditions)
-    return f"EC2NodeClass {reference.name} is not Ready" if is_broken else ""
+    return f"EC2NodeClass {node_class_ref.name} is not Ready" if is_broken else ""
 
 
-def _node_class_types(api_state: ApiState, reference: NodeClassReference) -> NodeClassTypes:
-    node_class = api_state.find(Ec2NodeClass, reference.name) if reference.is_ec2 else None
-    specs = [pool.spec.template.spec for pool in api_state.all(NodePool)]
-    requirements = [r for spec in specs if spec.node_class_ref == reference for r in spec.requirements]
-    zones = sorted({zone for r in requirements if (r.key, r.operator) == (ZONE, "In") for zone in r.values})
+def _node_class_types(api_state: ApiState, node_class_ref: NodeClassReference) -> NodeClassTypes:
+    node_class = api_state.find(Ec2NodeClass, node_class_ref.name) if node_class_ref.is_ec2 else None
+    node_claim_specs = [pool.spec.template.spec for pool in api_state.all(NodePool)]
+    requirements = [
+        requirement
+        for spec in node_claim_specs
+        if spec.node_class_ref == node_class_ref
+        for requirement in spec.requirements
+    ]
+    zones = sorted(
+        {
+            zone
+            for requirement in requirements
+            if (requirement.key, requirement.operator) == (ZONE, "In")
+            for zone in requirement.values
+        }
+    )
     return api_state.autoscaling.loaded.cached(
-        (NodeClassTypes, msgspec.json.encode((reference, node_class, zones))),
+        (NodeClassTypes, msgspec.json.encode((node_class_ref, node_class, zones))),
         lambda: NodeClassTypes(
-            api_state.original, api_state.autoscaling.instance_types, reference, node_class, zones
+            api_state.original, api_state.autoscaling.instance_types, node_class_ref, node_class, zones
         ),
     )
 
@@ -201,28 +223,31 @@ def _state_nodes_with_usage(api_state: ApiState) -> list[StateNode]:
     """Return the nodes with their usage, omitting NodeClaims whose node has failed or can no longer arrive."""
     assert api_state.session is not None
     cluster = api_state.session.cluster
-    launching = api_state.autoscaling.loaded.cached(
+    launching_claim_names = api_state.autoscaling.loaded.cached(
         _launching_claims, lambda: _launching_claims(api_state.original)
     )
-    units = {name: scheduler_unit(name) for name in cluster.resources.names}
-    requested, pod_counts = cluster.usage.requested.tolist(), cluster.usage.pod_count.tolist()
+    unit_by_resource = {name: scheduler_unit(name) for name in cluster.resources.names}
+    requests_by_row, pod_counts = cluster.usage.requested.tolist(), cluster.usage.pod_count.tolist()
     nodes = []
-    for state in state_nodes(api_state.all(Node), api_state.all(NodeClaim)):
-        if state.node is not None:
-            if (row := cluster.nodes.row_of.get(state.node.name)) is not None:
-                state.requested = {
-                    name: n * units[name] for name, n in zip(units, requested[row], strict=False)
+    for state_node in state_nodes(api_state.all(Node), api_state.all(NodeClaim)):
+        if state_node.node is not None:
+            if (node_row := cluster.nodes.row_of.get(state_node.node.name)) is not None:
+                state_node.requested = {
+                    name: n * unit_by_resource[name]
+                    for name, n in zip(unit_by_resource, requests_by_row[node_row], strict=False)
                 }
-                state.requested[PODS] = pod_counts[row] * NANOS_PER_UNIT
-            state.is_deleting |= any(taint.key == DISRUPTED_TAINT.key for taint in state.taints)
-            if state.node.spec.unschedulable:  # a handwritten node may lack the taint
-                state.taints += (Taint(key=CORDON_TAINT, effect="NoSchedule"),)
-            nodes.append(state)
-        elif state.name in launching and not api_state.autoscaling.is_in_failed_domain(state.labels):
-            nodes.append(state)
+                state_node.requested[PODS] = pod_counts[node_row] * NANOS_PER_UNIT
+            state_node.is_deleting |= any(taint.key == DISRUPTED_TAINT.key for taint in state_node.taints)
+            if state_node.node.spec.unschedulable:  # a handwritten node may lack the taint
+                state_node.taints += (Taint(key=CORDON_TAINT, effect="NoSchedule"),)
+            nodes.append(state_node)
+        elif state_node.name in launching_claim_names and not api_state.autoscaling.is_in_failed_domain(
+            state_node.labels
+        ):
+            nodes.append(state_node)
     return nodes
 
 
 def _launching_claims(store: Store) -> set[str]:
-    states = state_nodes(store.all(Node), store.all(NodeClaim))
-    return {s.name for s in states if s.node is None and s.claim and not s.claim.status.node_name}
+    all_state_nodes = state_nodes(store.all(Node), store.all(NodeClaim))
+    return {s.name for s in all_state_nodes if s.node is None and s.claim and not s.claim.status.node_name}

@@ -43,30 +43,30 @@ _REASON_ORDER: Final = (
 
 def detected_autoscalers(api_state: ApiState) -> dict[AutoscalerName, ScaleUpPass]:
     """Return the autoscalers that the input shows. Their code is imported only then."""
-    passes: dict[AutoscalerName, ScaleUpPass] = {}
+    pass_by_autoscaler: dict[AutoscalerName, ScaleUpPass] = {}
     if api_state.all(NodePool):
         from kschedctl.simulation.controllers import karpenter
 
-        passes[AutoscalerName.KARPENTER] = karpenter.scale_up
+        pass_by_autoscaler[AutoscalerName.KARPENTER] = karpenter.scale_up
     if has_cluster_autoscaler(api_state.autoscaling):
         from kschedctl.simulation.controllers import cluster_autoscaler
 
-        passes[AutoscalerName.CLUSTER_AUTOSCALER] = cluster_autoscaler.scale_up
+        pass_by_autoscaler[AutoscalerName.CLUSTER_AUTOSCALER] = cluster_autoscaler.scale_up
 
-    return passes
+    return pass_by_autoscaler
 
 
 def unschedulable_pods(api_state: ApiState) -> list[TrackedPod]:
     """Return the pods that an autoscaler considers: those that the scheduler rejected, except DaemonSet pods."""
     assert api_state.session is not None
-    rows = api_state.session.cluster.pods.node
+    node_row_by_pod = api_state.session.cluster.pods.node
     return [
         tracked_pod
         for tracked_pod in api_state.tracked_by_key.values()
         if tracked_pod.node is None
         and tracked_pod.outcome is Outcome.UNSCHEDULABLE
         and tracked_pod.record is not None
-        and rows[tracked_pod.record.id] < 0  # a pod that waits in Permit already has a node
+        and node_row_by_pod[tracked_pod.record.id] < 0  # a pod that waits in Permit already has a node
         and tracked_pod.key not in api_state.uncreated_pods
         and not is_daemon_set_pod(tracked_pod.pod)
     ]
@@ -77,78 +77,89 @@ class NodeAutoscalers(Controller):
 
     def __init__(self) -> None:
         self._futile_passes: Counter[Key] = Counter()
-        self._rejected: list[TrackedPod] = []
-        self._last_nodes: list[NewNode] = []
-        self._abandoned: dict[Key, tuple[NoScaleUpReason, ...]] = {}
+        self._unschedulable_pods: list[TrackedPod] = []
+        self._last_added_nodes: list[NewNode] = []
+        self._abandoned_pod_reasons: dict[Key, tuple[NoScaleUpReason, ...]] = {}
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Run one pass of each autoscaler, until one adds nodes."""
         if not api_state.autoscaling.enabled:
             return False
-        for tracked_pod in self._rejected:
+        for tracked_pod in self._unschedulable_pods:
             tracked_pod.no_scale_up_reasons = ()
-        self._rejected = unschedulable_pods(api_state)
+        self._unschedulable_pods = unschedulable_pods(api_state)
         _override_limits(api_state)
-        if self._add_nodes(api_state, self._rejected):
+        if self._add_nodes(api_state, self._unschedulable_pods):
             return True
         api_state.scale_up.add_assumptions(_unknown_volume_limits(api_state))
-        for tracked_pod in self._rejected:
+        for tracked_pod in self._unschedulable_pods:
             reasons = api_state.scale_up.reasons.get(tracked_pod.key, ())
             tracked_pod.no_scale_up_reasons = tuple(
                 sorted(reasons, key=lambda reason: _REASON_ORDER.index(reason.code))
             )
         return False
 
-    def _add_nodes(self, api_state: ApiState, pending: Sequence[TrackedPod]) -> bool:
-        total = api_state.scale_up
+    def _add_nodes(self, api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> bool:
+        total_scale_up = api_state.scale_up
         self._count_futile_pass(api_state)
-        total.reasons = dict(self._abandoned)
-        pending = [tracked_pod for tracked_pod in pending if tracked_pod.key not in self._abandoned]
-        for name, run_pass in detected_autoscalers(api_state).items() if pending else ():
-            if outage := outage_reason(api_state, name):
-                reason = NoScaleUpReason(name, "", NoScaleUpCode.UNAVAILABLE, outage)
-                result = ScaleUp(reasons={tracked_pod.key: (reason,) for tracked_pod in pending})
+        total_scale_up.reasons = dict(self._abandoned_pod_reasons)
+        pending_pods = [
+            tracked_pod for tracked_pod in pending_pods if tracked_pod.key not in self._abandoned_pod_reasons
+        ]
+        for autoscaler_name, run_pass in detected_autoscalers(api_state).items() if pending_pods else ():
+            if outage_message := outage_reason(api_state, autoscaler_name):
+                reason = NoScaleUpReason(autoscaler_name, "", NoScaleUpCode.UNAVAILABLE, outage_message)
+                pass_result = ScaleUp(reasons={tracked_pod.key: (reason,) for tracked_pod in pending_pods})
             else:
-                result = run_pass(api_state, pending)
-            total.add_assumptions(result.unmodeled, result.notes)
-            for key, reasons in result.reasons.items():
-                total.reasons[key] = total.reasons.get(key, ()) + reasons
-            if result.nodes:
-                allowed = MAX_NEW_NODES - len(total.nodes)
-                for new_node in () if allowed else result.nodes:
-                    self._abandon(
+                pass_result = run_pass(api_state, pending_pods)
+            total_scale_up.add_assumptions(pass_result.unmodeled, pass_result.notes)
+            for pending_pod_key, reasons in pass_result.reasons.items():
+                total_scale_up.reasons[pending_pod_key] = (
+                    total_scale_up.reasons.get(pending_pod_key, ()) + reasons
+                )
+            if pass_result.nodes:
+                remaining_node_budget = MAX_NEW_NODES - len(total_scale_up.nodes)
+                for new_node in () if remaining_node_budget else pass_result.nodes:
+                    self._abandon_pods(
                         new_node, new_node.pods, f"the simulation adds at most {MAX_NEW_NODES} nodes"
                     )
-                self._last_nodes = launch_nodes(api_state, result.nodes[:allowed])
-                total.nodes += self._last_nodes
-                total.add_assumptions(_overdue_pods(api_state, self._last_nodes))
+                self._last_added_nodes = launch_nodes(api_state, pass_result.nodes[:remaining_node_budget])
+                total_scale_up.nodes += self._last_added_nodes
+                total_scale_up.add_assumptions(_overdue_pods(api_state, self._last_added_nodes))
                 return True
         return False
 
     def _count_futile_pass(self, api_state: ApiState) -> None:
         """Stop adding nodes for pods that the scheduler keeps rejecting on them."""
-        nodes, self._last_nodes = self._last_nodes, []
-        names = {new_node.node.name for new_node in nodes}
-        if not names or any(
-            tracked_pod.node in names and not is_daemon_set_pod(tracked_pod.pod)
+        nodes, self._last_added_nodes = self._last_added_nodes, []
+        new_node_names = {new_node.node.name for new_node in nodes}
+        if not new_node_names or any(
+            tracked_pod.node in new_node_names and not is_daemon_set_pod(tracked_pod.pod)
             for tracked_pod in api_state.tracked_by_key.values()
         ):
             return
-        for key, new_node in {pod: added for added in nodes for pod in added.pods}.items():
-            self._futile_passes[key] += 1
-            if self._futile_passes[key] >= _MAX_FUTILE_PASSES:
-                self._abandon(new_node, [key], "nodes are added, but kube-scheduler rejects the pod on them")
+        for pending_pod_key, new_node in {
+            pod: added_node for added_node in nodes for pod in added_node.pods
+        }.items():
+            self._futile_passes[pending_pod_key] += 1
+            if self._futile_passes[pending_pod_key] >= _MAX_FUTILE_PASSES:
+                self._abandon_pods(
+                    new_node, [pending_pod_key], "nodes are added, but kube-scheduler rejects the pod on them"
+                )
 
-    def _abandon(self, new_node: NewNode, pods: Sequence[Key], message: str) -> None:
+    def _abandon_pods(self, new_node: NewNode, pods: Sequence[Key], message: str) -> None:
         reason = NoScaleUpReason(new_node.autoscaler, new_node.pool, NoScaleUpCode.UNKNOWN, message)
-        self._abandoned.update(dict.fromkeys(pods, (reason,)))
+        self._abandoned_pod_reasons.update(dict.fromkeys(pods, (reason,)))
 
 
 def _override_limits(api_state: ApiState) -> None:
-    for name, limits in api_state.autoscaling.pool_limits.items():
-        pool = api_state.find(NodePool, name)
-        if pool is not None and (merged := {**pool.spec.limits, **limits}) != pool.spec.limits:
-            api_state.put(replace(pool, spec=replace(pool.spec, limits=merged)))
+    for pool_name, limit_overrides in api_state.autoscaling.pool_limits.items():
+        pool = api_state.find(NodePool, pool_name)
+        if (
+            pool is not None
+            and (merged_limits := {**pool.spec.limits, **limit_overrides}) != pool.spec.limits
+        ):
+            api_state.put(replace(pool, spec=replace(pool.spec, limits=merged_limits)))
 
 
 def _unknown_volume_limits(api_state: ApiState) -> Iterator[str]:
@@ -164,14 +175,14 @@ def _unknown_volume_limits(api_state: ApiState) -> Iterator[str]:
         else ()
     )
     claims = {
-        (tracked_pod.node, use.key)
+        (tracked_pod.node, claim_use.key)
         for tracked_pod in tracked_pods
         if tracked_pod.node in nodes
-        for use in claim_uses(tracked_pod.pod)
+        for claim_use in claim_uses(tracked_pod.pod)
     }
-    counts = Counter(node for node, _ in claims)
-    for name, new_node in nodes.items():
-        if counts[name] > _SAFE_VOLUME_COUNT:
+    claim_count_by_node = Counter(node for node, _ in claims)
+    for node_name, new_node in nodes.items():
+        if claim_count_by_node[node_name] > _SAFE_VOLUME_COUNT:
             yield f"the volume attachment limit of {new_node.instance_type or new_node.pool} is unknown"
 
 
@@ -180,17 +191,17 @@ def _overdue_pods(api_state: ApiState, nodes: Sequence[NewNode]) -> Iterator[str
     assert api_state.session is not None
     if (now := api_state.session.cluster.looked_at) is None:
         return
-    original, cutoff = api_state.original, now - _MAX_PROVISION_MINUTES * 60 * 10**9
-    names = [
+    original_store, overdue_cutoff = api_state.original, now - _MAX_PROVISION_MINUTES * 60 * 10**9
+    overdue_pod_names = [
         pod.full_name
         for new_node in nodes
-        if api_state.find(NodePool, new_node.pool) == original.find(NodePool, new_node.pool)
-        for pod in filter(None, map(original.pod, new_node.pods))
+        if api_state.find(NodePool, new_node.pool) == original_store.find(NodePool, new_node.pool)
+        for pod in filter(None, map(original_store.pod, new_node.pods))
         if not pod.spec.node_name
-        and NO_START_TIME != parse_start_time(pod.metadata.creation_timestamp) < cutoff
+        and NO_START_TIME != parse_start_time(pod.metadata.creation_timestamp) < overdue_cutoff
     ]
-    if names:
+    if overdue_pod_names:
         yield (
-            f"no node has arrived for {format_names(names)} in over {_MAX_PROVISION_MINUTES} minutes; "
+            f"no node has arrived for {format_names(overdue_pod_names)} in over {_MAX_PROVISION_MINUTES} minutes; "
             "check the autoscaler's events and logs for failed launches"
         )

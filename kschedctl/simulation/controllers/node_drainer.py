@@ -120,35 +120,44 @@ class NodeDrainer(Controller):
             for pod in api_state.pods_on([node], finished=True)
             if options.pod_selector.matches(pod.metadata.labels)
         ]
-        self.waves, self._options = waves, options
-        self._remaining = [drained for drained in self.pods if drained.is_evictable]
+        self.waves, self._drain_options = waves, options
+        self._pods_left_to_evict = [drained_pod for drained_pod in self.pods if drained_pod.is_evictable]
         self._pdbs = DisruptionBudgets(api_state)
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Evict every remaining pod that its PDB allows."""
         self._pdbs.refresh()
-        evicted = False
-        unchanged = self._pdbs.unchanged(
-            {pdb for drained in self._remaining for pdb in drained.blocking_pdbs}
+        has_evicted = False
+        unchanged_pdbs = self._pdbs.unchanged(
+            {pdb for drained_pod in self._pods_left_to_evict for pdb in drained_pod.blocking_pdbs}
         )
-        for drained in self._remaining:
-            if drained.blocking_pdbs and unchanged.issuperset(drained.blocking_pdbs):
+        for drained_pod in self._pods_left_to_evict:
+            if drained_pod.blocking_pdbs and unchanged_pdbs.issuperset(drained_pod.blocking_pdbs):
                 continue
-            pod = api_state.pod((drained.pod.namespace, drained.pod.name))
+            pod = api_state.pod((drained_pod.pod.namespace, drained_pod.pod.name))
             if (
-                pod is not drained.pod
+                pod is not drained_pod.pod
             ):  # preempted by a pod that tolerates the cordon, or replaced by a rollout
-                drained.wave = max(self.waves, 1)
-                drained.deletion = next(
-                    (e.deletion for e in api_state.evictions if e.pod is drained.pod), None
+                drained_pod.wave = max(self.waves, 1)
+                drained_pod.deletion = next(
+                    (
+                        eviction.deletion
+                        for eviction in api_state.evictions
+                        if eviction.pod is drained_pod.pod
+                    ),
+                    None,
                 )
-            elif not self._options.disable_eviction and (blocking := self._pdbs.request_eviction(pod)):
-                drained.blocking_pdbs = blocking
+            elif not self._drain_options.disable_eviction and (
+                refusing_pdbs := self._pdbs.request_eviction(pod)
+            ):
+                drained_pod.blocking_pdbs = refusing_pdbs
             else:
-                drained.wave, evicted = self.waves + 1, True
-                drained.deletion = api_state.evict_pod(
-                    pod, shutdown_mode(api_state, pod), grace_period=self._options.grace_period
+                drained_pod.wave, has_evicted = self.waves + 1, True
+                drained_pod.deletion = api_state.evict_pod(
+                    pod, shutdown_mode(api_state, pod), grace_period=self._drain_options.grace_period
                 )
-        self._remaining = [drained for drained in self._remaining if not drained.wave]
-        self.waves += evicted
-        return evicted
+        self._pods_left_to_evict = [
+            drained_pod for drained_pod in self._pods_left_to_evict if not drained_pod.wave
+        ]
+        self.waves += has_evicted
+        return has_evicted

@@ -14,12 +14,12 @@ class PersistentVolumeController(Controller):
 
     def reconcile(self, api_state: ApiState) -> None:
         """Bind or provision. A PVC whose class already existed gets no new volume: its provisioner is failing."""
-        changed = [
+        changed_objects = [
             api_state.find(kind, name, namespace) for kind, (namespace, name) in api_state.watch.objects
         ]
-        claims = [obj for obj in changed if isinstance(obj, PersistentVolumeClaim)]
-        phases = {obj.status.phase for obj in changed if isinstance(obj, PersistentVolume)}
-        if "Available" in phases or any(isinstance(obj, StorageClass) for obj in changed):
+        claims = [obj for obj in changed_objects if isinstance(obj, PersistentVolumeClaim)]
+        volume_phases = {obj.status.phase for obj in changed_objects if isinstance(obj, PersistentVolume)}
+        if "Available" in volume_phases or any(isinstance(obj, StorageClass) for obj in changed_objects):
             claims = api_state.all(PersistentVolumeClaim)
         for claim in sorted(claims, key=lambda claim: not claim.spec.volume_name):
             if not is_fully_bound(claim):

@@ -53,26 +53,29 @@ class WorkloadRollout(Controller):
         new_pods: Sequence[Pod],
         updated_pods: Sequence[Pod] = (),
     ) -> None:
-        self._updated_names = {pod.name for pod in updated_pods}
+        self._updated_pod_names = {pod.name for pod in updated_pods}
         self._api_state, self._pods_to_create = api_state, list(new_pods)
         self._stuck_pods: list[Pod] = []
-        self._created: dict[TrackedPod, None] = {}
-        self._key, self._steps = workload_key(workload), 0
+        self._created_pods: dict[TrackedPod, None] = {}
+        self._workload_key, self._step_count = workload_key(workload), 0
         pods = replica_deletion_order(api_state.pods_of(workload))
-        self._delete([pod for pod in pods if pod.is_terminating])
+        self._delete_pods([pod for pod in pods if pod.is_terminating])
         self._old_pod_keys = {pod.name: pod_key(pod) for pod in pods if not pod.is_terminating}
 
     def result(self) -> RolloutResult:
         """Return the result so far."""
         old_pods = self._old_pods()
         stuck_reason = next(
-            (f"{tracked_pod.name}: {tracked_pod.unbound_reason}" for tracked_pod in self._unscheduled()), ""
+            (f"{tracked_pod.name}: {tracked_pod.unbound_reason}" for tracked_pod in self._unscheduled_pods()),
+            "",
         ) or self._blocking_reason(old_pods)
-        if old_pods and not self._unscheduled() and (unready := self._unready_updated()):
-            stuck_reason = f"{unready[0].full_name}: already updated, but not ready"
+        if old_pods and not self._unscheduled_pods() and (unready_pods := self._unready_updated_pods()):
+            stuck_reason = f"{unready_pods[0].full_name}: already updated, but not ready"
         kept_reason = self._kept_reason() if old_pods and not stuck_reason else ""
-        updated = sum(tracked_pod.placed for tracked_pod in self._created)
-        return RolloutResult(self._key, self._steps, updated, len(old_pods), stuck_reason, kept_reason)
+        updated_count = sum(tracked_pod.placed for tracked_pod in self._created_pods)
+        return RolloutResult(
+            self._workload_key, self._step_count, updated_count, len(old_pods), stuck_reason, kept_reason
+        )
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
         """Describe what blocks the rollout although all new pods are scheduled."""
@@ -86,10 +89,10 @@ class WorkloadRollout(Controller):
     def _kept_reason(self) -> str:
         return ""
 
-    def _unscheduled(self) -> list[TrackedPod]:
+    def _unscheduled_pods(self) -> list[TrackedPod]:
         return [
             tracked_pod
-            for tracked_pod in self._created
+            for tracked_pod in self._created_pods
             if not tracked_pod.placed and not tracked_pod.withdrawn
         ]
 
@@ -98,7 +101,8 @@ class WorkloadRollout(Controller):
         api_state = self._api_state
         if any(api_state.pod(key) is None for key in self._old_pod_keys.values()):
             tracked_pods = (
-                api_state.tracked_by_key.get(pod_key(pod)) for pod in api_state.descendant_pods(self._key)
+                api_state.tracked_by_key.get(pod_key(pod))
+                for pod in api_state.descendant_pods(self._workload_key)
             )
             self._old_pod_keys |= {
                 tracked_pod.pod.name: tracked_pod.key
@@ -106,44 +110,46 @@ class WorkloadRollout(Controller):
                 if tracked_pod and tracked_pod.pod.name in self._old_pod_keys
             }
         self._old_pod_keys = {
-            name: key
-            for name, key in self._old_pod_keys.items()
+            pod_name: key
+            for pod_name, key in self._old_pod_keys.items()
             if (pod := api_state.pod(key))
             and not pod.is_terminating
-            and api_state.tracked_by_key.get(key) not in self._created
+            and api_state.tracked_by_key.get(key) not in self._created_pods
         }
         return [
             pod
-            for name, key in self._old_pod_keys.items()
-            if name not in self._updated_names and (pod := api_state.pod(key))
+            for pod_name, key in self._old_pod_keys.items()
+            if pod_name not in self._updated_pod_names and (pod := api_state.pod(key))
         ]
 
-    def _unready_updated(self) -> list[Pod]:
+    def _unready_updated_pods(self) -> list[Pod]:
         """Return the `updated` pods, or their replacements, that are not ready. Call `_old_pods` first."""
-        keys = (
-            self._old_pod_keys[name] for name in sorted(self._updated_names) if name in self._old_pod_keys
+        updated_pod_keys = (
+            self._old_pod_keys[pod_name]
+            for pod_name in sorted(self._updated_pod_names)
+            if pod_name in self._old_pod_keys
         )
-        return self._split_by_readiness(filter(None, map(self._api_state.pod, keys)))[0]
+        return self._split_by_readiness(filter(None, map(self._api_state.pod, updated_pod_keys)))[0]
 
     def _split_by_readiness(self, pods: Iterable[Pod]) -> tuple[list[Pod], list[Pod]]:
         """Split pods into those that are not ready and those that are."""
-        groups: tuple[list[Pod], list[Pod]] = ([], [])
+        unready_and_ready: tuple[list[Pod], list[Pod]] = ([], [])
         for pod in pods:
-            groups[
+            unready_and_ready[
                 bool(pod.spec.node_name)
                 and is_ready(pod)
                 and pod_key(pod) not in self._api_state.uncreated_pods
             ].append(pod)
-        return groups
+        return unready_and_ready
 
-    def _create(self, pods: Iterable[Pod]) -> None:
-        self._created |= {self._api_state.create_pod(pod): None for pod in pods}
+    def _create_pods(self, pods: Iterable[Pod]) -> None:
+        self._created_pods |= {self._api_state.create_pod(pod): None for pod in pods}
 
-    def _delete(self, pods: Iterable[Pod]) -> None:
+    def _delete_pods(self, pods: Iterable[Pod]) -> None:
         for pod in pods:
-            shutdown = shutdown_mode(self._api_state, pod)
-            replacement = self._api_state.evict_pod(pod, shutdown, None).replacement
-            if shutdown is ShutdownMode.STUCK:
+            pod_shutdown_mode = shutdown_mode(self._api_state, pod)
+            replacement = self._api_state.evict_pod(pod, pod_shutdown_mode, None).replacement
+            if pod_shutdown_mode is ShutdownMode.STUCK:
                 self._stuck_pods.append(pod)
                 if replacement is not None and replacement.key == pod_key(pod):
                     self._api_state.tracked_pods.pop(
@@ -156,12 +162,12 @@ class RecreateRollout(WorkloadRollout):
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Take the next of the two steps."""
-        self._steps = 1
+        self._step_count = 1
         if old_pods := self._old_pods():
-            self._delete(old_pods)
+            self._delete_pods(old_pods)
             return True
         if self._stuck_pods:
             return False
         new_pods, self._pods_to_create = self._pods_to_create, []
-        self._create(new_pods)
+        self._create_pods(new_pods)
         return bool(new_pods)

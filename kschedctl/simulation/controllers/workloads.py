@@ -36,35 +36,39 @@ class WorkloadController(Controller):
 
     def reconcile(self, api_state: ApiState) -> None:
         """Create missing pods, and take the first step of each new rollout."""
-        resized, deployed, api_state.scaled_workloads, api_state.deployed = (
+        scaled_workloads, applied_workloads, api_state.scaled_workloads, api_state.deployed = (
             api_state.scaled_workloads,
             api_state.deployed,
             {},
             {},
         )
-        started = len(self.rollouts)
-        for key in resized:
-            if key not in deployed and (workload := api_state.ownership.workload(key)) is not None:
+        earlier_rollout_count = len(self.rollouts)
+        for key in scaled_workloads:
+            if key not in applied_workloads and (workload := api_state.ownership.workload(key)) is not None:
                 create_missing_pods(api_state, workload, _max_pods(api_state, workload))
-        for key, applied in deployed.items():
+        for key, applied_workload in applied_workloads.items():
             if (workload := api_state.ownership.workload(key)) is not None:
-                self._sync_applied(api_state, workload, applied)
-        for rollout in self.rollouts[started:]:
+                self._sync_applied_workload(api_state, workload, applied_workload)
+        for rollout in self.rollouts[earlier_rollout_count:]:
             rollout.on_idle(api_state)
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Advance every rollout by one step."""
         return sum(rollout.on_idle(api_state) for rollout in self.rollouts) > 0
 
-    def _sync_applied(self, api_state: ApiState, workload: Workload, applied: AppliedWorkload) -> None:
+    def _sync_applied_workload(
+        self, api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload
+    ) -> None:
         old_pods = (
-            api_state.pods_of(workload) if applied.rolls else pods_left_to_roll(api_state, workload, applied)
+            api_state.pods_of(workload)
+            if applied_workload.rolls
+            else pods_left_to_roll(api_state, workload, applied_workload)
         )
-        if not old_pods and _is_scale_only(workload, applied):
+        if not old_pods and _is_scale_only(workload, applied_workload):
             delete_surplus_pods(api_state, workload)
             create_missing_pods(api_state, workload, _max_pods(api_state, workload))
             return
-        expansion = _expand_applied_workload(api_state, workload, applied, old_pods)
+        expansion = _expand_applied_workload(api_state, workload, applied_workload, old_pods)
         create_expansion(
             api_state, workload, Expansion((), expansion.others, expansion.counted) if old_pods else expansion
         )
@@ -89,31 +93,39 @@ def _new_rollout(
             return RecreateRollout(api_state, workload, new_pods, updated_pods)
 
 
-def _is_scale_only(workload: Workload, applied: AppliedWorkload) -> bool:
+def _is_scale_only(workload: Workload, applied_workload: AppliedWorkload) -> bool:
     """Return whether only the number of pods changes."""
     if is_paused(workload):
         return True
-    if applied.rollout is RolloutMode.ADD:
+    if applied_workload.rollout is RolloutMode.ADD:
         return isinstance(workload, DaemonSet)  # a node never gets a second pod
-    return applied.rollout is RolloutMode.ROLLING and not applied.rolls and not isinstance(workload, CronJob)
+    return (
+        applied_workload.rollout is RolloutMode.ROLLING
+        and not applied_workload.rolls
+        and not isinstance(workload, CronJob)
+    )
 
 
 def _expand_applied_workload(
-    api_state: ApiState, workload: Workload, applied: AppliedWorkload, old_pods: Sequence[Pod]
+    api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload, old_pods: Sequence[Pod]
 ) -> Expansion:
-    limit = _max_pods(api_state, workload)
-    if isinstance(workload, StatefulSet) and (old_pods or (applied.rolls and applied.before)):
-        before = applied.before if isinstance(applied.before, StatefulSet) else workload
-        return replicas_created_by_update(
-            workload, before, {pod_ordinal(pod.name) for pod in old_pods if not pod.is_terminating}
+    max_pods = _max_pods(api_state, workload)
+    if isinstance(workload, StatefulSet) and (
+        old_pods or (applied_workload.rolls and applied_workload.before)
+    ):
+        old_stateful_set = (
+            applied_workload.before if isinstance(applied_workload.before, StatefulSet) else workload
         )
-    if isinstance(workload, StatefulSet) and applied.rollout is RolloutMode.ADD:
-        names = [
+        return replicas_created_by_update(
+            workload, old_stateful_set, {pod_ordinal(pod.name) for pod in old_pods if not pod.is_terminating}
+        )
+    if isinstance(workload, StatefulSet) and applied_workload.rollout is RolloutMode.ADD:
+        replica_names = [
             p.name
             for p in api_state.pods_in(workload.namespace)
             if p.name.rpartition("-")[0] == workload.name
         ]
-        return expand_missing_replicas(workload, map(pod_ordinal, names), limit)
+        return expand_missing_replicas(workload, map(pod_ordinal, replica_names), max_pods)
     nodes, used_names = (
         api_state.nodes if isinstance(workload, DaemonSet) else (),
         api_state.pod_names_in(workload.namespace),
@@ -125,7 +137,7 @@ def _expand_applied_workload(
         for replica_set in api_state.replica_sets_of(workload)
         if replica_set.metadata.name not in running_owners
     ]
-    return expand(workload, nodes=nodes, replica_sets=replica_sets, taken=used_names, most=limit)
+    return expand(workload, nodes=nodes, replica_sets=replica_sets, taken=used_names, most=max_pods)
 
 
 def _max_pods(api_state: ApiState, workload: Workload) -> int | None:
@@ -133,11 +145,13 @@ def _max_pods(api_state: ApiState, workload: Workload) -> int | None:
 
     It has an effect if a gang waits for it, or if PreFilter narrows its nodes, which moves the next search's start.
     """
-    pod = pod_template(workload).spec
-    affinity = pod.affinity.node_affinity if pod.affinity else None
-    required = affinity.required_during_scheduling_ignored_during_execution if affinity else None
-    selects_by_name = required is not None and any(term.match_fields for term in required.node_selector_terms)
-    has_pvcs = any(volume.persistent_volume_claim is not None for volume in pod.volumes)
-    if pod.scheduler_name == FARGATE_SCHEDULER:  # existing nodes do not limit these pods
+    pod_spec = pod_template(workload).spec
+    affinity = pod_spec.affinity.node_affinity if pod_spec.affinity else None
+    required_affinity = affinity.required_during_scheduling_ignored_during_execution if affinity else None
+    selects_by_name = required_affinity is not None and any(
+        term.match_fields for term in required_affinity.node_selector_terms
+    )
+    has_pvcs = any(volume.persistent_volume_claim is not None for volume in pod_spec.volumes)
+    if pod_spec.scheduler_name == FARGATE_SCHEDULER:  # existing nodes do not limit these pods
         return None
-    return None if pod.pod_group or selects_by_name or has_pvcs else api_state.max_equivalent_pods
+    return None if pod_spec.pod_group or selects_by_name or has_pvcs else api_state.max_equivalent_pods

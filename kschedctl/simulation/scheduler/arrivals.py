@@ -70,142 +70,177 @@ def load_arrivals(path: str, stdin: BinaryIO | None = None) -> list[Arrival]:
         InputError: The file has one problem.
         InputErrors: The file has several problems.
     """
-    problems: list[KschedError] = []
+    input_errors: list[KschedError] = []
     arrivals: list[Arrival] = []
-    entries = (
+    raw_entries = (
         _trace_entries(path)
         if is_spreadsheet(path)
-        else _document_entries(load_documents(path, stdin), problems)
+        else _document_entries(load_documents(path, stdin), input_errors)
     )
-    for data, place in entries:
+    for raw_entry, source_location in raw_entries:
         try:
-            arrivals.append(_parse_arrival(data, place))
+            arrivals.append(_parse_arrival(raw_entry, source_location))
         except KschedError as error:
-            problems.append(error)
-    raise_all(problems)
+            input_errors.append(error)
+    raise_all(input_errors)
     if not arrivals:
         raise InputError("contains no arrivals", place=Place(file=path))
     return arrivals
 
 
 def _document_entries(
-    documents: list[Document], problems: list[KschedError]
+    documents: list[Document], input_errors: list[KschedError]
 ) -> Iterator[tuple[Mapping[str, Any], Place]]:
     for document in documents:
         kind = document.data.get("kind") if isinstance(document.data, dict) else None
-        entries = document.data.get("arrivals") if kind == KIND else None
-        if not isinstance(entries, list):
+        raw_entries = document.data.get("arrivals") if kind == KIND else None
+        if not isinstance(raw_entries, list):
             hint = "Each entry needs at: and an action such as create:. Name a CSV trace *.csv."
-            problems.append(
+            input_errors.append(
                 InputError(
                     "expected kind Arrivals with a list of arrivals", place=document.place(), hint=hint
                 )
             )
             continue
-        for i, entry in enumerate(entries):
-            place = document.place("arrivals", i)
-            if isinstance(entry, dict):
-                yield entry, place
+        for i, raw_entry in enumerate(raw_entries):
+            source_location = document.place("arrivals", i)
+            if isinstance(raw_entry, dict):
+                yield raw_entry, source_location
             else:
-                problems.append(InputError(f"expected an entry with at:, got {entry!r}", place=place))
+                input_errors.append(
+                    InputError(f"expected an entry with at:, got {raw_entry!r}", place=source_location)
+                )
 
 
 def _trace_entries(path: str) -> Iterator[tuple[Mapping[str, Any], Place]]:
-    for cells, place in read_rows(Input(path), required=("at", "name")):
-        if "name" not in cells:
-            raise InputError("name is required", place=place)
-        requests = {name: cell for name, cell in cells.items() if name not in _NON_RESOURCE_COLUMNS}
-        for name, cell in requests.items():
+    for cell_by_column, source_location in read_rows(Input(path), required_columns=("at", "name")):
+        if "name" not in cell_by_column:
+            raise InputError("name is required", place=source_location)
+        requests = {
+            column_name: cell
+            for column_name, cell in cell_by_column.items()
+            if column_name not in _NON_RESOURCE_COLUMNS
+        }
+        for column_name, cell in requests.items():
             if not re.match(r"[-+.0-9]", cell):
                 hint = f"Every column except {', '.join(_NON_RESOURCE_COLUMNS)} is a resource request."
-                raise InputError(f"column {name}: invalid quantity {cell!r:.40}", place=place, hint=hint)
+                raise InputError(
+                    f"column {column_name}: invalid quantity {cell!r:.40}", place=source_location, hint=hint
+                )
         container = {"name": "main", "image": "trace", "resources": {"requests": requests}}
         spec: dict[str, Any] = {"containers": [container]}
-        if "priority" in cells:
-            spec["priority"] = _parse_int(cells["priority"], "priority", place)
-        metadata = {"name": cells["name"], "namespace": cells.get("namespace", "default")}
+        if "priority" in cell_by_column:
+            spec["priority"] = _parse_int(cell_by_column["priority"], "priority", source_location)
+        metadata = {"name": cell_by_column["name"], "namespace": cell_by_column.get("namespace", "default")}
         pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
-        yield {"create": pod, **{name: cells[name] for name in _TIME_FIELDS if name in cells}}, place
-
-
-def _parse_int(text: str, field: str, place: Place) -> int:
-    try:
-        return int(re.sub(r"\.0+$", "", text))  # pandas writes 7.0 if the column has empty cells
-    except ValueError:
-        raise InputError(f"{field}: expected a whole number, got {text!r}", place=place) from None
-
-
-def _parse_arrival(data: Mapping[str, Any], place: Place) -> Arrival:
-    if unknown := [name for name in data if name not in _FIELDS]:
-        raise InputError(
-            f"unknown field {unknown[0]}", place=place, hint=f"Valid fields: {', '.join(_FIELDS)}."
+        yield (
+            {
+                "create": pod,
+                **{
+                    column_name: cell_by_column[column_name]
+                    for column_name in _TIME_FIELDS
+                    if column_name in cell_by_column
+                },
+            },
+            source_location,
         )
-    actions = [name for name in ACTIONS if name in data]
-    if len(actions) != 1:
-        raise InputError(f"expected one of {', '.join(ACTIONS)}, got {len(actions)} of them", place=place)
-    (action,) = actions
+
+
+def _parse_int(cell_text: str, field_name: str, source_location: Place) -> int:
+    try:
+        return int(re.sub(r"\.0+$", "", cell_text))  # pandas writes 7.0 if the column has empty cells
+    except ValueError:
+        raise InputError(
+            f"{field_name}: expected a whole number, got {cell_text!r}", place=source_location
+        ) from None
+
+
+def _parse_arrival(raw_entry: Mapping[str, Any], source_location: Place) -> Arrival:
+    if unknown_fields := [field_name for field_name in raw_entry if field_name not in _FIELDS]:
+        raise InputError(
+            f"unknown field {unknown_fields[0]}",
+            place=source_location,
+            hint=f"Valid fields: {', '.join(_FIELDS)}.",
+        )
+    action_names = [field_name for field_name in ACTIONS if field_name in raw_entry]
+    if len(action_names) != 1:
+        raise InputError(
+            f"expected one of {', '.join(ACTIONS)}, got {len(action_names)} of them", place=source_location
+        )
+    (action,) = action_names
     pod = None
     try:
         if action in ("create", "update"):
-            obj = decode_manifest(data[action])
-            _check_fields(data[action], type(obj))
+            obj = decode_manifest(raw_entry[action])
+            _check_fields(raw_entry[action], type(obj))
             pod = obj if action == "create" and isinstance(obj, Pod) else None
-        elif not all(isinstance(data[action].get(name), str) for name in ("kind", "name")) or (
-            action == "patch" and "merge" not in data["patch"]
-        ):
+        elif not all(
+            isinstance(raw_entry[action].get(field_name), str) for field_name in ("kind", "name")
+        ) or (action == "patch" and "merge" not in raw_entry["patch"]):
             raise InputError("expected kind and name of an object")
         else:
-            kind, *_ = resolve_reference(data[action])
-            _check_fields(data[action].get("merge"), kind)
+            kind, *_ = resolve_reference(raw_entry[action])
+            _check_fields(raw_entry[action].get("merge"), kind)
     except InputError as error:
-        raise InputError(f"{action}: {error.message}", place=place) from None
+        raise InputError(f"{action}: {error.message}", place=source_location) from None
     except (UnsupportedError, AttributeError, TypeError) as error:
-        raise InputError(f"{action}: {error}", place=place) from None
-    grace = data.get("grace")
-    if grace is not None and (type(grace) is not int or not 0 <= grace <= _MAX_OFFSET_SECONDS):
-        raise InputError("grace: expected a whole number of seconds", place=place)
-    at = _parse_time(data, "at", place)
-    if at is None:
+        raise InputError(f"{action}: {error}", place=source_location) from None
+    grace_seconds = raw_entry.get("grace")
+    if grace_seconds is not None and (
+        type(grace_seconds) is not int or not 0 <= grace_seconds <= _MAX_OFFSET_SECONDS
+    ):
+        raise InputError("grace: expected a whole number of seconds", place=source_location)
+    arrival_time = _parse_time(raw_entry, "at", source_location)
+    if arrival_time is None:
         raise InputError(
-            "at is required", place=place, hint="Set it to seconds from the start, or to a timestamp."
+            "at is required",
+            place=source_location,
+            hint="Set it to seconds from the start, or to a timestamp.",
         )
-    end, duration = _parse_time(data, "end", place), _parse_time(data, "duration", place)
-    if pod is None and (end or duration):
-        raise InputError("end and duration apply only to an entry that creates a pod", place=place)
-    return Arrival(at, data, pod, end, None if duration is None else duration.seconds)
+    end_time, duration = (
+        _parse_time(raw_entry, "end", source_location),
+        _parse_time(raw_entry, "duration", source_location),
+    )
+    if pod is None and (end_time or duration):
+        raise InputError("end and duration apply only to an entry that creates a pod", place=source_location)
+    return Arrival(arrival_time, raw_entry, pod, end_time, None if duration is None else duration.seconds)
 
 
-def _check_fields(data: Any, kind: type[TopLevel]) -> None:
-    text = unknown_field_text(data, kind)
-    if text is not None:
-        raise InputError(text)
+def _check_fields(raw_object: Any, kind: type[TopLevel]) -> None:
+    unknown_field_message = unknown_field_text(raw_object, kind)
+    if unknown_field_message is not None:
+        raise InputError(unknown_field_message)
 
 
-def _parse_time(data: Mapping[str, Any], field: str, place: Place) -> ReplayTime | None:
-    raw = data.get(field)
-    if raw is None:
+def _parse_time(raw_entry: Mapping[str, Any], field_name: str, source_location: Place) -> ReplayTime | None:
+    raw_time = raw_entry.get(field_name)
+    if raw_time is None:
         return None
     try:
-        replay_time = ReplayTime(float(raw))
+        replay_time = ReplayTime(float(raw_time))
     except OverflowError:
         replay_time = ReplayTime(float("inf"))
     except (TypeError, ValueError):
-        timestamp = None if field == "duration" else _parse_timestamp(raw)
+        timestamp = None if field_name == "duration" else _parse_timestamp(raw_time)
         if timestamp is None:
-            timestamp_hint = "" if field == "duration" else ", or a timestamp such as 2026-03-01T12:00:00Z"
+            timestamp_hint = (
+                "" if field_name == "duration" else ", or a timestamp such as 2026-03-01T12:00:00Z"
+            )
             hint = f"Use a number of seconds{timestamp_hint}."
-            raise InputError(f"{field}: invalid time {raw!r:.40}", place=place, hint=hint) from None
+            raise InputError(
+                f"{field_name}: invalid time {raw_time!r:.40}", place=source_location, hint=hint
+            ) from None
         return ReplayTime(timestamp, is_timestamp=True)
     if not 0 <= replay_time.seconds <= _MAX_OFFSET_SECONDS:
-        message = f"{field}: must be between 0 and {_MAX_OFFSET_SECONDS} seconds, got {raw!s:.40}"
-        raise InputError(message, place=place)
+        message = f"{field_name}: must be between 0 and {_MAX_OFFSET_SECONDS} seconds, got {raw_time!s:.40}"
+        raise InputError(message, place=source_location)
     return replay_time
 
 
-def _parse_timestamp(raw: object) -> float | None:
+def _parse_timestamp(raw_time: object) -> float | None:
     """Parse an ISO 8601 time, in UTC unless it has an offset. Formats such as 01/02/2026 are ambiguous."""
     try:
-        parsed = datetime.fromisoformat(str(raw).upper().removesuffix(" UTC").replace("/", "-"))
+        parsed_datetime = datetime.fromisoformat(str(raw_time).upper().removesuffix(" UTC").replace("/", "-"))
     except ValueError:
         return None
-    return parsed.replace(tzinfo=parsed.tzinfo or UTC).timestamp()
+    return parsed_datetime.replace(tzinfo=parsed_datetime.tzinfo or UTC).timestamp()

@@ -14,13 +14,13 @@ from kschedctl.simulation.scheduling_cycle import CycleResult, nominated_candida
 from kschedctl.simulation.tracked_pod import TrackedPod
 
 
-def record_cycle(api_state: ApiState, tracked_pod: TrackedPod, result: CycleResult) -> None:
+def record_cycle(api_state: ApiState, tracked_pod: TrackedPod, cycle_result: CycleResult) -> None:
     """Write the evictions and the binding of an immediate cycle to the API objects."""
-    cluster, preempted = result.decision.cluster, result.preempted
-    if preempted is not None:
-        node = cluster.nodes.names[preempted.row]
-        for victim in preempted.unique_victims:
-            violates_pdb = victim in preempted.violating_victims
+    cluster, preemption_candidate = cycle_result.decision.cluster, cycle_result.preempted
+    if preemption_candidate is not None:
+        node = cluster.nodes.names[preemption_candidate.row]
+        for victim in preemption_candidate.unique_victims:
+            violates_pdb = victim in preemption_candidate.violating_victims
             api_state.preempt(
                 cluster.pods.records[victim],
                 node,
@@ -28,10 +28,10 @@ def record_cycle(api_state: ApiState, tracked_pod: TrackedPod, result: CycleResu
                 ShutdownMode.IMMEDIATE,
                 violates_pdb=violates_pdb,
             )
-    if result.node is None:
-        tracked_pod.record_failure(result.decision)
+    if cycle_result.node is None:
+        tracked_pod.record_failure(cycle_result.decision)
     else:
-        api_state.bind(tracked_pod, cluster.pods.records[result.decision.pod.id], result.node)
+        api_state.bind(tracked_pod, cluster.pods.records[cycle_result.decision.pod.id], cycle_result.node)
 
 
 class ImmediateLoop(SchedulerLoop):
@@ -39,31 +39,31 @@ class ImmediateLoop(SchedulerLoop):
 
     single_pass = False
 
-    def __init__(self, informer: Informer, reporting: ReportingOptions) -> None:
-        super().__init__(informer, reporting)
+    def __init__(self, informer: Informer, reporting_options: ReportingOptions) -> None:
+        super().__init__(informer, reporting_options)
         self._queue: list[tuple[tuple[Any, ...], int, TrackedPod]] = []
-        self._unschedulable: list[TrackedPod] = []
+        self._unschedulable_pods: list[TrackedPod] = []
         self._push_count = 0
 
     def run_until_idle(self) -> None:
         """Schedule until a pass changes nothing."""
         api_state = self._api_state
         while api_state.watch.terminating:
-            terminating, api_state.watch.terminating = api_state.watch.terminating, {}
-            for pod in filter(None, map(api_state.pod, terminating)):
+            terminating_pods, api_state.watch.terminating = api_state.watch.terminating, {}
+            for pod in filter(None, map(api_state.pod, terminating_pods)):
                 api_state.evict_pod(pod)
         self._sync()
         self._preempt_for_resizes()
-        while self._queue or self._unschedulable:
-            for tracked_pod in self._unschedulable:
-                self._push(tracked_pod)
-            self._unschedulable, changed = [], False
+        while self._queue or self._unschedulable_pods:
+            for tracked_pod in self._unschedulable_pods:
+                self._push_to_queue(tracked_pod)
+            self._unschedulable_pods, made_progress = [], False
             self.passes += 1
             while self._queue:
                 if self._is_pending(tracked_pod := heappop(self._queue)[2]):
-                    changed |= self._attempt(tracked_pod)
+                    made_progress |= self._attempt_scheduling(tracked_pod)
                     self._sync()
-            if self.single_pass or not changed:
+            if self.single_pass or not made_progress:
                 return
 
     def explain(self, tracked_pod: TrackedPod) -> None:
@@ -89,32 +89,32 @@ class ImmediateLoop(SchedulerLoop):
     def _sync(self) -> None:
         self._informer.sync()
         for tracked_pod, _ in self._new_pods():
-            self._push(tracked_pod)
+            self._push_to_queue(tracked_pod)
 
-    def _push(self, tracked_pod: TrackedPod) -> None:
+    def _push_to_queue(self, tracked_pod: TrackedPod) -> None:
         if tracked_pod.record is not None:
             self._push_count += 1
-            order = self._session.scheduler.queue_order(tracked_pod.record, self._session.cluster)
-            heappush(self._queue, (order, self._push_count, tracked_pod))
+            queue_sort_key = self._session.scheduler.queue_order(tracked_pod.record, self._session.cluster)
+            heappush(self._queue, (queue_sort_key, self._push_count, tracked_pod))
 
-    def _attempt(self, tracked_pod: TrackedPod) -> bool:
+    def _attempt_scheduling(self, tracked_pod: TrackedPod) -> bool:
         """Run one cycle, and return whether it changed anything that other pods may be waiting for."""
         assert tracked_pod.record is not None
-        result = run_cycle(
+        cycle_result = run_cycle(
             self._session.scheduler,
             self._session.cluster,
             tracked_pod.record,
             on_decision=lambda decision: self._on_cycle(tracked_pod, decision, self._queue.__len__),
         )
-        if result.node is None and self.single_pass:
-            self._record_failure(tracked_pod, result.decision)
-        record_cycle(self._api_state, tracked_pod, result)
+        if cycle_result.node is None and self.single_pass:
+            self._record_failure(tracked_pod, cycle_result.decision)
+        record_cycle(self._api_state, tracked_pod, cycle_result)
         if tracked_pod.outcome is Outcome.UNSCHEDULABLE:
-            self._unschedulable.append(tracked_pod)
+            self._unschedulable_pods.append(tracked_pod)
         return (
             tracked_pod.placed
-            or update_nomination_after_failure(result.decision)
-            or result.preempted is not None
+            or update_nomination_after_failure(cycle_result.decision)
+            or cycle_result.preempted is not None
         )
 
 

@@ -36,33 +36,36 @@ class InFlightLoop(SchedulerLoop):
     skips_futile_retries = True
 
     def __init__(
-        self, informer: Informer, reporting: ReportingOptions, epoch: datetime | None = None
+        self, informer: Informer, reporting_options: ReportingOptions, epoch: datetime | None = None
     ) -> None:
-        super().__init__(informer, reporting)
+        super().__init__(informer, reporting_options)
         informer.sync()  # cheaper before there is a queue to notify
         cluster, scheduler = self._session.cluster, self._session.scheduler
-        indexes = np.flatnonzero(cluster.pods.terminating)
-        terminating = [cluster.pods.records[i] for i in indexes[cluster.pods.node[indexes] >= 0].tolist()]
-        self._until: float | None = None
+        terminating_ids = np.flatnonzero(cluster.pods.terminating)
+        terminating_pods = [
+            cluster.pods.records[i] for i in terminating_ids[cluster.pods.node[terminating_ids] >= 0].tolist()
+        ]
+        self._end_seconds: float | None = None
         self._pdb_violating_victims: Collection[int] = ()
-        self._failed_individually: set[TrackedPod] = set()
-        self._saw_no_nodes: dict[str, None] = {}
+        self._individually_failed_pods: set[TrackedPod] = set()
+        self._pods_that_saw_no_nodes: dict[str, None] = {}
         options = RunOptions(
             controllers=self,
             min_termination_seconds=MIN_TERMINATION_SECONDS,
-            indexed_pods=terminating,
+            indexed_pods=terminating_pods,
             on_event=self._on_event,
-            record_events=reporting.record_events,
+            record_events=reporting_options.record_events,
             on_decision=self._on_decision,
-            epoch=epoch or _start_time(cluster.looked_at, [record.pod for record in terminating]),
+            epoch=epoch
+            or _start_time(cluster.looked_at, [pod_record.pod for pod_record in terminating_pods]),
             on_idle=self._on_rest,
             on_delivered=self._sync,
             skips_futile_retries=self.skips_futile_retries,
         )
         self._run = informer.run = SchedulerRun(cluster, scheduler, options)
         self.events = self._run.event_log.events
-        for record in informer.deferred_resizes():
-            self._run.add_resize(record)
+        for pod_record in informer.deferred_resizes():
+            self._run.add_resize(pod_record)
         if self._run.groups is not None:
             self.group_messages = self._run.groups.messages
         elif scheduler.configuration.gates.enabled("GenericWorkload"):
@@ -70,18 +73,18 @@ class InFlightLoop(SchedulerLoop):
 
     def run_until_idle(self) -> None:
         """Advance time until no pod is terminating or can be scheduled."""
-        run = self._run
-        run.run(until=self._until)
-        if self._saw_no_nodes and self._api_state.scale_up.nodes:
+        scheduler_run = self._run
+        scheduler_run.run(until=self._end_seconds)
+        if self._pods_that_saw_no_nodes and self._api_state.scale_up.nodes:
             # No plugin rejected these pods, so a new node does not requeue them. They wait out a backoff.
-            names, self._saw_no_nodes = self._saw_no_nodes, {}
-            for name in names:
-                run.queue.activate(name)
-            run.run(until=self._until)
+            pods_to_activate, self._pods_that_saw_no_nodes = self._pods_that_saw_no_nodes, {}
+            for pod_name in pods_to_activate:
+                scheduler_run.queue.activate(pod_name)
+            scheduler_run.run(until=self._end_seconds)
         self.passes, self.seconds, self.hints_taken = (
-            run.scheduling_passes,
-            run.clock.seconds,
-            run.batched_pod_count,
+            scheduler_run.scheduling_passes,
+            scheduler_run.clock.seconds,
+            scheduler_run.batched_pod_count,
         )
 
     def explain(self, tracked_pod: TrackedPod) -> None:
@@ -92,7 +95,7 @@ class InFlightLoop(SchedulerLoop):
         if (
             self._run.groups is not None
             and pod_group_key(tracked_pod.record) is not None
-            and tracked_pod not in self._failed_individually
+            and tracked_pod not in self._individually_failed_pods
         ):
             solo_outcome = self._session.scheduler.decide(tracked_pod.record, self._session.cluster).outcome
             if tracked_pod.outcome is None and solo_outcome is Outcome.SCHEDULED:
@@ -104,35 +107,35 @@ class InFlightLoop(SchedulerLoop):
     def _sync(self) -> None:
         api_state, informer = self._api_state, self._informer
         while api_state.watch.terminating:
-            terminating, api_state.watch.terminating = api_state.watch.terminating, {}
-            for pod, grace in terminating.values():
-                if (record := informer.find_record(pod)) is not None:
-                    self._run.track_running_pod(record)
-                    self._run.api.delete_pod(record.full_name, grace)
-                elif (stored := api_state.pod(pod_key(pod))) is not None and stored.is_terminating:
-                    api_state.evict_pod(stored)  # its node is not in the input
+            terminating_pods, api_state.watch.terminating = api_state.watch.terminating, {}
+            for pod, grace_seconds in terminating_pods.values():
+                if (pod_record := informer.find_record(pod)) is not None:
+                    self._run.track_running_pod(pod_record)
+                    self._run.api.delete_pod(pod_record.full_name, grace_seconds)
+                elif (stored_pod := api_state.pod(pod_key(pod))) is not None and stored_pod.is_terminating:
+                    api_state.evict_pod(stored_pod)  # its node is not in the input
         informer.sync()
-        for _, record in self._new_pods() if informer.pod_creation.schedulable else ():
-            self._run.add(record)
+        for _, pod_record in self._new_pods() if informer.pod_creation.schedulable else ():
+            self._run.add(pod_record)
 
     def replacements(self, pod: AdmittedPod, *, gone: bool) -> tuple[()]:
         """Report a deletion to the world, which creates the replacement itself."""
         key = (pod.namespace, pod.name)
-        if (stored := self._api_state.pod(key)) is None and pod.node_name:
-            stored = self._api_state.get_or_add_pod(running_pod(pod, pod.node_name))
+        if (stored_pod := self._api_state.pod(key)) is None and pod.node_name:
+            stored_pod = self._api_state.get_or_add_pod(running_pod(pod, pod.node_name))
         if (
-            stored is not None
+            stored_pod is not None
             and key not in self._api_state.uncreated_pods
-            and (gone or not stored.is_terminating)
+            and (gone or not stored_pod.is_terminating)
         ):
             if gone and pod.node_name:
                 self._informer.terminated.add(key)
-            self._api_state.evict_pod(stored, ShutdownMode.IMMEDIATE if gone else ShutdownMode.STARTED)
+            self._api_state.evict_pod(stored_pod, ShutdownMode.IMMEDIATE if gone else ShutdownMode.STARTED)
         return ()
 
-    def _find_tracked(self, name: str) -> TrackedPod | None:
-        namespace, _, name = name.partition("/")
-        return self._api_state.tracked_by_key.get((namespace, name))
+    def _find_tracked_pod(self, pod_name: str) -> TrackedPod | None:
+        namespace, _, pod_name = pod_name.partition("/")
+        return self._api_state.tracked_by_key.get((namespace, pod_name))
 
     def _queue_length(self) -> int:
         return self._run.queue.pending_count
@@ -156,7 +159,7 @@ class InFlightLoop(SchedulerLoop):
         if event_type is EventType.PREEMPTED:
             victim, preemptor = (
                 self._run.cache.records[event.pod],
-                self._find_tracked(event.trigger) or event.trigger,
+                self._find_tracked_pod(event.trigger) or event.trigger,
             )
             self._api_state.preempt(
                 victim,
@@ -165,11 +168,11 @@ class InFlightLoop(SchedulerLoop):
                 ShutdownMode.STARTED,
                 violates_pdb=victim.id in self._pdb_violating_victims,
             )
-        elif event_type is EventType.QUEUED or (tracked_pod := self._find_tracked(event.pod)) is None:
+        elif event_type is EventType.QUEUED or (tracked_pod := self._find_tracked_pod(event.pod)) is None:
             return
         elif event_type is EventType.SCHEDULED:
-            record = self._session.cluster.pods.records[self._run.cache.records[event.pod].id]
-            self._informer.bind(tracked_pod, record, event.node or "")
+            pod_record = self._session.cluster.pods.records[self._run.cache.records[event.pod].id]
+            self._informer.bind(tracked_pod, pod_record, event.node or "")
         elif event_type is EventType.WAITS:
             wait_message = f"waits for {', '.join(event.plugins)}, with {event.node} reserved"
             tracked_pod.outcome, tracked_pod.message = (
@@ -182,23 +185,25 @@ class InFlightLoop(SchedulerLoop):
                 event.message,
             )
             if event.message == ERR_NO_NODES_AVAILABLE:
-                tracked_pod.outcome, self._saw_no_nodes[event.pod] = Outcome.UNSCHEDULABLE, None
+                tracked_pod.outcome, self._pods_that_saw_no_nodes[event.pod] = Outcome.UNSCHEDULABLE, None
             failed_individually = event.plugins and GANG_PLUGIN not in event.plugins
-            (self._failed_individually.add if failed_individually else self._failed_individually.discard)(
-                tracked_pod
-            )
+            (
+                self._individually_failed_pods.add
+                if failed_individually
+                else self._individually_failed_pods.discard
+            )(tracked_pod)
 
     def _on_rest(self) -> None:
         """Let a subclass observe the queue whenever nothing is left to do at an instant."""
 
 
-def _start_time(snapshot_time: int | None, terminating: Collection[AdmittedPod]) -> datetime:
+def _start_time(snapshot_time: int | None, terminating_pods: Collection[AdmittedPod]) -> datetime:
     """Return the start time. Without a snapshot time, choose one at which terminating pods are overdue and stay."""
-    timestamps = [pod.metadata.deletion_timestamp for pod in terminating]
+    timestamps = [pod.metadata.deletion_timestamp for pod in terminating_pods]
     deletion_times = [
-        end
-        for stamp in timestamps
-        if stamp != OVERDUE_TIMESTAMP and (end := parse_start_time(stamp)) != NO_START_TIME
+        deletion_time
+        for timestamp in timestamps
+        if timestamp != OVERDUE_TIMESTAMP and (deletion_time := parse_start_time(timestamp)) != NO_START_TIME
     ]
-    start = max(deletion_times, default=None) if snapshot_time is None else snapshot_time
-    return EPOCH if start is None else datetime.fromtimestamp(start // 1_000_000_000, UTC)
+    start_time_ns = max(deletion_times, default=None) if snapshot_time is None else snapshot_time
+    return EPOCH if start_time_ns is None else datetime.fromtimestamp(start_time_ns // 1_000_000_000, UTC)

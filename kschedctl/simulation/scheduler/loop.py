@@ -49,14 +49,14 @@ class SchedulerLoop(ABC):
         group_messages: The last status of each pod group, or None if the loop ignores groups.
     """
 
-    def __init__(self, informer: Informer, reporting: ReportingOptions) -> None:
-        self._informer, self._reporting = informer, reporting
+    def __init__(self, informer: Informer, reporting_options: ReportingOptions) -> None:
+        self._informer, self._reporting_options = informer, reporting_options
         self._api_state, self._session = informer.api_state, informer.session
-        self.passes = self.hints_taken = self._cycles = 0
+        self.passes = self.hints_taken = self._cycle_count = 0
         self.seconds = 0.0
         self.events: Sequence[RunEvent] = ()
         self.group_messages: Mapping[GroupKey, str] | None = None
-        self._inspected: dict[tuple[int, str], tuple[object, Any]] = {}
+        self._inspection_cache: dict[tuple[int, str], tuple[object, Any]] = {}
 
     @abstractmethod
     def run_until_idle(self) -> None:
@@ -71,20 +71,32 @@ class SchedulerLoop(ABC):
 
     def _record_failure(self, tracked_pod: TrackedPod, decision: Decision) -> None:
         tracked_pod.record_failure(decision)
-        if self._reporting.inspect is not None:
-            key = (decision.pod.pod_class.index, tracked_pod.message)
-            if key not in self._inspected or self._inspected[key][0] is not decision.evaluation:
-                self._inspected[key] = decision.evaluation, self._reporting.inspect(decision)
-            tracked_pod.inspected = self._inspected[key][1]
+        if self._reporting_options.inspect is not None:
+            inspection_key = (decision.pod.pod_class.index, tracked_pod.message)
+            if (
+                inspection_key not in self._inspection_cache
+                or self._inspection_cache[inspection_key][0] is not decision.evaluation
+            ):
+                self._inspection_cache[inspection_key] = (
+                    decision.evaluation,
+                    self._reporting_options.inspect(decision),
+                )
+            tracked_pod.inspected = self._inspection_cache[inspection_key][1]
 
     def _on_cycle(
         self, tracked_pod: TrackedPod | None, decision: Decision, queue_length: Callable[[], int]
     ) -> None:
-        self._cycles += 1
-        if self._cycles % _PROGRESS_INTERVAL == 0:
-            self._reporting.observer.progress("pods", self._cycles, self._cycles + queue_length())
-        if tracked_pod is not None and self._reporting.inspect_all and self._reporting.inspect is not None:
-            tracked_pod.inspected = self._reporting.inspect(decision)
+        self._cycle_count += 1
+        if self._cycle_count % _PROGRESS_INTERVAL == 0:
+            self._reporting_options.observer.progress(
+                "pods", self._cycle_count, self._cycle_count + queue_length()
+            )
+        if (
+            tracked_pod is not None
+            and self._reporting_options.inspect_all
+            and self._reporting_options.inspect is not None
+        ):
+            tracked_pod.inspected = self._reporting_options.inspect(decision)
 
     def _new_pods(self) -> Iterator[tuple[TrackedPod, PodRecord]]:
         """Take the pods that were created since the last call and still need a node."""

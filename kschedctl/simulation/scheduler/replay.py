@@ -128,36 +128,43 @@ class ReplayLoop(InFlightLoop):
 
     skips_futile_retries = False  # the report counts attempts
 
-    def __init__(self, replay: ReplaySettings, informer: Informer, reporting: ReportingOptions) -> None:
+    def __init__(
+        self, replay_settings: ReplaySettings, informer: Informer, reporting_options: ReportingOptions
+    ) -> None:
         api_state, cluster = informer.api_state, informer.session.cluster
-        self._times: dict[TrackedPod, _PodTimes] = {}
-        self._durations: dict[TrackedPod, float] = {}
-        self._lengths: list[QueueLength] = []
+        self._times_by_pod: dict[TrackedPod, _PodTimes] = {}
+        self._duration_by_pod: dict[TrackedPod, float] = {}
+        self._queue_lengths: list[QueueLength] = []
         self._recorded_owners = {
             (arrival.pod.namespace, name)
-            for arrival in replay.arrivals
+            for arrival in replay_settings.arrivals
             if arrival.pod and (owner := arrival.pod.metadata.controller)
             for name in (owner.name, owner.name.rpartition("-")[0])  # the owner's own Deployment or CronJob
         }
-        self._start_time = _replay_start(informer.session, replay.arrivals)
-        delayed, api_state.watch.created = (
+        self._start_time = _replay_start(informer.session, replay_settings.arrivals)
+        delayed_pods, api_state.watch.created = (
             [tracked_pod for tracked_pod in api_state.watch.created if not tracked_pod.withdrawn],
             [],
         )
-        super().__init__(informer, reporting, datetime.fromtimestamp(int(self._start_time), UTC))
-        self._until, informer.bind = replay.until, self._bind
-        for record in cluster.pods.records:  # an arrival may refer to any pod
-            if record.pod.node_name:
-                self._run.track_running_pod(record)
-        for arrival in replay.arrivals:
+        super().__init__(informer, reporting_options, datetime.fromtimestamp(int(self._start_time), UTC))
+        self._end_seconds, informer.bind = replay_settings.until, self._bind_pod
+        for pod_record in cluster.pods.records:  # an arrival may refer to any pod
+            if pod_record.pod.node_name:
+                self._run.track_running_pod(pod_record)
+        for arrival in replay_settings.arrivals:
             self._schedule_at(arrival.at.offset_from(self._start_time), partial(self._on_arrival, arrival))
-        offsets = {tracked_pod: self._creation_offset(tracked_pod) for tracked_pod in delayed}
-        last_offset = max(filter(None, offsets.values()), default=0.0)
-        for tracked_pod, offset in offsets.items():
+        creation_offset_by_pod = {
+            tracked_pod: self._creation_offset(tracked_pod) for tracked_pod in delayed_pods
+        }
+        last_offset = max(filter(None, creation_offset_by_pod.values()), default=0.0)
+        for tracked_pod, creation_offset in creation_offset_by_pod.items():
             del api_state.tracked_pods[tracked_pod]
             if tracked_pod.record is not None:
                 cluster.drop_nomination(tracked_pod.record.id)
-            self._schedule_at(last_offset if offset is None else offset, partial(self._submit, tracked_pod))
+            self._schedule_at(
+                last_offset if creation_offset is None else creation_offset,
+                partial(self._submit_pod, tracked_pod),
+            )
 
     def _schedule_at(self, seconds: float, action: Callable[[], None]) -> None:
         self._run.add_timed_change(TimedChange(max(seconds, self._run.clock.seconds), lambda _: action()))
@@ -170,7 +177,7 @@ class ReplayLoop(InFlightLoop):
         )
         return None if created_ns == NO_START_TIME else created_ns / _NANOSECONDS - self._start_time
 
-    def _submit(self, tracked_pod: TrackedPod) -> None:
+    def _submit_pod(self, tracked_pod: TrackedPod) -> None:
         if not tracked_pod.withdrawn:
             self._api_state.tracked_pods[tracked_pod] = None
             self._api_state.watch.created.append(tracked_pod)
@@ -178,7 +185,7 @@ class ReplayLoop(InFlightLoop):
     def _sync(self) -> None:
         for tracked_pod in self._api_state.watch.created:
             if tracked_pod.origin is not PodOrigin.PREEMPTED:
-                self._times.setdefault(tracked_pod, _PodTimes(self._run.clock.seconds))
+                self._times_by_pod.setdefault(tracked_pod, _PodTimes(self._run.clock.seconds))
         super()._sync()
 
     def _on_arrival(self, arrival: Arrival) -> None:
@@ -195,7 +202,7 @@ class ReplayLoop(InFlightLoop):
         else:
             tracked_pod = api_state.create_pod(pod)
             if arrival.duration is not None:
-                self._durations[tracked_pod] = arrival.duration
+                self._duration_by_pod[tracked_pod] = arrival.duration
             if arrival.end is not None:
                 self._schedule_at(
                     arrival.end.offset_from(self._start_time),
@@ -206,25 +213,28 @@ class ReplayLoop(InFlightLoop):
         """Apply a create, update, patch or delete entry. Everything except a pod goes through the world."""
         api, api_state = self._run.api, self._api_state
         apply_entry(action, api, self._session.admission)
-        for write in list(api.watch_events):
-            match write.old, write.new:
+        for watch_event in list(api.watch_events):
+            match watch_event.old, watch_event.new:
                 case (AdmittedPod(), _) | (_, AdmittedPod()):
                     continue
                 case None, Node() as node:
                     add_nodes(api_state, node, 1)
                 case Node() as node, None:
                     remove_nodes(api_state, [node])
-                case (_, Node() as new) | (None, PersistentVolume() | PersistentVolumeClaim() as new):
-                    apply_object(api_state, new)
-                case _, new if self._has_controller(new):
-                    apply_object(api_state, new)
-                case old, None if self._has_controller(old):
-                    delete_workload(api_state, old)
-                case _, TopLevel() as new:
-                    api_state.put(new)
-                case TopLevel() as old, None:
-                    api_state.drop(old)
-            api.watch_events.remove(write)
+                case (_, Node() as new_object) | (
+                    None,
+                    PersistentVolume() | PersistentVolumeClaim() as new_object,
+                ):
+                    apply_object(api_state, new_object)
+                case _, new_object if self._has_controller(new_object):
+                    apply_object(api_state, new_object)
+                case old_object, None if self._has_controller(old_object):
+                    delete_workload(api_state, old_object)
+                case _, TopLevel() as new_object:
+                    api_state.put(new_object)
+                case TopLevel() as old_object, None:
+                    api_state.drop(old_object)
+            api.watch_events.remove(watch_event)
         for reconcile in self._informer.reconcilers:
             reconcile(api_state)
 
@@ -244,61 +254,79 @@ class ReplayLoop(InFlightLoop):
         api_state.finish_pod(pod)
 
     def _on_event(self, event: RunEvent) -> None:
-        if (tracked_pod := self._find_tracked(event.pod)) is not None and tracked_pod in self._times:
-            self._times[tracked_pod].attempts += event.event_type in (EventType.SCHEDULED, EventType.FAILED)
+        if (
+            tracked_pod := self._find_tracked_pod(event.pod)
+        ) is not None and tracked_pod in self._times_by_pod:
+            self._times_by_pod[tracked_pod].attempts += event.event_type in (
+                EventType.SCHEDULED,
+                EventType.FAILED,
+            )
         super()._on_event(event)
 
-    def _bind(self, tracked_pod: TrackedPod, record: PodRecord, node: str) -> None:
-        now, times = self._run.clock.seconds, self._times.get(tracked_pod) or _PodTimes(0)
-        times.scheduled = now if times.scheduled is None else times.scheduled
-        if tracked_pod in self._durations:
+    def _bind_pod(self, tracked_pod: TrackedPod, pod_record: PodRecord, node: str) -> None:
+        now, pod_times = self._run.clock.seconds, self._times_by_pod.get(tracked_pod) or _PodTimes(0)
+        pod_times.scheduled = now if pod_times.scheduled is None else pod_times.scheduled
+        if tracked_pod in self._duration_by_pod:
             self._schedule_at(
-                now + self._durations[tracked_pod], partial(self._end_pod, tracked_pod, tracked_pod.key)
+                now + self._duration_by_pod[tracked_pod], partial(self._end_pod, tracked_pod, tracked_pod.key)
             )
-        self._api_state.bind(tracked_pod, record, node)
+        self._api_state.bind(tracked_pod, pod_record, node)
 
     def _on_rest(self) -> None:
-        queue, gated = self._run.queue, self._run.gated_count
-        lengths = QueueLength(
-            self._run.clock.seconds, queue.backoff_count, queue.unschedulable_count - gated, gated
+        queue, gated_count = self._run.queue, self._run.gated_count
+        queue_length = QueueLength(
+            self._run.clock.seconds, queue.backoff_count, queue.unschedulable_count - gated_count, gated_count
         )
-        previous = self._lengths[-1] if self._lengths else None
-        if previous is not None and with_fields(lengths, at=previous.at) == previous:
+        previous_length = self._queue_lengths[-1] if self._queue_lengths else None
+        if (
+            previous_length is not None
+            and with_fields(queue_length, at=previous_length.at) == previous_length
+        ):
             return
-        if previous is not None and previous.at == lengths.at:
-            self._lengths.pop()
-        self._lengths.append(lengths)
+        if previous_length is not None and previous_length.at == queue_length.at:
+            self._queue_lengths.pop()
+        self._queue_lengths.append(queue_length)
 
     @property
     def queue_result(self) -> QueueResult:
         """The waiting times and queue lengths."""
-        waits = [
-            PodWait(tracked_pod, times.arrived, times.scheduled, times.attempts)
+        pod_waits = [
+            PodWait(tracked_pod, pod_times.arrived, pod_times.scheduled, pod_times.attempts)
             for tracked_pod in self._api_state.tracked_pods
-            if (times := self._times.get(tracked_pod)) is not None
+            if (pod_times := self._times_by_pod.get(tracked_pod)) is not None
             and tracked_pod.outcome is not Outcome.INVALID
         ]
-        until = self.seconds if self._until is None else self._until
+        end_seconds = self.seconds if self._end_seconds is None else self._end_seconds
         return QueueResult(
-            waits, self._lengths, list(self._still_queued()), self._run.outstanding_change_count, until
+            pod_waits,
+            self._queue_lengths,
+            list(self._still_queued_pods()),
+            self._run.outstanding_change_count,
+            end_seconds,
         )
 
-    def _still_queued(self) -> Iterable[StillQueuedPod]:
+    def _still_queued_pods(self) -> Iterable[StillQueuedPod]:
         for tracked_pod in self._api_state.tracked_pods:
-            queued = self._run.queue.find("/".join(tracked_pod.key))
-            if queued is None or queued.subqueue is None:
+            queued_pod = self._run.queue.find("/".join(tracked_pod.key))
+            if queued_pod is None or queued_pod.subqueue is None:
                 continue
-            framework = self._session.scheduler.frameworks[queued.record.pod.spec.scheduler_name]
+            framework = self._session.scheduler.frameworks[queued_pod.record.pod.spec.scheduler_name]
             plugins = tuple(
-                plugin for plugin in framework.plugins if plugin.name in queued.unschedulable_plugins
+                plugin for plugin in framework.plugins if plugin.name in queued_pod.unschedulable_plugins
             )
-            yield StillQueuedPod(tracked_pod, queued.subqueue, bool(queued.gating_plugin), plugins)
+            yield StillQueuedPod(tracked_pod, queued_pod.subqueue, bool(queued_pod.gating_plugin), plugins)
 
 
 def _replay_start(session: Session, arrivals: Sequence[Arrival]) -> float:
     """Return the replay's start in Unix time: the earliest timestamp of a pending pod or an arrival."""
     timestamps = [arrival.at.seconds for arrival in arrivals if arrival.at.is_timestamp]
-    pending = (parse_start_time(record.pod.metadata.creation_timestamp) for record in session.pending())
-    timestamps += [timestamp_ns / _NANOSECONDS for timestamp_ns in pending if timestamp_ns != NO_START_TIME]
+    pending_creation_times = (
+        parse_start_time(pod_record.pod.metadata.creation_timestamp) for pod_record in session.pending()
+    )
+    timestamps += [
+        timestamp_ns / _NANOSECONDS
+        for timestamp_ns in pending_creation_times
+        if timestamp_ns != NO_START_TIME
+    ]
     timestamp_ns = session.cluster.looked_at
     return min(timestamps, default=0.0 if timestamp_ns is None else timestamp_ns / _NANOSECONDS)

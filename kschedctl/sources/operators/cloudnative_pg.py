@@ -23,8 +23,8 @@ from kschedctl.sources.operators.templates import (
 
 def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield one template per instance. Its PVCs have their real names, so existing volumes are reused."""
-    name, spec = resource_name(resource), resource["spec"]
-    labels = {"cnpg.io/cluster": name, "cnpg.io/podRole": "instance"}
+    cluster_name, spec = resource_name(resource), resource["spec"]
+    labels = {"cnpg.io/cluster": cluster_name, "cnpg.io/podRole": "instance"}
     pod = {
         **spec.pick("priorityClassName", "schedulerName", "topologySpreadConstraints"),
         **spec["affinity"].pick("nodeSelector", "tolerations"),
@@ -47,18 +47,26 @@ def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
         ),
         unmodeled_update=spec.paths_in_use("instances"),
     )
-    storage = {"": spec["storage"], "-wal": spec["walStorage"]}
+    storage_by_suffix = {"": spec["storage"], "-wal": spec["walStorage"]}
     for tablespace in spec["tablespaces"].entries():
-        storage[f"-tbs-{re.sub('[_$]', '-', tablespace['name'].text()).lower()}"] = tablespace["storage"]
-    for serial in range(1, spec["instances"].group_count() + 1):
-        claims = {f"{name}-{serial}{suffix}": _claim(config) for suffix, config in storage.items() if config}
+        storage_by_suffix[f"-tbs-{re.sub('[_$]', '-', tablespace['name'].text()).lower()}"] = tablespace[
+            "storage"
+        ]
+    for instance_number in range(1, spec["instances"].group_count() + 1):
+        claims = {
+            f"{cluster_name}-{instance_number}{suffix}": _pvc_spec(storage_config)
+            for suffix, storage_config in storage_by_suffix.items()
+            if storage_config
+        }
         volumes = [claim_volume(f"data-{index}", claim) for index, claim in enumerate(claims)]
         yield replace(
-            with_spec(with_labels(pod_template, labels), volumes=volumes), name=str(serial), claims=claims
+            with_spec(with_labels(pod_template, labels), volumes=volumes),
+            name=str(instance_number),
+            claims=claims,
         )
 
 
-def _claim(storage: CustomField) -> dict[str, Any]:
+def _pvc_spec(storage: CustomField) -> dict[str, Any]:
     claim = storage["pvcTemplate"].claim_spec()
     if storage["storageClass"]:
         claim["storageClassName"] = storage["storageClass"].text()
@@ -67,21 +75,27 @@ def _claim(storage: CustomField) -> dict[str, Any]:
     return claim
 
 
-def _affinity(config: CustomField, labels: Mapping[str, str]) -> dict[str, Any]:
+def _affinity(affinity_config: CustomField, labels: Mapping[str, str]) -> dict[str, Any]:
     """Follow CreateAffinitySection."""
-    term = {
+    affinity_term = {
         "labelSelector": {"matchLabels": labels},
-        "topologyKey": config["topologyKey"].text("kubernetes.io/hostname"),
+        "topologyKey": affinity_config["topologyKey"].text("kubernetes.io/hostname"),
     }
-    by_type = {
-        "required": {REQUIRED_AFFINITY_FIELD: [term]},
+    anti_affinity_by_type = {
+        "required": {REQUIRED_AFFINITY_FIELD: [affinity_term]},
         "preferred": {
-            "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]
+            "preferredDuringSchedulingIgnoredDuringExecution": [
+                {"weight": 100, "podAffinityTerm": affinity_term}
+            ]
         },
     }
-    enabled = config["enablePodAntiAffinity"].flag(default=True)
-    generated = by_type.get(config["podAntiAffinityType"].text("preferred"), {}) if enabled else {}
-    return config.pick("nodeAffinity") | {
-        "podAffinity": config["additionalPodAffinity"].mapping(),
-        "podAntiAffinity": deep_merge(config["additionalPodAntiAffinity"], generated),
+    is_anti_affinity_enabled = affinity_config["enablePodAntiAffinity"].flag(default=True)
+    generated_anti_affinity = (
+        anti_affinity_by_type.get(affinity_config["podAntiAffinityType"].text("preferred"), {})
+        if is_anti_affinity_enabled
+        else {}
+    )
+    return affinity_config.pick("nodeAffinity") | {
+        "podAffinity": affinity_config["additionalPodAffinity"].mapping(),
+        "podAntiAffinity": deep_merge(affinity_config["additionalPodAntiAffinity"], generated_anti_affinity),
     }

@@ -37,11 +37,14 @@ class CustomField(Struct, frozen=True):
     def entries(self) -> list[CustomField]:
         """Return the entries of a list."""
         self._expect(list, "a list")
-        return [CustomField(entry, (*self.path, index)) for index, entry in enumerate(self.value or ())]
+        return [
+            CustomField(list_element, (*self.path, index))
+            for index, list_element in enumerate(self.value or ())
+        ]
 
     def mappings(self) -> list[dict[str, Any]]:
         """Return a list of mappings."""
-        return [entry.mapping() for entry in self.entries()]
+        return [list_element.mapping() for list_element in self.entries()]
 
     def text(self, default: str = "") -> str:
         """Return a string."""
@@ -74,8 +77,10 @@ class CustomField(Struct, frozen=True):
     def resources(self) -> dict[str, Any]:
         """Return a container's resource requirements."""
         return self.mapping() | {
-            side: {name: self[side][name].quantity() for name in self[side].mapping()}
-            for side in ("requests", "limits")
+            requests_or_limits: {
+                name: self[requests_or_limits][name].quantity() for name in self[requests_or_limits].mapping()
+            }
+            for requests_or_limits in ("requests", "limits")
         }
 
     def claim_spec(self) -> dict[str, Any]:
@@ -90,13 +95,13 @@ class CustomField(Struct, frozen=True):
             raise BadValueError((*self.path, *mismatch.path), "a PVC spec", mismatch.message) from None
         return spec
 
-    def pick(self, *names: str) -> dict[str, Any]:
+    def pick(self, *field_names: str) -> dict[str, Any]:
         """Return those of the named fields that are set."""
-        return {name: self[name].value for name in names if self[name]}
+        return {name: self[name].value for name in field_names if self[name]}
 
-    def paths_in_use(self, *names: str) -> tuple[str, ...]:
+    def paths_in_use(self, *field_names: str) -> tuple[str, ...]:
         """Return the paths of those of the named fields that are neither empty nor false."""
-        return tuple(path_text(self[name].path) for name in names if self[name].value)
+        return tuple(path_text(self[name].path) for name in field_names if self[name].value)
 
     def _expect(self, kind: type, description: str) -> None:
         if self and not isinstance(self.value, kind):

@@ -16,14 +16,19 @@ from kschedctl.sources.operators.templates import (
 def rollout(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield a Rollout's template, or a placeholder for the one that its `workloadRef` names."""
     spec = resource["spec"]
-    reference, replicas = spec["workloadRef"], spec["replicas"].count()
-    if reference:
-        target = f"{reference['kind'].text()}/{reference['name'].text()}"
+    workload_ref, replicas = spec["workloadRef"], spec["replicas"].count()
+    if workload_ref:
+        referenced_workload = f"{workload_ref['kind'].text()}/{workload_ref['name'].text()}"
         pod_template = EmbeddedTemplate(
-            {"spec": {}}, reference.path, replicas, "", is_synthesized=True, template_from=target
+            {"spec": {}},
+            workload_ref.path,
+            replicas,
+            "",
+            is_synthesized=True,
+            template_from=referenced_workload,
         )
-        if reference["scaleDown"].text() == "progressively":
-            pod_template = replace(pod_template, unmodeled=reference.paths_in_use("scaleDown"))
+        if workload_ref["scaleDown"].text() == "progressively":
+            pod_template = replace(pod_template, unmodeled=workload_ref.paths_in_use("scaleDown"))
     else:
         pod_template = template_at(spec["template"], replicas)
     yield replace(pod_template, unmodeled_update=spec.paths_in_use("strategy"))
@@ -33,17 +38,20 @@ def clone_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield a CloneSet's template. Its PVCs are deleted with their pod, like generic ephemeral volumes."""
     spec = resource["spec"]
     pod_template = template_at(spec["template"], spec["replicas"].count())
-    claims = {
-        c["metadata"]["name"].text(): c["spec"].claim_spec() for c in spec["volumeClaimTemplates"].entries()
+    claim_specs_by_name = {
+        claim_template["metadata"]["name"].text(): claim_template["spec"].claim_spec()
+        for claim_template in spec["volumeClaimTemplates"].entries()
     }
-    if claims:
+    if claim_specs_by_name:
         pod = spec["template"]["spec"]
         volumes = [
             {"name": name, "ephemeral": {"volumeClaimTemplate": {"spec": claim}}}
-            for name, claim in claims.items()
+            for name, claim in claim_specs_by_name.items()
         ]
         volumes += [
-            volume.mapping() for volume in pod["volumes"].entries() if volume["name"].text() not in claims
+            volume.mapping()
+            for volume in pod["volumes"].entries()
+            if volume["name"].text() not in claim_specs_by_name
         ]
         pod_template = replace(
             pod_template,

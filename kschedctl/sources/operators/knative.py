@@ -32,26 +32,33 @@ def revision(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     template = resource["spec"]["template"]
     annotations = template["metadata"]["annotations"]
 
-    def scale(bound: str, default: int) -> int:
-        prefix = f"autoscaling.knative.dev/{bound}"
+    def annotated_scale(scale_bound: str, default: int) -> int:
+        prefix = f"autoscaling.knative.dev/{scale_bound}"
         return (annotations[f"{prefix}-scale"] or annotations[f"{prefix}Scale"]).count(default)
 
-    replicas = max(scale("min", 0), scale("initial", 1))
-    pod_template = template_at(template, min(replicas, scale("max", 0) or replicas))
+    replicas = max(annotated_scale("min", 0), annotated_scale("initial", 1))
+    pod_template = template_at(template, min(replicas, annotated_scale("max", 0) or replicas))
     spec = {key: value for key, value in template["spec"].mapping().items() if key not in _REVISION_FIELDS}
-    for key, stem in (("containers", "user-container"), ("initContainers", "init-container")):
-        entries = template["spec"][key].entries()
+    for key, container_name_prefix in (
+        ("containers", "user-container"),
+        ("initContainers", "init-container"),
+    ):
+        container_fields = template["spec"][key].entries()
         spec[key] = [
-            _defaulted(c, f"{stem}-{i}" if len(entries) > 1 else stem) for i, c in enumerate(entries)
+            _defaulted_container(
+                container_field,
+                f"{container_name_prefix}-{i}" if len(container_fields) > 1 else container_name_prefix,
+            )
+            for i, container_field in enumerate(container_fields)
         ]
-    sizing = [
+    sidecar_annotation_keys = [
         key for key in annotations.mapping() if str(key).startswith("queue.sidecar.serving.knative.dev/")
     ]
     pod_template = replace(
         pod_template,
         data={**pod_template.data, "spec": spec},
-        unmodeled=annotations.paths_in_use(*sizing),
-        elastic=scale("max", 0) != pod_template.replicas,
+        unmodeled=annotations.paths_in_use(*sidecar_annotation_keys),
+        elastic=annotated_scale("max", 0) != pod_template.replicas,
     )
     labels = {
         f"serving.knative.dev/{kind.lower()}": resource_name(resource)
@@ -60,12 +67,12 @@ def revision(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     yield with_spec(with_labels(pod_template, labels), containers=[_QUEUE_PROXY])
 
 
-def _defaulted(container_field: CustomField, name: str) -> dict[str, Any]:
+def _defaulted_container(container_field: CustomField, name: str) -> dict[str, Any]:
     """Name a container and its port. Drop its probes, which are valid only after Knative rewrites them."""
-    kept = {
-        k: v
-        for k, v in container_field.mapping().items()
-        if k not in ("readinessProbe", "livenessProbe", "startupProbe")
+    non_probe_fields = {
+        field_name: field_value
+        for field_name, field_value in container_field.mapping().items()
+        if field_name not in ("readinessProbe", "livenessProbe", "startupProbe")
     }
     ports = [{"containerPort": _DEFAULT_PORT} | port for port in container_field["ports"].mappings()]
-    return kept | {"name": container_field["name"].text(name), "ports": ports}
+    return non_probe_fields | {"name": container_field["name"].text(name), "ports": ports}

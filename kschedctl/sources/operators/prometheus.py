@@ -59,10 +59,10 @@ def alertmanager(resource: CustomField) -> Iterator[EmbeddedTemplate]:
 def _stateful_set(
     resource: CustomField, containers: list[dict[str, Any]], labels: dict[str, str]
 ) -> EmbeddedTemplate:
-    app, name, spec = resource["kind"].text().lower(), resource_name(resource), resource["spec"]
+    app_name, name, spec = resource["kind"].text().lower(), resource_name(resource), resource["spec"]
     labels = labels | {
-        app: name,
-        "app.kubernetes.io/name": app,
+        app_name: name,
+        "app.kubernetes.io/name": app_name,
         "app.kubernetes.io/instance": name,
         "app.kubernetes.io/managed-by": "prometheus-operator",
     }
@@ -74,7 +74,8 @@ def _stateful_set(
             [container("init-config-reloader", _RELOADER)], spec["initContainers"]
         ),
         "topologySpreadConstraints": [
-            _spread_constraint(c, labels) for c in spec["topologySpreadConstraints"].entries()
+            _spread_constraint(spread_constraint, labels)
+            for spread_constraint in spec["topologySpreadConstraints"].entries()
         ],
     }
     pod_template = EmbeddedTemplate(
@@ -86,41 +87,52 @@ def _stateful_set(
         spec["replicas"].count(),
         "",
         is_synthesized=True,
-        full_name=f"{app}-{name}",
+        full_name=f"{app_name}-{name}",
         unmodeled=spec.paths_in_use("hostNetwork", "shardingStrategy", "paused"),
     )
-    storage, volume, claims = spec["storage"], f"{app}-{name}-db", []
+    storage, volume, claim_templates = spec["storage"], f"{app_name}-{name}-db", []
     if storage["ephemeral"] and not storage["emptyDir"]:
         pod_template = with_spec(
             pod_template, volumes=[{"name": volume, "ephemeral": storage["ephemeral"].mapping()}]
         )
     elif (template := storage["volumeClaimTemplate"]) and not storage["emptyDir"]:
         metadata = template["metadata"].mapping() | {"name": template["metadata"]["name"].text(volume)}
-        claims.append({"metadata": metadata, "spec": template["spec"].claim_spec()})
-    policy = spec["podManagementPolicy"].text("Parallel")
+        claim_templates.append({"metadata": metadata, "spec": template["spec"].claim_spec()})
+    pod_management_policy = spec["podManagementPolicy"].text("Parallel")
     return replace(
         with_labels(pod_template, labels),
-        stateful_set_spec={"volumeClaimTemplates": claims, "podManagementPolicy": policy},
+        stateful_set_spec={
+            "volumeClaimTemplates": claim_templates,
+            "podManagementPolicy": pod_management_policy,
+        },
     )
 
 
-def _merge_containers(generated: list[dict[str, Any]], patches: CustomField) -> list[dict[str, Any]]:
+def _merge_containers(
+    generated_containers: list[dict[str, Any]], patches: CustomField
+) -> list[dict[str, Any]]:
     """Merge containers by name. Mounts and probes are left out, as they refer to generated volumes and ports."""
-    by_name = {entry["name"]: entry for entry in generated}
+    containers_by_name = {
+        generated_container["name"]: generated_container for generated_container in generated_containers
+    }
     for patch in patches.entries():
-        fields = patch.pick("name", "image", "ports", "restartPolicy") | {
+        patched_fields = patch.pick("name", "image", "ports", "restartPolicy") | {
             "resources": patch["resources"].resources()
         }
-        by_name[patch["name"].text()] = deep_merge(
-            CustomField(by_name.get(patch["name"].text()), patch.path), fields
+        containers_by_name[patch["name"].text()] = deep_merge(
+            CustomField(containers_by_name.get(patch["name"].text()), patch.path), patched_fields
         )
-    return list(by_name.values())
+    return list(containers_by_name.values())
 
 
 def _spread_constraint(constraint: CustomField, labels: Mapping[str, str]) -> dict[str, Any]:
     """Follow MakeK8sTopologySpreadConstraint."""
-    result = constraint.mapping()
-    if scope := result.pop("additionalLabelSelectors", None):
-        added = {key: value for key, value in labels.items() if key != _SHARD or scope == "OnShard"}
-        result["labelSelector"] = deep_merge(constraint["labelSelector"], {"matchLabels": added})
-    return result
+    constraint_fields = constraint.mapping()
+    if selector_scope := constraint_fields.pop("additionalLabelSelectors", None):
+        added_labels = {
+            key: value for key, value in labels.items() if key != _SHARD or selector_scope == "OnShard"
+        }
+        constraint_fields["labelSelector"] = deep_merge(
+            constraint["labelSelector"], {"matchLabels": added_labels}
+        )
+    return constraint_fields

@@ -37,14 +37,14 @@ def ray_service(resource: CustomField) -> Iterator[EmbeddedTemplate]:
 def ray_job(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield the pods of the job's own cluster, if it has one, and its submitter."""
     spec = resource["spec"]
-    mode = spec["submissionMode"].text("K8sJobMode")
+    submission_mode = spec["submissionMode"].text("K8sJobMode")
     if not spec["clusterSelector"].mapping():
         yield from _cluster_templates(
-            resource, spec["rayClusterSpec"], [_SUBMITTER] if mode == "SidecarMode" else []
+            resource, spec["rayClusterSpec"], [_SUBMITTER] if submission_mode == "SidecarMode" else []
         )
-    if mode == "K8sJobMode" and spec["submitterPodTemplate"]:
+    if submission_mode == "K8sJobMode" and spec["submitterPodTemplate"]:
         yield template_at(spec["submitterPodTemplate"], 1, "submitter")
-    elif mode == "K8sJobMode":
+    elif submission_mode == "K8sJobMode":
         yield EmbeddedTemplate(
             {"spec": {"containers": [_SUBMITTER]}}, spec.path, 1, "submitter", is_synthesized=True
         )
@@ -53,30 +53,41 @@ def ray_job(resource: CustomField) -> Iterator[EmbeddedTemplate]:
 def _cluster_templates(
     resource: CustomField, spec: CustomField, sidecars: Sequence[Mapping[str, Any]] = ()
 ) -> Iterator[EmbeddedTemplate]:
-    def labels(role: str, group: str) -> dict[str, str]:
-        values = {"is-ray-node": "yes", "cluster": resource_name(resource), "node-type": role, "group": group}
-        return {f"ray.io/{key}": value for key, value in values.items()}
+    def labels(node_type: str, group: str) -> dict[str, str]:
+        ray_label_values = {
+            "is-ray-node": "yes",
+            "cluster": resource_name(resource),
+            "node-type": node_type,
+            "group": group,
+        }
+        return {f"ray.io/{key}": value for key, value in ray_label_values.items()}
 
-    if elastic := spec["enableInTreeAutoscaling"].flag():
+    if is_autoscaled := spec["enableInTreeAutoscaling"].flag():
         resources = spec["autoscalerOptions"]["resources"]
         sidecars = [*sidecars, container("autoscaler", resources.resources() if resources else _AUTOSCALER)]
-    head = with_spec(template_at(spec["headGroupSpec"]["template"], 1, "head"), containers=list(sidecars))
-    unmodeled = (
+    head_template = with_spec(
+        template_at(spec["headGroupSpec"]["template"], 1, "head"), containers=list(sidecars)
+    )
+    unmodeled_paths = (
         *spec.paths_in_use("historyServerOptions"),
         *spec["gcsFaultToleranceOptions"].paths_in_use("storage"),
         *resource["metadata"]["labels"].paths_in_use(
             "ray.io/scheduler-name", "ray.io/gang-scheduling-enabled"
         ),
     )
-    yield replace(with_labels(head, labels("head", "headgroup")), unmodeled=unmodeled, elastic=elastic)
+    yield replace(
+        with_labels(head_template, labels("head", "headgroup")),
+        unmodeled=unmodeled_paths,
+        elastic=is_autoscaled,
+    )
     for index, group in enumerate(spec["workerGroupSpecs"].entries()):
-        name = group["groupName"].text(str(index))
-        workers = template_at(group["template"], _desired_replicas(group), f"{name}-worker")
-        yield with_labels(workers, labels("worker", name))
+        group_name = group["groupName"].text(str(index))
+        worker_template = template_at(group["template"], _desired_replicas(group), f"{group_name}-worker")
+        yield with_labels(worker_template, labels("worker", group_name))
 
 
 def _desired_replicas(group: CustomField) -> int:
     """Follow GetWorkerGroupDesiredReplicas."""
     replicas = group["replicas"].count(0)
-    clamped = max(group["minReplicas"].count(0), min(replicas, group["maxReplicas"].count(replicas)))
-    return 0 if group["suspend"].flag() else clamped * group["numOfHosts"].count()
+    clamped_replicas = max(group["minReplicas"].count(0), min(replicas, group["maxReplicas"].count(replicas)))
+    return 0 if group["suspend"].flag() else clamped_replicas * group["numOfHosts"].count()

@@ -24,9 +24,9 @@ class Operator(Struct, frozen=True):
 
     templates: Callable[[CustomField], Iterator[EmbeddedTemplate]]
 
-    def pod_templates(self, data: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
+    def pod_templates(self, raw_resource: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
         """Return an object's pod templates."""
-        return self.templates(CustomField(data))
+        return self.templates(CustomField(raw_resource))
 
 
 OPERATORS: Final[Mapping[tuple[str, str], Operator | SparkPods]] = {

@@ -40,26 +40,31 @@ class SparkPods(Struct, frozen=True):
 
     spec: FieldPath = ("spec",)
 
-    def pod_templates(self, data: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
+    def pod_templates(self, raw_resource: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
         """Return the driver and executor templates.
 
         Raises:
             BadValueError: A field that determines them is invalid.
         """
-        spec = CustomField(data)
-        for step in self.spec:
-            spec = spec[str(step)]
-        conf = spec["sparkConf"]
-        keys = [key for key in conf.mapping() if any(fragment in str(key) for fragment in _UNMODELED_CONF)]
-        for role, count in (("driver", 1), ("executor", _initial_executor_number(spec))):
+        spec = CustomField(raw_resource)
+        for path_segment in self.spec:
+            spec = spec[str(path_segment)]
+        spark_conf = spec["sparkConf"]
+        unmodeled_conf_keys = [
+            key for key in spark_conf.mapping() if any(fragment in str(key) for fragment in _UNMODELED_CONF)
+        ]
+        for spark_role, replica_count in (("driver", 1), ("executor", _initial_executor_number(spec))):
             pod_template = with_labels(
-                _template(spec, role, count),
-                {"sparkoperator.k8s.io/app-name": resource_name(CustomField(data))},
+                _role_pod_template(spec, spark_role, replica_count),
+                {"sparkoperator.k8s.io/app-name": resource_name(CustomField(raw_resource))},
             )
             yield replace(
                 pod_template,
                 elastic=_is_dynamic(spec),
-                unmodeled=(*conf.paths_in_use(*keys), *spec.paths_in_use("batchScheduler", "sparkConfigMap")),
+                unmodeled=(
+                    *spark_conf.paths_in_use(*unmodeled_conf_keys),
+                    *spec.paths_in_use("batchScheduler", "sparkConfigMap"),
+                ),
             )
 
 
@@ -71,80 +76,93 @@ def _is_dynamic(spec: CustomField) -> bool:
 
 def _initial_executor_number(spec: CustomField) -> int:
     """Follow GetInitialExecutorNumber, after the operator's defaults."""
-    conf, dynamic = spec["sparkConf"], spec["dynamicAllocation"]
-    instances = spec["executor"]["instances"] or conf["spark.executor.instances"]
+    spark_conf, dynamic_allocation = spec["sparkConf"], spec["dynamicAllocation"]
+    executor_instances = spec["executor"]["instances"] or spark_conf["spark.executor.instances"]
     if not _is_dynamic(spec):
-        return instances.count()
-    bounds = (
-        dynamic[name] or conf[f"spark.dynamicAllocation.{name}"]
+        return executor_instances.count()
+    executor_bounds = (
+        dynamic_allocation[name] or spark_conf[f"spark.dynamicAllocation.{name}"]
         for name in ("initialExecutors", "minExecutors")
     )
     # An application that starts without executors needs one for its first task.
-    return max(1, instances.count(0), *(bound.count(0) for bound in bounds))
+    return max(
+        1, executor_instances.count(0), *(executor_bound.count(0) for executor_bound in executor_bounds)
+    )
 
 
-def _template(spec: CustomField, role: str, count: int) -> EmbeddedTemplate:
-    role_spec, conf = spec[role], spec["sparkConf"]
-    base = role_spec["template"]
-    first, *others = base["spec"]["containers"].entries() or [CustomField(None)]
-    main = {"name": "spark", "image": (role_spec["image"] or spec["image"]).text("spark")} | first.mapping()
-    main["resources"] = deep_merge(first["resources"], _resources(spec, role))
-    pod = base["spec"].mapping() | role_spec.pick("affinity", "hostNetwork", "priorityClassName")
-    pod["containers"] = [main, *(other.mapping() for other in others)]
+def _role_pod_template(spec: CustomField, spark_role: str, replica_count: int) -> EmbeddedTemplate:
+    role_spec, spark_conf = spec[spark_role], spec["sparkConf"]
+    base_template = role_spec["template"]
+    first_container, *other_containers = base_template["spec"]["containers"].entries() or [CustomField(None)]
+    main_container = {
+        "name": "spark",
+        "image": (role_spec["image"] or spec["image"]).text("spark"),
+    } | first_container.mapping()
+    main_container["resources"] = deep_merge(first_container["resources"], _role_resources(spec, spark_role))
+    pod = base_template["spec"].mapping() | role_spec.pick("affinity", "hostNetwork", "priorityClassName")
+    pod["containers"] = [main_container, *(other_container.mapping() for other_container in other_containers)]
     metadata = {
-        f"{key}s": _conf_with_prefix(conf, f"{role}.{key}") | role_spec[f"{key}s"].mapping()
+        f"{key}s": _conf_with_prefix(spark_conf, f"{spark_role}.{key}") | role_spec[f"{key}s"].mapping()
         for key in ("label", "annotation")
     }
     pod_template = EmbeddedTemplate(
-        {"metadata": deep_merge(base["metadata"], metadata), "spec": pod},
+        {"metadata": deep_merge(base_template["metadata"], metadata), "spec": pod},
         role_spec.path,
-        count,
-        role,
+        replica_count,
+        spark_role,
         is_synthesized=True,
     )
-    users = (
+    volume_users = (
         role_spec,
-        first,
-        *others,
+        first_container,
+        *other_containers,
         *role_spec["sidecars"].entries(),
         *role_spec["initContainers"].entries(),
     )
-    mounted = {mount["name"].text() for user in users for mount in user["volumeMounts"].entries()}
-    scheduler = role_spec["schedulerName"] or conf[f"spark.kubernetes.{role}.scheduler.name"]
+    mounted_volume_names = {
+        mount["name"].text()
+        for volume_user in volume_users
+        for mount in volume_user["volumeMounts"].entries()
+    }
+    scheduler = role_spec["schedulerName"] or spark_conf[f"spark.kubernetes.{spark_role}.scheduler.name"]
     return with_spec(
-        with_labels(pod_template, {"spark-role": role}),
+        with_labels(pod_template, {"spark-role": spark_role}),
         containers=role_spec["sidecars"].mappings(),
         initContainers=role_spec["initContainers"].mappings(),
         tolerations=role_spec["tolerations"].mappings(),
         volumes=[
-            volume.mapping() for volume in spec["volumes"].entries() if volume["name"].text() in mounted
+            volume.mapping()
+            for volume in spec["volumes"].entries()
+            if volume["name"].text() in mounted_volume_names
         ],
-        schedulerName=(scheduler or conf["spark.kubernetes.scheduler.name"]).text(),
-        nodeSelector=_conf_with_prefix(conf, "node.selector")
+        schedulerName=(scheduler or spark_conf["spark.kubernetes.scheduler.name"]).text(),
+        nodeSelector=_conf_with_prefix(spark_conf, "node.selector")
         | spec["nodeSelector"].mapping()
-        | _conf_with_prefix(conf, f"{role}.node.selector")
+        | _conf_with_prefix(spark_conf, f"{spark_role}.node.selector")
         | role_spec["nodeSelector"].mapping(),
     )
 
 
-def _conf_with_prefix(conf: CustomField, name: str) -> dict[str, str]:
+def _conf_with_prefix(spark_conf: CustomField, name: str) -> dict[str, str]:
     prefix = f"spark.kubernetes.{name}."
     return {
-        key.removeprefix(prefix): conf[key].text() for key in conf.mapping() if str(key).startswith(prefix)
+        key.removeprefix(prefix): spark_conf[key].text()
+        for key in spark_conf.mapping()
+        if str(key).startswith(prefix)
     }
 
 
-def _resources(spec: CustomField, role: str) -> dict[str, Any]:
-    role_spec, conf = spec[role], spec["sparkConf"]
+def _role_resources(spec: CustomField, spark_role: str) -> dict[str, Any]:
+    role_spec, spark_conf = spec[spark_role], spec["sparkConf"]
     cores = (
         role_spec["coreRequest"]
-        or conf[f"spark.kubernetes.{role}.request.cores"]
+        or spark_conf[f"spark.kubernetes.{spark_role}.request.cores"]
         or role_spec["cores"]
-        or conf[f"spark.{role}.cores"]
+        or spark_conf[f"spark.{spark_role}.cores"]
     )
-    memory = _memory_mebibytes(spec, role)
+    memory = _memory_mebibytes(spec, spark_role)
     limits = {"memory": f"{max(memory, _mebibytes(role_spec['memoryLimit'], 0))}Mi"}
-    if limit := role_spec["coreLimit"] or conf[f"spark.kubernetes.{role}.limit.cores"]:
+    if limit := role_spec["coreLimit"] or spark_conf[f"spark.kubernetes.{spark_role}.limit.cores"]:
         limits["cpu"] = limit.quantity()
     if gpu := role_spec["gpu"]["name"].text():
         limits[gpu] = str(role_spec["gpu"]["quantity"].count())
@@ -154,26 +172,28 @@ def _resources(spec: CustomField, role: str) -> dict[str, Any]:
     }
 
 
-def _memory_mebibytes(spec: CustomField, role: str) -> int:
+def _memory_mebibytes(spec: CustomField, spark_role: str) -> int:
     """Return the heap plus overhead in MiB, and for an executor also its off-heap and PySpark memory."""
-    role_spec, conf = spec[role], spec["sparkConf"]
-    heap = _mebibytes(role_spec["memory"] or conf[f"spark.{role}.memory"], 1024)
-    minimum = _mebibytes(conf[f"spark.{role}.minMemoryOverhead"], _MIN_OVERHEAD)
-    overhead = max(math.floor(heap * _overhead_factor(spec, role)), minimum)
-    total = heap + _mebibytes(role_spec["memoryOverhead"] or conf[f"spark.{role}.memoryOverhead"], overhead)
-    if role == "executor" and _is_true(conf["spark.memory.offHeap.enabled"]):
-        total += _mebibytes(conf["spark.memory.offHeap.size"], 0, unit="b")
-    if role == "executor" and spec["type"].text() == "Python":
-        total += _mebibytes(conf["spark.executor.pyspark.memory"], 0)
-    return total
+    role_spec, spark_conf = spec[spark_role], spec["sparkConf"]
+    heap_mib = _mebibytes(role_spec["memory"] or spark_conf[f"spark.{spark_role}.memory"], 1024)
+    min_overhead_mib = _mebibytes(spark_conf[f"spark.{spark_role}.minMemoryOverhead"], _MIN_OVERHEAD)
+    overhead = max(math.floor(heap_mib * _overhead_factor(spec, spark_role)), min_overhead_mib)
+    total_mib = heap_mib + _mebibytes(
+        role_spec["memoryOverhead"] or spark_conf[f"spark.{spark_role}.memoryOverhead"], overhead
+    )
+    if spark_role == "executor" and _is_true(spark_conf["spark.memory.offHeap.enabled"]):
+        total_mib += _mebibytes(spark_conf["spark.memory.offHeap.size"], 0, unit="b")
+    if spark_role == "executor" and spec["type"].text() == "Python":
+        total_mib += _mebibytes(spark_conf["spark.executor.pyspark.memory"], 0)
+    return total_mib
 
 
-def _overhead_factor(spec: CustomField, role: str) -> float:
-    conf = spec["sparkConf"]
+def _overhead_factor(spec: CustomField, spark_role: str) -> float:
+    spark_conf = spec["sparkConf"]
     setting = (
-        conf[f"spark.{role}.memoryOverheadFactor"]
+        spark_conf[f"spark.{spark_role}.memoryOverheadFactor"]
         or spec["memoryOverheadFactor"]
-        or conf["spark.kubernetes.memoryOverheadFactor"]
+        or spark_conf["spark.kubernetes.memoryOverheadFactor"]
     )
     if not setting:
         return _NON_JVM_FACTOR if spec["type"].text() in ("Python", "R") else _JVM_FACTOR
@@ -190,10 +210,10 @@ def _is_true(setting: CustomField) -> bool:
     return str(setting.value).lower() == "true"
 
 
-def _mebibytes(size: CustomField, default: int, unit: str = "m") -> int:
-    if not size:
+def _mebibytes(memory_size: CustomField, default: int, unit: str = "m") -> int:
+    if not memory_size:
         return default
-    match = _MEMORY.fullmatch(size.value) if isinstance(size.value, str) else None
-    if match is None:
-        raise BadValueError(size.path, "a Spark memory size, such as 512m or 4g", size.value)
-    return math.ceil(int(match[1]) * _MEBIBYTES[(match[2] or match[3] or unit).lower()])
+    size_match = _MEMORY.fullmatch(memory_size.value) if isinstance(memory_size.value, str) else None
+    if size_match is None:
+        raise BadValueError(memory_size.path, "a Spark memory size, such as 512m or 4g", memory_size.value)
+    return math.ceil(int(size_match[1]) * _MEBIBYTES[(size_match[2] or size_match[3] or unit).lower()])

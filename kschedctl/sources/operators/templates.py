@@ -26,11 +26,17 @@ def template_at(template: CustomField, replicas: int, suffix: str = "") -> Embed
     return EmbeddedTemplate(template.mapping(), template.path, replicas, suffix)
 
 
-def deep_merge(base: CustomField, added: Any) -> Any:
+def deep_merge(base_field: CustomField, added_fields: Any) -> Any:
     """Merge mappings by key and append lists. Any other value replaces the old one."""
-    if isinstance(added, Mapping):
-        return base.mapping() | {key: deep_merge(base[key], value) for key, value in added.items()}
-    return [*(entry.value for entry in base.entries()), *added] if isinstance(added, list) else added
+    if isinstance(added_fields, Mapping):
+        return base_field.mapping() | {
+            key: deep_merge(base_field[key], value) for key, value in added_fields.items()
+        }
+    return (
+        [*(list_element.value for list_element in base_field.entries()), *added_fields]
+        if isinstance(added_fields, list)
+        else added_fields
+    )
 
 
 def with_labels(pod_template: EmbeddedTemplate, labels: Mapping[str, str]) -> EmbeddedTemplate:
@@ -41,13 +47,13 @@ def with_labels(pod_template: EmbeddedTemplate, labels: Mapping[str, str]) -> Em
     )
 
 
-def with_spec(pod_template: EmbeddedTemplate, **added: Any) -> EmbeddedTemplate:
+def with_spec(pod_template: EmbeddedTemplate, **added_fields: Any) -> EmbeddedTemplate:
     """Add to the pod spec. The result differs from the manifest, so suggested fixes do not patch it."""
-    if not (added := {name: value for name, value in added.items() if value}):
+    if not (added_fields := {name: value for name, value in added_fields.items() if value}):
         return pod_template
     return replace(
         pod_template,
-        data=deep_merge(CustomField(pod_template.data, pod_template.path), {"spec": added}),
+        data=deep_merge(CustomField(pod_template.data, pod_template.path), {"spec": added_fields}),
         is_synthesized=True,
     )
 
@@ -63,19 +69,25 @@ def claim_volume(name: str, claim: str) -> dict[str, Any]:
 
 
 def with_exclusive_placement(
-    pod_template: EmbeddedTemplate, label: str, group: str, topology_key: str, **scope: Any
+    pod_template: EmbeddedTemplate, label: str, group: str, topology_key: str, **extra_term_fields: Any
 ) -> EmbeddedTemplate:
     """Keep a group's pods in one topology domain, and other groups out of it."""
     from hashlib import sha256
 
-    value = sha256(group.encode(errors="replace")).hexdigest()[:40]
+    group_hash = sha256(group.encode(errors="replace")).hexdigest()[:40]
 
-    def terms(*expressions: Mapping[str, Any]) -> dict[str, Any]:
+    def required_terms(*expressions: Mapping[str, Any]) -> dict[str, Any]:
         selector = {"matchExpressions": [{"key": label, **expression} for expression in expressions]}
-        return {REQUIRED_AFFINITY_FIELD: [{"labelSelector": selector, "topologyKey": topology_key, **scope}]}
+        return {
+            REQUIRED_AFFINITY_FIELD: [
+                {"labelSelector": selector, "topologyKey": topology_key, **extra_term_fields}
+            ]
+        }
 
     affinity = {
-        "podAffinity": terms({"operator": "In", "values": [value]}),
-        "podAntiAffinity": terms({"operator": "Exists"}, {"operator": "NotIn", "values": [value]}),
+        "podAffinity": required_terms({"operator": "In", "values": [group_hash]}),
+        "podAntiAffinity": required_terms(
+            {"operator": "Exists"}, {"operator": "NotIn", "values": [group_hash]}
+        ),
     }
-    return with_spec(with_labels(pod_template, {label: value}), affinity=affinity)
+    return with_spec(with_labels(pod_template, {label: group_hash}), affinity=affinity)

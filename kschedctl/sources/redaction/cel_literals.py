@@ -60,53 +60,62 @@ _OPERAND_TERMINATORS: Final = frozenset(("&&", "||", ")", ",", "?", ":", ""))
 def only_compares_strings(expression: str) -> bool:
     """Return whether an expression only compares strings, so consistent renaming cannot change its result."""
     tokens = _significant_tokens(expression)
-    for i, (kind, text) in enumerate(tokens):
-        following = tokens[i + 1][1] if i + 1 < len(tokens) else ""
-        if kind == "string" and _PLAIN_STRING.fullmatch(text) is None:
+    for i, (token_kind, token_text) in enumerate(tokens):
+        next_token = tokens[i + 1][1] if i + 1 < len(tokens) else ""
+        if token_kind == "string" and _PLAIN_STRING.fullmatch(token_text) is None:
             return False
         if (
-            kind == "name" and following == "(" and text not in _SAFE_FUNCTIONS and text != "in"
-        ) or text == "+":
+            token_kind == "name"
+            and next_token == "("
+            and token_text not in _SAFE_FUNCTIONS
+            and token_text != "in"
+        ) or token_text == "+":
             return False
     return True
 
 
 def compared_literals(expression: str) -> Iterator[str]:
     """Yield the strings that an expression compares attributes with."""
-    for _, text in _find_literals(expression):
-        yield text
+    for _, token_text in _find_literals(expression):
+        yield token_text
 
 
 def replace_literals(expression: str, replace_literal: Callable[[str], str]) -> str:
     """Replace the compared literals in an expression and remove its comments."""
-    parts = [m for m in _TOKEN.finditer(expression) if m.lastgroup != "comment"]
-    offsets = {offset for offset, _ in _find_literals(expression)}
+    token_matches = [
+        token_match for token_match in _TOKEN.finditer(expression) if token_match.lastgroup != "comment"
+    ]
+    literal_offsets = {offset for offset, _ in _find_literals(expression)}
     return "".join(
-        part.group()
-        if part.start() not in offsets
-        else f"{part.group()[0]}{replace_literal(part.group()[1:-1])}{part.group()[0]}"
-        for part in parts
+        token_match.group()
+        if token_match.start() not in literal_offsets
+        else f"{token_match.group()[0]}{replace_literal(token_match.group()[1:-1])}{token_match.group()[0]}"
+        for token_match in token_matches
     )
 
 
 def _significant_tokens(expression: str) -> list[tuple[str, str]]:
     return [
-        (m.lastgroup or "", m.group())
-        for m in _TOKEN.finditer(expression)
-        if m.lastgroup not in ("space", "comment")
+        (token_match.lastgroup or "", token_match.group())
+        for token_match in _TOKEN.finditer(expression)
+        if token_match.lastgroup not in ("space", "comment")
     ]
 
 
 def _find_literals(expression: str) -> Iterator[tuple[int, str]]:
     """Find the compared literals and their positions, excluding domains, attribute names, quantities and versions."""
-    matches = [m for m in _TOKEN.finditer(expression) if m.lastgroup not in ("space", "comment")]
-    texts = [m.group() for m in matches]
+    token_matches = [
+        token_match
+        for token_match in _TOKEN.finditer(expression)
+        if token_match.lastgroup not in ("space", "comment")
+    ]
+    token_texts = [token_match.group() for token_match in token_matches]
 
     def token_at(i: int) -> str:
-        return texts[i] if 0 <= i < len(texts) else ""
+        return token_texts[i] if 0 <= i < len(token_texts) else ""
 
-    for i, match in enumerate(matches):
-        if match.lastgroup != "string":
+    for i, token_match in enumerate(token_matches):
+        if token_match.lastgroup != "string":
             continue
         is_index = token_at(i - 1) == "[" and (
             token_at(i - 2) in ("]", ")") or (token_at(i - 2).isidentifier() and token_at(i - 2) != "in")
@@ -114,18 +123,19 @@ def _find_literals(expression: str) -> Iterator[tuple[int, str]]:
         is_optional = token_at(i - 1) == "?" and token_at(i - 2) == "["
         is_argument = token_at(i - 1) == "(" and token_at(i - 2) in _PARSING_FUNCTIONS
         is_driver = (
-            token_at(i - 1) in ("==", "!=") and texts[max(i - 4, 0) : i - 1] == ["device", ".", "driver"]
-        ) or (token_at(i + 1) in ("==", "!=") and texts[i + 2 : i + 5] == ["device", ".", "driver"])
-        is_key = token_at(i + 1) == "in" and _is_map(texts, i + 2)
+            token_at(i - 1) in ("==", "!=")
+            and token_texts[max(i - 4, 0) : i - 1] == ["device", ".", "driver"]
+        ) or (token_at(i + 1) in ("==", "!=") and token_texts[i + 2 : i + 5] == ["device", ".", "driver"])
+        is_key = token_at(i + 1) == "in" and _is_map(token_texts, i + 2)
         if not (is_index or is_optional or is_argument or is_driver or is_key):
-            yield match.start(), match.group()[1:-1]
+            yield token_match.start(), token_match.group()[1:-1]
 
 
-def _is_map(texts: list[str], start: int) -> bool:
+def _is_map(token_texts: list[str], start: int) -> bool:
     """Return whether the searched value is a map of domains or attributes rather than a list."""
-    end, depth = start, 0
-    while end < len(texts) and not (depth == 0 and texts[end] in _OPERAND_TERMINATORS):
-        depth += (texts[end] in ("[", "(")) - (texts[end] in ("]", ")"))
+    end, bracket_depth = start, 0
+    while end < len(token_texts) and not (bracket_depth == 0 and token_texts[end] in _OPERAND_TERMINATORS):
+        bracket_depth += (token_texts[end] in ("[", "(")) - (token_texts[end] in ("]", ")"))
         end += 1
-    operand = texts[start:end]
+    operand = token_texts[start:end]
     return operand[:1] == ["device"] and operand[-1] in ("]", "attributes", "capacity")

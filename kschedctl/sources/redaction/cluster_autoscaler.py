@@ -17,42 +17,61 @@ from kschedctl.sources.redaction.values import RedactionScope
 
 def with_resolved_groups(objects: Sequence[TopLevel]) -> Sequence[TopLevel]:
     """Record each node's group and each group's priority, while the names still show them."""
-    sources = [obj.kschedctl_status for obj in objects if isinstance(obj, AutoscalerConfigMap)]
-    commands = [obj.kschedctl_autoscaler for obj in objects if isinstance(obj, Deployment)]
-    names = sorted({group.name for part in (*sources, *commands) if part for group in part.node_groups})
-    matcher = GroupMatcher(names)
+    autoscaler_statuses = [obj.kschedctl_status for obj in objects if isinstance(obj, AutoscalerConfigMap)]
+    autoscaler_commands = [obj.kschedctl_autoscaler for obj in objects if isinstance(obj, Deployment)]
+    node_group_names = sorted(
+        {
+            group.name
+            for status_or_command in (*autoscaler_statuses, *autoscaler_commands)
+            if status_or_command
+            for group in status_or_command.node_groups
+        }
+    )
+    group_matcher = GroupMatcher(node_group_names)
 
-    def resolve(obj: TopLevel) -> TopLevel:
-        if isinstance(obj, Node) and (group := matcher.group_for_node(obj)):
+    def resolve_groups(obj: TopLevel) -> TopLevel:
+        if isinstance(obj, Node) and (group := group_matcher.group_for_node(obj)):
             annotations = {**obj.metadata.annotations, NODE_GROUP_ANNOTATION: group}
             return replace(obj, metadata=replace(obj.metadata, annotations=annotations))
         if isinstance(obj, AutoscalerConfigMap) and obj.kschedctl_priorities:
-            return replace(obj, kschedctl_priorities=resolve_priorities(obj.kschedctl_priorities, names))
+            return replace(
+                obj, kschedctl_priorities=resolve_priorities(obj.kschedctl_priorities, node_group_names)
+            )
         return obj
 
-    return list(map(resolve, objects)) if names else objects
+    return list(map(resolve_groups, objects)) if node_group_names else objects
 
 
-def redact_command(command: AutoscalerCommand, scope: RedactionScope) -> AutoscalerCommand:
+def redact_command(command: AutoscalerCommand, redaction_scope: RedactionScope) -> AutoscalerCommand:
     """Replace the names in flags. Numbers, and the keys of labels and taints, are kept."""
-    known_flags = [(name, value) for name, value in split_flags(command.flags) if name in FLAG_FIELDS]
+    known_flags = [
+        (flag_name, flag_value)
+        for flag_name, flag_value in split_flags(command.flags)
+        if flag_name in FLAG_FIELDS
+    ]
     return replace(
         command,
-        flags=tuple(f"--{name}={_redact_flag_value(name, value, scope)}" for name, value in known_flags),
+        flags=tuple(
+            f"--{flag_name}={_redact_flag_value(flag_name, flag_value, redaction_scope)}"
+            for flag_name, flag_value in known_flags
+        ),
     )
 
 
-def _redact_flag_value(name: str, value: str, scope: RedactionScope) -> str:
+def _redact_flag_value(flag_name: str, flag_value: str, redaction_scope: RedactionScope) -> str:
     try:
-        AutoscalerFlags().with_flag(name, value)
+        AutoscalerFlags().with_flag(flag_name, flag_value)
     except ValueError:
         return "?"
-    match name:
+    match flag_name:
         case "namespace":
-            return scope.names.namespace(value)
+            return redaction_scope.names.namespace(flag_value)
         case "status-config-map-name" | "scheduler-config-file" | "allowed-scheduler-names":
-            return ",".join(v if v == "default-scheduler" else scope.names.text(v) for v in value.split(","))
+            return ",".join(
+                v if v == "default-scheduler" else redaction_scope.names.text(v)
+                for v in flag_value.split(",")
+            )
         case "gpu-total":
-            gpu_type, _, bounds = value.partition(":")
-            return f"{scope.names.text(gpu_type)}:{bounds}"
-    return value
+            gpu_type, _, gpu_bounds = flag_value.partition(":")
+            return f"{redaction_scope.names.text(gpu_type)}:{gpu_bounds}"
+    return flag_value

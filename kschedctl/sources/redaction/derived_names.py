@@ -30,7 +30,7 @@ class DerivedName(Struct, frozen=True):
 
 
 def ordered_tokens(
-    names: Sequence[str], derivations: Mapping[str, DerivedName], first: int, width: int
+    original_names: Sequence[str], derivations: Mapping[str, DerivedName], first_number: int, digit_count: int
 ) -> dict[str, str]:
     """Return a replacement for each name, preserving the sort order and how names derive from each other.
 
@@ -39,41 +39,66 @@ def ordered_tokens(
     that start with the name they derive from. The order of PVC names is not preserved.
 
     Args:
-        names: The sorted, unique names, including every name that they derive from.
+        original_names: The sorted, unique names, including every name that they derive from.
         derivations: The parts of each derived name. No name derives from itself.
-        first: The number of the first replacement.
-        width: The number of digits in each number.
+        first_number: The number of the first replacement.
+        digit_count: The number of digits in each number.
     """
-    tokens = _tokens(names, derivations, first, width)
-    if _preserves_order(names, derivations, tokens):
-        return tokens
-    claims = {name: derived for name, derived in derivations.items() if derived.is_claim}
-    return _tokens(names, claims, first, width)
+    replacement_by_name = _assign_replacements(original_names, derivations, first_number, digit_count)
+    if _preserves_order(original_names, derivations, replacement_by_name):
+        return replacement_by_name
+    derived_claims = {
+        name: derived_name for name, derived_name in derivations.items() if derived_name.is_claim
+    }
+    return _assign_replacements(original_names, derived_claims, first_number, digit_count)
 
 
-def _tokens(
-    names: Sequence[str], derivations: Mapping[str, DerivedName], first: int, width: int
+def _assign_replacements(
+    original_names: Sequence[str], derivations: Mapping[str, DerivedName], first_number: int, digit_count: int
 ) -> dict[str, str]:
-    tokens: dict[str, str] = {}
-    claims = []
-    owner, anchor = "", ""  # the root owner of the last derived name, and that name's replacement
-    for number, name in enumerate(names, start=first):
-        derived = derivations.get(name)
-        if derived is None or not (derived.is_claim or derived.base_name in tokens):
-            sorts_under_owner = anchor and name.startswith(f"{owner}-")
-            tokens[name] = f"{anchor}-x{number:0{width}d}" if sorts_under_owner else f"p{number:0{width}d}"
-        elif derived.is_claim:
-            claims.append((name, derived))
+    replacement_by_name: dict[str, str] = {}
+    derived_claims = []
+    root_owner_name, last_derived_token = (
+        "",
+        "",
+    )  # the root owner of the last derived name, and that name's replacement
+    for number, name in enumerate(original_names, start=first_number):
+        derived_name = derivations.get(name)
+        if derived_name is None or not (
+            derived_name.is_claim or derived_name.base_name in replacement_by_name
+        ):
+            sorts_under_owner = last_derived_token and name.startswith(f"{root_owner_name}-")
+            replacement_by_name[name] = (
+                f"{last_derived_token}-x{number:0{digit_count}d}"
+                if sorts_under_owner
+                else f"p{number:0{digit_count}d}"
+            )
+        elif derived_name.is_claim:
+            derived_claims.append((name, derived_name))
         else:
-            owner = owner if derived.base_name in derivations else derived.base_name
-            tokens[name] = anchor = f"{tokens[derived.base_name]}{derived.suffix}"
-    for name, derived in sorted(claims, key=lambda entry: len(entry[0])):  # shorter inner names first
-        tokens[name] = f"{derived.prefix}{tokens[derived.base_name]}{derived.suffix}"
-    return tokens
+            root_owner_name = (
+                root_owner_name if derived_name.base_name in derivations else derived_name.base_name
+            )
+            replacement_by_name[name] = last_derived_token = (
+                f"{replacement_by_name[derived_name.base_name]}{derived_name.suffix}"
+            )
+    for name, derived_name in sorted(
+        derived_claims, key=lambda entry: len(entry[0])
+    ):  # shorter inner names first
+        replacement_by_name[name] = (
+            f"{derived_name.prefix}{replacement_by_name[derived_name.base_name]}{derived_name.suffix}"
+        )
+    return replacement_by_name
 
 
 def _preserves_order(
-    names: Sequence[str], derivations: Mapping[str, DerivedName], tokens: Mapping[str, str]
+    original_names: Sequence[str],
+    derivations: Mapping[str, DerivedName],
+    replacement_by_name: Mapping[str, str],
 ) -> bool:
-    ordered = [tokens[n] for n in names if n not in derivations or not derivations[n].is_claim]
-    return ordered == sorted(ordered)
+    tokens_in_name_order = [
+        replacement_by_name[original_name]
+        for original_name in original_names
+        if original_name not in derivations or not derivations[original_name].is_claim
+    ]
+    return tokens_in_name_order == sorted(tokens_in_name_order)

@@ -241,8 +241,8 @@ def unclassified_fields(type_: type[msgspec.Struct]) -> frozenset[str]:
 @cache
 def string_fields(type_: type[msgspec.Struct]) -> frozenset[str]:
     """Return the fields that hold strings, directly or in a list or map."""
-    info = inspect.type_info(type_)
-    fields = info.fields if isinstance(info, inspect.StructType) else ()
+    struct_info = inspect.type_info(type_)
+    fields = struct_info.fields if isinstance(struct_info, inspect.StructType) else ()
     return frozenset(field.name for field in fields if _holds_strings(field.type))
 
 
@@ -260,8 +260,8 @@ def _holds_strings(type_: inspect.Type) -> bool:
         case inspect.DictType():
             return _holds_strings(type_.value_type)
         case inspect.UnionType():
-            kinds = {type(option) for option in type_.types}
-            return inspect.FloatType not in kinds and any(
+            union_member_types = {type(union_member) for union_member in type_.types}
+            return inspect.FloatType not in union_member_types and any(
                 map(_holds_strings, type_.types)
             )  # quantities are numbers
         case _:

@@ -206,27 +206,35 @@ class NameReplacer:
         originals: The original name for each replacement, for names that are replaced as a whole.
     """
 
-    def __init__(self, collected: NameCollector) -> None:
+    def __init__(self, collected_names: NameCollector) -> None:
         self.originals: dict[str, str] = {}
         self._cluster_scoped = {
-            category: self._number_in_order(category, names)
-            for category, names in collected.cluster_scoped_names.items()
+            category: self._number_in_order(category, original_names)
+            for category, original_names in collected_names.cluster_scoped_names.items()
         }
-        self._namespaces = self._number_namespaces(collected.namespaces)
-        self._texts = self._number_in_order("text", collected.texts - _HANDLE_KEYWORDS)
-        self._namespaced = self._number_namespaced_names(collected)
-        nodes = self._cluster_scoped.get(NameCategory.NODE, {})
-        parts = {part for zone in collected.zones - nodes.keys() for part in zone.split("-")}
+        self._namespaces = self._number_namespaces(collected_names.namespaces)
+        self._text_replacements = self._number_in_order("text", collected_names.texts - _HANDLE_KEYWORDS)
+        self._namespaced_replacements = self._number_namespaced_names(collected_names)
+        node_replacements = self._cluster_scoped.get(NameCategory.NODE, {})
+        zone_segments = {
+            zone_segment
+            for zone in collected_names.zones - node_replacements.keys()
+            for zone_segment in zone.split("-")
+        }
         # Rank zones and other label values together, since topology domains are processed in name order.
-        self._domains = self._number_in_order("v", parts | collected.values - nodes.keys() - collected.zones)
-        self._zones = collected.zones
-        self._numeric_labels = collected.numeric_labels
-        self._values = self._domains | nodes
-        self._repositories = self._number_in_order("image", collected.repositories)
-        self._tags = self._number_in_order("t", collected.tags - {_LATEST})
-        self._addresses = self._assign_addresses(collected.addresses)
-        device_texts = set() if collected.inspects_strings else collected.device_texts
-        self._device_texts = self._number_in_order("w", device_texts - nodes.keys()) | nodes
+        self._segment_replacements = self._number_in_order(
+            "v", zone_segments | collected_names.values - node_replacements.keys() - collected_names.zones
+        )
+        self._zones = collected_names.zones
+        self._numeric_labels = collected_names.numeric_labels
+        self._value_replacements = self._segment_replacements | node_replacements
+        self._repositories = self._number_in_order("image", collected_names.repositories)
+        self._tag_replacements = self._number_in_order("t", collected_names.tags - {_LATEST})
+        self._address_replacements = self._assign_addresses(collected_names.addresses)
+        device_texts = set() if collected_names.inspects_strings else collected_names.device_texts
+        self._device_texts = (
+            self._number_in_order("w", device_texts - node_replacements.keys()) | node_replacements
+        )
 
     def cluster_scoped(self, category: NameCategory, name: str) -> str:
         """Return the replacement for a cluster-scoped name."""
@@ -238,7 +246,7 @@ class NameReplacer:
 
     def local(self, namespace: str, name: str) -> str:
         """Return the replacement for the name of a namespaced object."""
-        return self._namespaced[namespace, name] if name else ""
+        return self._namespaced_replacements[namespace, name] if name else ""
 
     def derived(self, namespace: str, name: str, parts: DerivedName) -> None:
         """Do nothing; the first pass recorded this."""
@@ -249,45 +257,52 @@ class NameReplacer:
     def value(self, key: str, value: str) -> str:
         """Replace a label value. An invalid one is kept, because being invalid affects the result."""
         if key in TOPOLOGY_LABELS:
-            return ZONE_SEPARATOR.join(map(self._zone, value.split(ZONE_SEPARATOR)))
+            return ZONE_SEPARATOR.join(map(self._redact_zone, value.split(ZONE_SEPARATOR)))
         if (
             not value
             or (key in self._numeric_labels and _NUMBER.fullmatch(value))
             or label_value_problems(value)
         ):
             return value
-        return self._zone(value) if value in self._zones else self._values[value]
+        return self._redact_zone(value) if value in self._zones else self._value_replacements[value]
 
     def image(self, image: str) -> str:
         """Replace an image name, preserving defects such as surrounding spaces or an empty repository."""
         name = image.strip()
         if not name:
             return image
-        before, _, after = image.partition(name)
+        leading_whitespace, _, trailing_whitespace = image.partition(name)
         repository, tag = split_image(name)
         separator = name[len(repository) : len(name) - len(tag)]
-        replaced = self._repositories[repository] if repository else ""
+        redacted_repository = self._repositories[repository] if repository else ""
         if CONTROLLER_IMAGE in repository:  # identifies Karpenter's Deployment
-            replaced += f"/{CONTROLLER_IMAGE}"
-        return f"{before}{replaced}{separator}{self._tags.get(tag, tag)}{after}"
+            redacted_repository += f"/{CONTROLLER_IMAGE}"
+        return (
+            f"{leading_whitespace}{redacted_repository}{separator}"
+            f"{self._tag_replacements.get(tag, tag)}{trailing_whitespace}"
+        )
 
     def text(self, text: str) -> str:
         """Return the replacement for a free-form string."""
-        return self._texts.get(text, text)
+        return self._text_replacements.get(text, text)
 
     def volume_handle(self, handle: str) -> str:
         """Replace a volume handle, keeping cloud keywords and mapping zones as in node labels."""
-        parts = handle.split(_LIST_SEPARATOR)
+        handle_segments = handle.split(_LIST_SEPARATOR)
         replaced_parts = []
-        for before, part in zip(["", *parts], parts, strict=False):
-            name = _strip_volume_prefix(part)
-            replaced = self._zone(name) if before in _HANDLE_ZONE_KEYWORDS else self._texts.get(name, name)
-            replaced_parts.append(f"{part[: len(part) - len(name)]}{replaced}")
+        for previous_segment, handle_segment in zip(["", *handle_segments], handle_segments, strict=False):
+            name = _strip_volume_prefix(handle_segment)
+            redacted_segment = (
+                self._redact_zone(name)
+                if previous_segment in _HANDLE_ZONE_KEYWORDS
+                else self._text_replacements.get(name, name)
+            )
+            replaced_parts.append(f"{handle_segment[: len(handle_segment) - len(name)]}{redacted_segment}")
         return _LIST_SEPARATOR.join(replaced_parts)
 
     def address(self, address: str) -> str:
         """Return the replacement for an address."""
-        return self._addresses.get(address, address)
+        return self._address_replacements.get(address, address)
 
     def selector(self, expression: str) -> str:
         """Replace the compared literals in a device selector."""
@@ -299,61 +314,71 @@ class NameReplacer:
 
     def _assign_addresses(self, addresses: set[str]) -> dict[str, str]:
         """Assign addresses from the benchmarking range 198.18.0.0/15."""
-        ordered = sorted(addresses - _KEPT_ADDRESSES)
+        sorted_originals = sorted(addresses - _KEPT_ADDRESSES)
         replacements = {
             address: f"198.{18 + (i >> 16)}.{i >> 8 & 255}.{i & 255}"
-            for i, address in enumerate(ordered, start=1)
+            for i, address in enumerate(sorted_originals, start=1)
         }
-        self.originals |= {token: name for name, token in replacements.items()}
+        self.originals |= {replacement: name for name, replacement in replacements.items()}
         return replacements
 
-    def _zone(self, value: str) -> str:
+    def _redact_zone(self, value: str) -> str:
         """Replace a zone or region name part by part, so that a region remains a prefix of its zones."""
         zone = value.strip()
         if label_value_problems(zone):
             return value
         node = self._cluster_scoped.get(NameCategory.NODE, {}).get(zone)
-        return node or "-".join(self._domains.get(part, part) for part in zone.split("-"))
+        return node or "-".join(self._segment_replacements.get(part, part) for part in zone.split("-"))
 
-    def _number_in_order(self, prefix: str, names: Iterable[str], end: str = "") -> dict[str, str]:
-        """Number the names in their sort order when followed by `end`."""
-        ordered = sorted(set(names) - {""}, key=lambda name: name + end)
-        width = max(_MIN_DIGITS, len(str(len(ordered))))
-        ranked = {name: f"{prefix}{i:0{width}d}" for i, name in enumerate(ordered, start=1)}
-        self.originals |= {token: name for name, token in ranked.items()}
-        return ranked
+    def _number_in_order(
+        self, prefix: str, original_names: Iterable[str], sort_suffix: str = ""
+    ) -> dict[str, str]:
+        """Number the names in their sort order when followed by `sort_suffix`."""
+        sorted_originals = sorted(set(original_names) - {""}, key=lambda name: name + sort_suffix)
+        digit_count = max(_MIN_DIGITS, len(str(len(sorted_originals))))
+        replacement_by_name = {
+            name: f"{prefix}{i:0{digit_count}d}" for i, name in enumerate(sorted_originals, start=1)
+        }
+        self.originals |= {replacement: name for name, replacement in replacement_by_name.items()}
+        return replacement_by_name
 
     def _number_namespaces(self, namespaces: set[str]) -> dict[str, str]:
         """Return replacements that preserve the namespaces' sort order, including relative to unredacted ones."""
-        groups: dict[str, list[str]] = defaultdict(list)
+        namespaces_by_prefix: dict[str, list[str]] = defaultdict(list)
         for name in namespaces - {*_PREFIX_AFTER_NAMESPACE, ""}:
-            preceding = [
-                built_in for built_in in _PREFIX_AFTER_NAMESPACE if _list_key(built_in) < _list_key(name)
+            preceding_built_ins = [
+                built_in_namespace
+                for built_in_namespace in _PREFIX_AFTER_NAMESPACE
+                if _list_key(built_in_namespace) < _list_key(name)
             ]
-            groups[_PREFIX_AFTER_NAMESPACE[preceding[-1]] if preceding else _FIRST_NAMESPACE_PREFIX].append(
-                name
-            )
+            namespaces_by_prefix[
+                _PREFIX_AFTER_NAMESPACE[preceding_built_ins[-1]]
+                if preceding_built_ins
+                else _FIRST_NAMESPACE_PREFIX
+            ].append(name)
         replacements: dict[str, str] = {}
-        for prefix, names in groups.items():
-            replacements |= self._number_in_order(prefix, names, _LIST_SEPARATOR)
+        for prefix, original_names in namespaces_by_prefix.items():
+            replacements |= self._number_in_order(prefix, original_names, _LIST_SEPARATOR)
         return replacements
 
-    def _number_namespaced_names(self, collected: NameCollector) -> dict[tuple[str, str], str]:
-        count = sum(map(len, collected.namespaced_names.values()))
-        width = max(_MIN_DIGITS, len(str(count)))
+    def _number_namespaced_names(self, collected_names: NameCollector) -> dict[tuple[str, str], str]:
+        name_count = sum(map(len, collected_names.namespaced_names.values()))
+        digit_count = max(_MIN_DIGITS, len(str(name_count)))
         replacements: dict[tuple[str, str], str] = {}
-        first = 1
-        for namespace in sorted(collected.namespaced_names, key=_list_key):
-            names = sorted(collected.namespaced_names[namespace] - {""})
+        first_number = 1
+        for namespace in sorted(collected_names.namespaced_names, key=_list_key):
+            original_names = sorted(collected_names.namespaced_names[namespace] - {""})
             derivations = {
-                name: collected.derivations[namespace, name].with_volume_name(self.text)
-                for name in names
-                if (namespace, name) in collected.derivations
+                name: collected_names.derivations[namespace, name].with_volume_name(self.text)
+                for name in original_names
+                if (namespace, name) in collected_names.derivations
             }
-            tokens = ordered_tokens(names, derivations, first, width)
-            first += len(names)
-            self.originals |= {token: name for name, token in tokens.items()}
-            replacements |= {(namespace, name): token for name, token in tokens.items()}
+            replacement_by_name = ordered_tokens(original_names, derivations, first_number, digit_count)
+            first_number += len(original_names)
+            self.originals |= {replacement: name for name, replacement in replacement_by_name.items()}
+            replacements |= {
+                (namespace, name): replacement for name, replacement in replacement_by_name.items()
+            }
         return replacements
 
 
@@ -369,8 +394,8 @@ def _strip_volume_prefix(part: str) -> str:
 
 def split_image(image: str) -> tuple[str, str]:
     """Split an image name into repository and tag or digest. A colon before the last slash marks a port."""
-    repository, at, digest = image.partition("@")
-    if at:
+    repository, digest_separator, digest = image.partition("@")
+    if digest_separator:
         return repository, digest
     if image.rfind(":") > image.rfind("/"):
         repository, _, tag = image.rpartition(":")

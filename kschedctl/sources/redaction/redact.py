@@ -43,69 +43,78 @@ class Redacted(Struct, frozen=True):
 def redact_names(snapshot: Snapshot) -> Redacted:
     """Replace names consistently without changing scheduling decisions."""
     pods = [obj for obj in snapshot.objects if isinstance(obj, Pod)]
-    others = with_resolved_groups([obj for obj in snapshot.objects if not isinstance(obj, Pod)])
-    texts, rows = fold_pods(pods)
-    templates = [msgspec.json.decode(text, type=Pod) for text in texts]
-    collected = NameCollector()
-    _rewrite_all(others, templates, rows, collected)
-    _record_derivations(pods, others, collected)
-    replacements = NameReplacer(collected)
-    objects = [*_rewrite_all(others, templates, rows, replacements)]
+    non_pod_objects = with_resolved_groups([obj for obj in snapshot.objects if not isinstance(obj, Pod)])
+    encoded_templates, pod_rows = fold_pods(pods)
+    templates = [msgspec.json.decode(encoded_template, type=Pod) for encoded_template in encoded_templates]
+    name_collector = NameCollector()
+    _rewrite_all(non_pod_objects, templates, pod_rows, name_collector)
+    _record_derivations(pods, non_pod_objects, name_collector)
+    name_replacer = NameReplacer(name_collector)
+    objects = [*_rewrite_all(non_pod_objects, templates, pod_rows, name_replacer)]
     header = _redact_header(snapshot.header)
-    if collected.inspects_strings:
+    if name_collector.inspects_strings:
         header = replace(header, notes=(*header.notes, _DEVICE_STRINGS_KEPT_NOTE))
-    return Redacted(Snapshot(header, objects), replacements.originals)
+    return Redacted(Snapshot(header, objects), name_replacer.originals)
 
 
 def _rewrite_all(
-    others: Iterable[TopLevel], templates: list[Pod], rows: Iterable[PodRow], names: NameMapper
+    non_pod_objects: Iterable[TopLevel],
+    templates: list[Pod],
+    pod_rows: Iterable[PodRow],
+    name_mapper: NameMapper,
 ) -> list[TopLevel]:
-    objects = [rewrite_object(obj, _scope(obj, names)) for obj in others]
-    rewritten = [rewrite_object(template, _scope(template, names)) for template in templates]
-    scopes = [_scope(template, names) for template in templates]
-    new_rows = [_redact_row(row, scopes[row.template]) for row in rows]
-    return [*objects, *unfold_pods([pod for pod in rewritten if isinstance(pod, Pod)], new_rows)]
+    objects = [rewrite_object(obj, _redaction_scope(obj, name_mapper)) for obj in non_pod_objects]
+    rewritten_templates = [
+        rewrite_object(template, _redaction_scope(template, name_mapper)) for template in templates
+    ]
+    template_scopes = [_redaction_scope(template, name_mapper) for template in templates]
+    new_rows = [_redact_row(pod_row, template_scopes[pod_row.template]) for pod_row in pod_rows]
+    return [*objects, *unfold_pods([pod for pod in rewritten_templates if isinstance(pod, Pod)], new_rows)]
 
 
-def _scope(obj: TopLevel, names: NameMapper) -> RedactionScope:
-    return RedactionScope(names, obj.namespace if KIND_BY_TYPE[type(obj)].namespaced else "")
+def _redaction_scope(obj: TopLevel, name_mapper: NameMapper) -> RedactionScope:
+    return RedactionScope(name_mapper, obj.namespace if KIND_BY_TYPE[type(obj)].namespaced else "")
 
 
-def _redact_row(row: PodRow, scope: RedactionScope) -> PodRow:
+def _redact_row(pod_row: PodRow, redaction_scope: RedactionScope) -> PodRow:
     return replace(
-        row,
-        name=scope.names.local(scope.namespace, row.name),
-        uid=uid(row.uid, scope),
-        node_name=scope.names.cluster_scoped(NameCategory.NODE, row.node_name),
+        pod_row,
+        name=redaction_scope.names.local(redaction_scope.namespace, pod_row.name),
+        uid=uid(pod_row.uid, redaction_scope),
+        node_name=redaction_scope.names.cluster_scoped(NameCategory.NODE, pod_row.node_name),
     )
 
 
-def _record_derivations(pods: Iterable[Pod], others: Iterable[TopLevel], names: NameMapper) -> None:
+def _record_derivations(
+    pods: Iterable[Pod], non_pod_objects: Iterable[TopLevel], name_mapper: NameMapper
+) -> None:
     """Record the names derived from others: StatefulSet pods and generated PVCs."""
     for pod in pods:
         if pod.name:
-            _record_pod_derivations(pod, names)
-    claims = [obj for obj in others if isinstance(obj, PersistentVolumeClaim)]
-    for owner in (obj for obj in others if isinstance(obj, StatefulSet)):
+            _record_pod_derivations(pod, name_mapper)
+    claims = [obj for obj in non_pod_objects if isinstance(obj, PersistentVolumeClaim)]
+    for owner in (obj for obj in non_pod_objects if isinstance(obj, StatefulSet)):
         for template in owner.spec.volume_claim_templates:
             prefix = f"{template.name}-"
             claim_pattern = re.compile(re.escape(f"{prefix}{owner.name}") + f"({_ORDINAL.pattern})")
             for claim in claims:
-                match = claim_pattern.fullmatch(claim.name)
-                if match and claim.namespace == owner.namespace:
-                    pod_name = f"{owner.name}{match[1]}"
-                    names.derived(owner.namespace, pod_name, DerivedName("", owner.name, match[1]))
-                    names.derived(owner.namespace, claim.name, DerivedName(prefix, pod_name, ""))
+                claim_name_match = claim_pattern.fullmatch(claim.name)
+                if claim_name_match and claim.namespace == owner.namespace:
+                    pod_name = f"{owner.name}{claim_name_match[1]}"
+                    name_mapper.derived(
+                        owner.namespace, pod_name, DerivedName("", owner.name, claim_name_match[1])
+                    )
+                    name_mapper.derived(owner.namespace, claim.name, DerivedName(prefix, pod_name, ""))
 
 
-def _record_pod_derivations(pod: Pod, names: NameMapper) -> None:
+def _record_pod_derivations(pod: Pod, name_mapper: NameMapper) -> None:
     owner = pod.metadata.controller
     if owner is not None and owner.kind == "StatefulSet":
         suffix = pod.name.removeprefix(owner.name)
         if suffix != pod.name and _ORDINAL.fullmatch(suffix):
-            names.derived(pod.namespace, pod.name, DerivedName("", owner.name, suffix))
-    for name, parts in _claims_named_after(pod):
-        names.derived(pod.namespace, name, parts)
+            name_mapper.derived(pod.namespace, pod.name, DerivedName("", owner.name, suffix))
+    for name, derived_name in _claims_named_after(pod):
+        name_mapper.derived(pod.namespace, name, derived_name)
 
 
 def _claims_named_after(pod: Pod) -> Iterator[tuple[str, DerivedName]]:
@@ -127,7 +136,7 @@ def _redact_header(header: Header) -> Header:
         header,
         origin=RecordedOrigin(),
         redacted=(NAMES,),
-        missing=tuple(replace(entry, message="") for entry in header.missing),
+        missing=tuple(replace(missing_kind, message="") for missing_kind in header.missing),
         notes=tuple(
             Note(code=note.code, text=PARTIAL_INPUT.get(note.code, f"{note.code} (details redacted)"))
             for note in header.notes

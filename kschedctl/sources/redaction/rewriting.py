@@ -21,50 +21,57 @@ Rule = Callable[[Any, RedactionScope], Any]
 """A function that replaces the names in a struct's own fields. Its nested structs are already rewritten."""
 
 
-def rewrite(value: _S, scope: RedactionScope, rules: dict[type, Rule]) -> _S:
+def rewrite(api_struct: _S, redaction_scope: RedactionScope, rules_by_type: dict[type, Rule]) -> _S:
     """Return the struct with the rules applied, innermost structs first."""
-    changes: dict[str, Any] = {
-        name: _redact_strings(getattr(value, name), scope) for name in unclassified_fields(type(value))
+    rewritten_fields: dict[str, Any] = {
+        field_name: _redact_strings(getattr(api_struct, field_name), redaction_scope)
+        for field_name in unclassified_fields(type(api_struct))
     }
-    for name, target in REFERENCES.get(type(value), {}).items():
-        if reference := getattr(value, name):
-            changes[name] = object_name(KIND_BY_TYPE[target], reference, scope)
-    for name in _struct_fields(type(value)):
-        child = getattr(value, name)
-        if isinstance(child, tuple):
-            changes[name] = tuple(rewrite(member, scope, rules) for member in child)
-        elif isinstance(child, dict):
-            changes[name] = {key: rewrite(member, scope, rules) for key, member in child.items()}
-        elif child is not None:
-            changes[name] = rewrite(child, scope, rules)
-    if changes:
-        value = replace(value, **changes)
-    rule = rules.get(type(value))
-    return cast(_S, rule(value, scope)) if rule else value
+    for field_name, referenced_type in REFERENCES.get(type(api_struct), {}).items():
+        if reference := getattr(api_struct, field_name):
+            rewritten_fields[field_name] = object_name(
+                KIND_BY_TYPE[referenced_type], reference, redaction_scope
+            )
+    for field_name in _struct_fields(type(api_struct)):
+        field_value = getattr(api_struct, field_name)
+        if isinstance(field_value, tuple):
+            rewritten_fields[field_name] = tuple(
+                rewrite(member, redaction_scope, rules_by_type) for member in field_value
+            )
+        elif isinstance(field_value, dict):
+            rewritten_fields[field_name] = {
+                key: rewrite(member, redaction_scope, rules_by_type) for key, member in field_value.items()
+            }
+        elif field_value is not None:
+            rewritten_fields[field_name] = rewrite(field_value, redaction_scope, rules_by_type)
+    if rewritten_fields:
+        api_struct = replace(api_struct, **rewritten_fields)
+    rule = rules_by_type.get(type(api_struct))
+    return cast(_S, rule(api_struct, redaction_scope)) if rule else api_struct
 
 
-def _redact_strings(value: Any, scope: RedactionScope) -> Any:
+def _redact_strings(field_value: Any, redaction_scope: RedactionScope) -> Any:
     """Replace the strings in a value and drop nested generic data."""
-    match value:
+    match field_value:
         case str():
-            return scope.names.text(value)
+            return redaction_scope.names.text(field_value)
         case tuple():
-            return tuple(_redact_strings(member, scope) for member in value)
+            return tuple(_redact_strings(member, redaction_scope) for member in field_value)
         case dict():
             return {
-                key: _redact_strings(member, scope)
-                for key, member in value.items()
+                key: _redact_strings(member, redaction_scope)
+                for key, member in field_value.items()
                 if isinstance(member, str)
             }
         case _:
-            return value
+            return field_value
 
 
 @cache
 def _struct_fields(type_: type[msgspec.Struct]) -> tuple[str, ...]:
     """Return the names of the fields that hold structs or tuples of structs."""
-    info = inspect.type_info(type_)
-    fields = info.fields if isinstance(info, inspect.StructType) else ()
+    struct_info = inspect.type_info(type_)
+    fields = struct_info.fields if isinstance(struct_info, inspect.StructType) else ()
     return tuple(field.name for field in fields if _holds_struct(field.type))
 
 

@@ -60,165 +60,210 @@ _IQN: Final = "iqn.2001-01.example:"
 """The prefix that keeps a redacted iSCSI qualified name valid."""
 
 
-def rewrite_object(obj: m.TopLevel, scope: RedactionScope) -> m.TopLevel:
+def rewrite_object(obj: m.TopLevel, redaction_scope: RedactionScope) -> m.TopLevel:
     """Return an object with all names in it replaced."""
-    obj = rewrite(obj, scope, RULES)
-    meta, kind = obj.metadata, KIND_BY_TYPE[type(obj)]
-    namespace = scope.names.namespace(meta.namespace) if meta.namespace else ""
-    name = object_name(kind, meta.name, scope)
-    return replace(obj, metadata=replace(meta, name=name, namespace=namespace, uid=uid(meta.uid, scope)))
+    obj = rewrite(obj, redaction_scope, RULES)
+    metadata, kind = obj.metadata, KIND_BY_TYPE[type(obj)]
+    namespace = redaction_scope.names.namespace(metadata.namespace) if metadata.namespace else ""
+    name = object_name(kind, metadata.name, redaction_scope)
+    return replace(
+        obj,
+        metadata=replace(metadata, name=name, namespace=namespace, uid=uid(metadata.uid, redaction_scope)),
+    )
 
 
-def _redact_metadata(meta: m.ObjectMeta, scope: RedactionScope) -> m.ObjectMeta:
+def _redact_metadata(metadata: m.ObjectMeta, redaction_scope: RedactionScope) -> m.ObjectMeta:
     annotations = {
-        key: annotation_value(key, value, scope)
-        for key, value in meta.annotations.items()
+        key: annotation_value(key, value, redaction_scope)
+        for key, value in metadata.annotations.items()
         if key in NODE_SELECTOR_ANNOTATIONS
         or (key in KEPT_ANNOTATIONS and not key.startswith(_DROPPED_ANNOTATIONS))
     }
-    return replace(meta, labels=labels(meta.labels, scope), annotations=annotations)
+    return replace(metadata, labels=labels(metadata.labels, redaction_scope), annotations=annotations)
 
 
-def _redact_owner(owner: m.OwnerReference, scope: RedactionScope) -> m.OwnerReference:
-    name = object_name(kind_of(owner.api_version, owner.kind), owner.name, scope)
-    return replace(owner, name=name, uid=uid(owner.uid, scope))
+def _redact_owner(owner: m.OwnerReference, redaction_scope: RedactionScope) -> m.OwnerReference:
+    name = object_name(kind_of(owner.api_version, owner.kind), owner.name, redaction_scope)
+    return replace(owner, name=name, uid=uid(owner.uid, redaction_scope))
 
 
-def _label_selector(selector: m.LabelSelector, scope: RedactionScope) -> m.LabelSelector:
+def _label_selector(selector: m.LabelSelector, redaction_scope: RedactionScope) -> m.LabelSelector:
     expressions = tuple(
-        replace(e, values=tuple(label_value(e.key, value, scope) for value in e.values))
-        for e in selector.match_expressions
+        replace(
+            label_requirement,
+            values=tuple(
+                label_value(label_requirement.key, value, redaction_scope)
+                for value in label_requirement.values
+            ),
+        )
+        for label_requirement in selector.match_expressions
     )
-    return replace(selector, match_labels=labels(selector.match_labels, scope), match_expressions=expressions)
+    return replace(
+        selector, match_labels=labels(selector.match_labels, redaction_scope), match_expressions=expressions
+    )
 
 
-def _node_selector_term(term: m.NodeSelectorTerm, scope: RedactionScope) -> m.NodeSelectorTerm:
+def _node_selector_term(term: m.NodeSelectorTerm, redaction_scope: RedactionScope) -> m.NodeSelectorTerm:
     for expression in term.match_expressions:
         if expression.operator in _COMPARISONS:
-            scope.names.record_numeric_label(expression.key)
+            redaction_scope.names.record_numeric_label(expression.key)
     expressions = tuple(
-        replace(e, values=tuple(label_value(e.key, value, scope) for value in e.values))
-        for e in term.match_expressions
+        replace(
+            label_requirement,
+            values=tuple(
+                label_value(label_requirement.key, value, redaction_scope)
+                for value in label_requirement.values
+            ),
+        )
+        for label_requirement in term.match_expressions
     )
-    fields = tuple(
-        replace(f, values=tuple(node_name(value, scope) for value in f.values)) for f in term.match_fields
+    match_fields = tuple(
+        replace(
+            field_requirement,
+            values=tuple(node_name(value, redaction_scope) for value in field_requirement.values),
+        )
+        for field_requirement in term.match_fields
     )
-    return replace(term, match_expressions=expressions, match_fields=fields)
+    return replace(term, match_expressions=expressions, match_fields=match_fields)
 
 
 def _node_claim_requirement(
-    requirement: karpenter.NodeClaimRequirement, scope: RedactionScope
+    requirement: karpenter.NodeClaimRequirement, redaction_scope: RedactionScope
 ) -> karpenter.NodeClaimRequirement:
     if requirement.operator in karpenter_labels.BOUND_OPERATORS:
-        scope.names.record_numeric_label(requirement.key)
+        redaction_scope.names.record_numeric_label(requirement.key)
     return replace(
-        requirement, values=tuple(label_value(requirement.key, v, scope) for v in requirement.values)
+        requirement,
+        values=tuple(label_value(requirement.key, v, redaction_scope) for v in requirement.values),
     )
 
 
-def _toleration(toleration: constraints.Toleration, scope: RedactionScope) -> constraints.Toleration:
+def _toleration(
+    toleration: constraints.Toleration, redaction_scope: RedactionScope
+) -> constraints.Toleration:
     if toleration.operator in _COMPARISONS:
-        scope.names.record_numeric_label(toleration.key)
-    return replace(toleration, value=scope.names.value(toleration.key, toleration.value))
+        redaction_scope.names.record_numeric_label(toleration.key)
+    return replace(toleration, value=redaction_scope.names.value(toleration.key, toleration.value))
 
 
-def _taint(taint: Any, scope: RedactionScope) -> Any:
-    return replace(taint, value=scope.names.value(taint.key, taint.value)) if taint.value else taint
+def _taint(taint: Any, redaction_scope: RedactionScope) -> Any:
+    return replace(taint, value=redaction_scope.names.value(taint.key, taint.value)) if taint.value else taint
 
 
-def _pod_spec(spec: p.PodSpec, scope: RedactionScope) -> p.PodSpec:
+def _pod_spec(spec: p.PodSpec, redaction_scope: RedactionScope) -> p.PodSpec:
     selector = spec.node_selector
     return replace(
         spec,
-        node_name=node_name(spec.node_name, scope),
-        node_selector=None if selector is None else labels(selector, scope),
-        scheduler_name=scheduler_name(spec.scheduler_name, scope),
+        node_name=node_name(spec.node_name, redaction_scope),
+        node_selector=None if selector is None else labels(selector, redaction_scope),
+        scheduler_name=scheduler_name(spec.scheduler_name, redaction_scope),
         hostname="",
         subdomain="",
     )
 
 
-def _workload_reference(reference: p.WorkloadReference, scope: RedactionScope) -> p.WorkloadReference:
-    name, group = (scope.names.local(scope.namespace, n) for n in (reference.name, reference.pod_group))
+def _workload_reference(
+    reference: p.WorkloadReference, redaction_scope: RedactionScope
+) -> p.WorkloadReference:
+    name, group = (
+        redaction_scope.names.local(redaction_scope.namespace, n)
+        for n in (reference.name, reference.pod_group)
+    )
     return replace(reference, name=name, pod_group=group, pod_group_replica_key="")
 
 
 def _template_reference(
-    reference: pod_groups.WorkloadTemplateReference, scope: RedactionScope
+    reference: pod_groups.WorkloadTemplateReference, redaction_scope: RedactionScope
 ) -> pod_groups.WorkloadTemplateReference:
-    name = scope.names.local(scope.namespace, reference.workload_name)
+    name = redaction_scope.names.local(redaction_scope.namespace, reference.workload_name)
     return replace(reference, workload_name=name, template_name="", pod_group_template_name="")
 
 
 def _workload_pod_group(
-    group: pod_groups.WorkloadPodGroup, scope: RedactionScope
+    group: pod_groups.WorkloadPodGroup, redaction_scope: RedactionScope
 ) -> pod_groups.WorkloadPodGroup:
-    return replace(group, name=scope.names.local(scope.namespace, group.name))
+    return replace(group, name=redaction_scope.names.local(redaction_scope.namespace, group.name))
 
 
 def _redact_ephemeral_volume(
-    source: pod_volumes.EphemeralVolumeSource, scope: RedactionScope
+    source: pod_volumes.EphemeralVolumeSource, redaction_scope: RedactionScope
 ) -> pod_volumes.EphemeralVolumeSource:
     """Redact an ephemeral volume's claim template, or drop it if it is not a valid PVC."""
     try:
         claim = decode(source.volume_claim_template, storage.PersistentVolumeClaim)
     except SchemaMismatchError:
         return pod_volumes.EphemeralVolumeSource()
-    rewritten = msgspec.json.encode(_clear_template_identity(rewrite(claim, scope, RULES), scope))
-    return replace(source, volume_claim_template=msgspec.json.decode(rewritten))
+    redacted_claim_json = msgspec.json.encode(
+        _clear_template_identity(rewrite(claim, redaction_scope, RULES), redaction_scope)
+    )
+    return replace(source, volume_claim_template=msgspec.json.decode(redacted_claim_json))
 
 
-def _images(names: Iterable[str], scope: RedactionScope) -> tuple[str, ...]:
-    return tuple(scope.names.image(name) for name in names)
+def _images(image_names: Iterable[str], redaction_scope: RedactionScope) -> tuple[str, ...]:
+    return tuple(redaction_scope.names.image(image_name) for image_name in image_names)
 
 
-def _affinity_term(term: constraints.PodAffinityTerm, scope: RedactionScope) -> constraints.PodAffinityTerm:
-    return replace(term, namespaces=tuple(map(scope.names.namespace, term.namespaces)))
+def _affinity_term(
+    term: constraints.PodAffinityTerm, redaction_scope: RedactionScope
+) -> constraints.PodAffinityTerm:
+    return replace(term, namespaces=tuple(map(redaction_scope.names.namespace, term.namespaces)))
 
 
-def _claim_reference(reference: storage.ObjectReference, scope: RedactionScope) -> storage.ObjectReference:
-    claim_scope = RedactionScope(scope.names, reference.namespace or "default")
+def _claim_reference(
+    reference: storage.ObjectReference, redaction_scope: RedactionScope
+) -> storage.ObjectReference:
+    claim_scope = RedactionScope(redaction_scope.names, reference.namespace or "default")
     return replace(
         reference,
-        namespace=scope.names.namespace(reference.namespace),
+        namespace=redaction_scope.names.namespace(reference.namespace),
         name=object_name(
             kind_of("v1", reference.kind or "PersistentVolumeClaim"), reference.name, claim_scope
         ),
-        uid=uid(reference.uid, scope),
+        uid=uid(reference.uid, redaction_scope),
     )
 
 
-def _redact_consumer(consumer: dra.ResourceClaimConsumer, scope: RedactionScope) -> dra.ResourceClaimConsumer:
-    name = scope.names.local(scope.namespace, consumer.name)
-    return replace(consumer, name=name, uid=uid(consumer.uid, scope))
+def _redact_consumer(
+    consumer: dra.ResourceClaimConsumer, redaction_scope: RedactionScope
+) -> dra.ResourceClaimConsumer:
+    name = redaction_scope.names.local(redaction_scope.namespace, consumer.name)
+    return replace(consumer, name=name, uid=uid(consumer.uid, redaction_scope))
 
 
-def _redact_pool(pool: str, scope: RedactionScope) -> str:
-    return scope.names.cluster_scoped(NameCategory.POOL, pool)
+def _redact_pool(pool: str, redaction_scope: RedactionScope) -> str:
+    return redaction_scope.names.cluster_scoped(NameCategory.POOL, pool)
 
 
-def _taint_selector(selector: dra.DeviceTaintSelector, scope: RedactionScope) -> dra.DeviceTaintSelector:
-    return selector if selector.pool is None else replace(selector, pool=_redact_pool(selector.pool, scope))
+def _taint_selector(
+    selector: dra.DeviceTaintSelector, redaction_scope: RedactionScope
+) -> dra.DeviceTaintSelector:
+    return (
+        selector
+        if selector.pool is None
+        else replace(selector, pool=_redact_pool(selector.pool, redaction_scope))
+    )
 
 
-def _volume_id(disk: Any, scope: RedactionScope) -> Any:
-    return replace(disk, volume_id=scope.names.volume_handle(disk.volume_id))
+def _volume_id(disk: Any, redaction_scope: RedactionScope) -> Any:
+    return replace(disk, volume_id=redaction_scope.names.volume_handle(disk.volume_id))
 
 
-def _iqn(name: str, scope: RedactionScope) -> str:
-    return f"{_IQN}{scope.names.text(name)}" if name else ""
+def _iqn(name: str, redaction_scope: RedactionScope) -> str:
+    return f"{_IQN}{redaction_scope.names.text(name)}" if name else ""
 
 
-def _redact_expression(value: Any, scope: RedactionScope) -> Any:
-    return replace(value, expression=scope.names.selector(value.expression))
+def _redact_expression(expression_holder: Any, redaction_scope: RedactionScope) -> Any:
+    return replace(expression_holder, expression=redaction_scope.names.selector(expression_holder.expression))
 
 
-def _redact_attribute(attribute: dra.DeviceAttribute, scope: RedactionScope) -> dra.DeviceAttribute:
-    single, values = attribute.string_value, attribute.string_values
+def _redact_attribute(attribute: dra.DeviceAttribute, redaction_scope: RedactionScope) -> dra.DeviceAttribute:
+    string_value, string_values = attribute.string_value, attribute.string_values
     return replace(
         attribute,
-        string_value=None if single is None else scope.names.device_text(single),
-        string_values=None if values is None else tuple(map(scope.names.device_text, values)),
+        string_value=None if string_value is None else redaction_scope.names.device_text(string_value),
+        string_values=None
+        if string_values is None
+        else tuple(map(redaction_scope.names.device_text, string_values)),
     )
 
 
@@ -227,16 +272,19 @@ def _clear_template_identity(template: Any, _: RedactionScope) -> Any:
     return replace(template, metadata=replace(template.metadata, name="", namespace="", uid=""))
 
 
-def _pod_template(template: p.PodTemplateSpec, scope: RedactionScope) -> Any:
+def _pod_template(template: p.PodTemplateSpec, redaction_scope: RedactionScope) -> Any:
     """Also drop the digest, which could confirm a guess about the original template."""
-    return _clear_template_identity(replace(template, kschedctl_digest=""), scope)
+    return _clear_template_identity(replace(template, kschedctl_digest=""), redaction_scope)
 
 
-def _stateful_set(spec: apps.StatefulSetSpec, scope: RedactionScope) -> apps.StatefulSetSpec:
+def _stateful_set(spec: apps.StatefulSetSpec, redaction_scope: RedactionScope) -> apps.StatefulSetSpec:
     """Replace the name of a claim template like that of a volume, because it becomes one."""
     claims = tuple(
         replace(
-            claim, metadata=replace(claim.metadata, name=scope.names.text(claim.name), namespace="", uid="")
+            claim,
+            metadata=replace(
+                claim.metadata, name=redaction_scope.names.text(claim.name), namespace="", uid=""
+            ),
         )
         for claim in spec.volume_claim_templates
     )
@@ -250,92 +298,105 @@ RULES: Final[dict[type, Rule]] = {
     m.NodeSelectorTerm: _node_selector_term,
     m.Condition: lambda condition, _: replace(condition, message=""),
     n.Taint: _taint,
-    n.ContainerImage: lambda image, scope: replace(image, names=_images(image.names, scope)),
-    p.PodSpec: _pod_spec,
-    containers.Container: lambda container, scope: replace(
-        container, image=scope.names.image(container.image)
+    n.ContainerImage: lambda image, redaction_scope: replace(
+        image, names=_images(image.names, redaction_scope)
     ),
-    pod_volumes.ImageVolumeSource: lambda source, scope: replace(
-        source, reference=scope.names.image(source.reference)
+    p.PodSpec: _pod_spec,
+    containers.Container: lambda container, redaction_scope: replace(
+        container, image=redaction_scope.names.image(container.image)
+    ),
+    pod_volumes.ImageVolumeSource: lambda source, redaction_scope: replace(
+        source, reference=redaction_scope.names.image(source.reference)
     ),
     constraints.Toleration: _toleration,
     constraints.PodAffinityTerm: _affinity_term,
     p.WorkloadReference: _workload_reference,
     pod_volumes.EphemeralVolumeSource: _redact_ephemeral_volume,
-    core.ServiceSpec: lambda spec, scope: replace(
-        spec, selector=None if spec.selector is None else labels(spec.selector, scope)
+    core.ServiceSpec: lambda spec, redaction_scope: replace(
+        spec, selector=None if spec.selector is None else labels(spec.selector, redaction_scope)
     ),
-    core.RuntimeClassScheduling: lambda scheduling, scope: replace(
-        scheduling, node_selector=labels(scheduling.node_selector, scope)
+    core.RuntimeClassScheduling: lambda scheduling, redaction_scope: replace(
+        scheduling, node_selector=labels(scheduling.node_selector, redaction_scope)
     ),
-    core.PodDisruptionBudgetStatus: lambda status, scope: replace(
+    core.PodDisruptionBudgetStatus: lambda status, redaction_scope: replace(
         status,
         disrupted_pods={
-            scope.names.local(scope.namespace, name): time if _TIME.fullmatch(time) else ""
+            redaction_scope.names.local(redaction_scope.namespace, name): time
+            if _TIME.fullmatch(time)
+            else ""
             for name, time in status.disrupted_pods.items()
         },
     ),
-    apps.ReplicationControllerSpec: lambda spec, scope: replace(
-        spec, selector=None if spec.selector is None else labels(spec.selector, scope)
+    apps.ReplicationControllerSpec: lambda spec, redaction_scope: replace(
+        spec, selector=None if spec.selector is None else labels(spec.selector, redaction_scope)
     ),
     apps.StatefulSetSpec: _stateful_set,
     p.PodTemplateSpec: _pod_template,
     apps.JobTemplateSpec: _clear_template_identity,
     dra.ResourceClaimTemplateSpec: _clear_template_identity,
     storage.ObjectReference: _claim_reference,
-    storage.CsiPersistentVolumeSource: lambda source, scope: replace(
-        source, volume_handle=scope.names.volume_handle(source.volume_handle)
+    storage.CsiPersistentVolumeSource: lambda source, redaction_scope: replace(
+        source, volume_handle=redaction_scope.names.volume_handle(source.volume_handle)
     ),
-    storage.TopologySelectorLabelRequirement: lambda requirement, scope: replace(
+    storage.TopologySelectorLabelRequirement: lambda requirement, redaction_scope: replace(
         requirement,
-        values=tuple(label_value(requirement.key, value, scope) for value in requirement.values),
+        values=tuple(label_value(requirement.key, value, redaction_scope) for value in requirement.values),
     ),
     storage.CsiNodeDriver: lambda driver, _: replace(driver, node_id=""),
-    dra.ResourcePool: lambda pool, scope: replace(pool, name=_redact_pool(pool.name, scope)),
+    dra.ResourcePool: lambda pool, redaction_scope: replace(
+        pool, name=_redact_pool(pool.name, redaction_scope)
+    ),
     dra.DeviceTaint: _taint,
     dra.DeviceTaintSelector: _taint_selector,
-    dra.DeviceAllocationResult: lambda result, scope: replace(result, pool=_redact_pool(result.pool, scope)),
-    dra.AllocatedDeviceStatus: lambda status, scope: replace(status, pool=_redact_pool(status.pool, scope)),
+    dra.DeviceAllocationResult: lambda allocation_result, redaction_scope: replace(
+        allocation_result, pool=_redact_pool(allocation_result.pool, redaction_scope)
+    ),
+    dra.AllocatedDeviceStatus: lambda status, redaction_scope: replace(
+        status, pool=_redact_pool(status.pool, redaction_scope)
+    ),
     dra.ResourceClaimConsumer: _redact_consumer,
     pod_groups.WorkloadTemplateReference: _template_reference,
     pod_groups.WorkloadPodGroup: _workload_pod_group,
-    containers.ContainerPort: lambda port, scope: replace(port, host_ip=scope.names.address(port.host_ip)),
-    pod_volumes.GcePersistentDisk: lambda disk, scope: replace(
-        disk, pd_name=scope.names.volume_handle(disk.pd_name)
+    containers.ContainerPort: lambda port, redaction_scope: replace(
+        port, host_ip=redaction_scope.names.address(port.host_ip)
+    ),
+    pod_volumes.GcePersistentDisk: lambda disk, redaction_scope: replace(
+        disk, pd_name=redaction_scope.names.volume_handle(disk.pd_name)
     ),
     pod_volumes.AwsElasticBlockStore: _volume_id,
-    pod_volumes.AzureDisk: lambda disk, scope: replace(
-        disk, disk_uri=scope.names.volume_handle(disk.disk_uri)
+    pod_volumes.AzureDisk: lambda disk, redaction_scope: replace(
+        disk, disk_uri=redaction_scope.names.volume_handle(disk.disk_uri)
     ),
     pod_volumes.Cinder: _volume_id,
     pod_volumes.PortworxVolume: _volume_id,
-    pod_volumes.Iscsi: lambda disk, scope: replace(disk, iqn=_iqn(disk.iqn, scope)),
-    pod_volumes.Rbd: lambda disk, scope: replace(
-        disk, pool=disk.pool if disk.pool == _DEFAULT_POOL else scope.names.text(disk.pool)
+    pod_volumes.Iscsi: lambda disk, redaction_scope: replace(disk, iqn=_iqn(disk.iqn, redaction_scope)),
+    pod_volumes.Rbd: lambda disk, redaction_scope: replace(
+        disk, pool=disk.pool if disk.pool == _DEFAULT_POOL else redaction_scope.names.text(disk.pool)
     ),
     dra.CelSelector: _redact_expression,
     dra.DerivedAttribute: _redact_expression,
     dra.DeviceAttribute: _redact_attribute,
-    apps.StatefulSetStatus: lambda status, scope: replace(
-        status, update_revision=label_value("controller-revision-hash", status.update_revision, scope)
+    apps.StatefulSetStatus: lambda status, redaction_scope: replace(
+        status,
+        update_revision=label_value("controller-revision-hash", status.update_revision, redaction_scope),
     ),
-    workload_autoscalers.AutoscalerTarget: lambda target, scope: replace(
-        target, name=scope.names.local(scope.namespace, target.name)
+    workload_autoscalers.AutoscalerTarget: lambda target, redaction_scope: replace(
+        target, name=redaction_scope.names.local(redaction_scope.namespace, target.name)
     ),
-    platforms.OpenShiftSchedulerSpec: lambda spec, scope: replace(
+    platforms.OpenShiftSchedulerSpec: lambda spec, redaction_scope: replace(
         spec,
         default_node_selector=annotation_value(
-            platforms.OPENSHIFT.selector_annotation, spec.default_node_selector, scope
+            platforms.OPENSHIFT.selector_annotation, spec.default_node_selector, redaction_scope
         ),
     ),
     AutoscalerCommand: redact_command,
     platforms.AksSchedulerSpec: redact_aks_scheduler,
     karpenter.NodeClaimTemplate: _clear_template_identity,
     karpenter.NodeClaimRequirement: _node_claim_requirement,
-    karpenter.Ec2Subnet: lambda subnet, scope: replace(
+    karpenter.Ec2Subnet: lambda subnet, redaction_scope: replace(
         subnet,
-        zone=label_value(ZONE, subnet.zone, scope),
-        zone_id=label_value(karpenter_labels.ZONE_ID, subnet.zone_id, scope),
+        zone=label_value(ZONE, subnet.zone, redaction_scope),
+        zone_id=label_value(karpenter_labels.ZONE_ID, subnet.zone_id, redaction_scope),
     ),
 }
 """The redaction rule for each type."""

@@ -25,27 +25,38 @@ _KEPT_CONFIGURATION_FIELDS: Final = frozenset(
 
 
 def redact_aks_scheduler(
-    spec: platforms.AksSchedulerSpec, scope: RedactionScope
+    spec: platforms.AksSchedulerSpec, redaction_scope: RedactionScope
 ) -> platforms.AksSchedulerSpec:
     """Redact the configuration that an AKS SchedulerConfiguration embeds."""
-    data = _redact_configuration(embedded_configuration(spec.raw_config), "", scope)
-    return replace(spec, raw_config=json.dumps(data, default=str) if data else "")
+    redacted_configuration = _redact_configuration(
+        embedded_configuration(spec.raw_config), "", redaction_scope
+    )
+    return replace(
+        spec, raw_config=json.dumps(redacted_configuration, default=str) if redacted_configuration else ""
+    )
 
 
-def _redact_configuration(value: Any, field: str, scope: RedactionScope) -> Any:
+def _redact_configuration(config_value: Any, field: str, redaction_scope: RedactionScope) -> Any:
     """Replace the strings in a scheduler configuration, except plugin names, resource names, keys and enums."""
-    match value:
+    match config_value:
         case {"key": str(key), "operator": str(operator), "values": list(values)}:
-            replaced = [
-                node_name(v, scope) if field == "matchFields" else label_value(key, v, scope)
-                for v in map(str, values)
+            redacted_values = [
+                node_name(requirement_value, redaction_scope)
+                if field == "matchFields"
+                else label_value(key, requirement_value, redaction_scope)
+                for requirement_value in map(str, values)
             ]
-            return {"key": key, "operator": operator, "values": replaced}
+            return {"key": key, "operator": operator, "values": redacted_values}
         case dict():
-            return {key: _redact_configuration(item, key, scope) for key, item in value.items()}
+            return {
+                key: _redact_configuration(nested_value, key, redaction_scope)
+                for key, nested_value in config_value.items()
+            }
         case list():
-            return [_redact_configuration(item, field, scope) for item in value]
+            return [
+                _redact_configuration(nested_value, field, redaction_scope) for nested_value in config_value
+            ]
         case str() if field not in _KEPT_CONFIGURATION_FIELDS:
-            return scheduler_name(value, scope)
+            return scheduler_name(config_value, redaction_scope)
         case _:
-            return value
+            return config_value

@@ -57,64 +57,70 @@ class RedactionScope(Struct, frozen=True):
     namespace: str
 
 
-def object_name(kind: Kind | None, name: str, scope: RedactionScope) -> str:
+def object_name(kind: Kind | None, name: str, redaction_scope: RedactionScope) -> str:
     """Return the replacement for an object's name, or for a reference to it. `kind` is None if unsupported."""
     redacted_as = kind.redacted_as if kind else RedactedName.OBJECT
     if redacted_as is RedactedName.KEPT or not name:
         return name
     if redacted_as is RedactedName.LABEL_VALUE:
-        return scope.names.value("", name)
+        return redaction_scope.names.value("", name)
     if redacted_as is RedactedName.NAMESPACE:
-        return scope.names.namespace(name)
-    if scope.namespace and (kind is None or kind.namespaced):
-        return scope.names.local(scope.namespace, name)
-    return scope.names.cluster_scoped(_CATEGORY_BY_KIND.get(redacted_as, NameCategory.OTHER), name)
+        return redaction_scope.names.namespace(name)
+    if redaction_scope.namespace and (kind is None or kind.namespaced):
+        return redaction_scope.names.local(redaction_scope.namespace, name)
+    return redaction_scope.names.cluster_scoped(_CATEGORY_BY_KIND.get(redacted_as, NameCategory.OTHER), name)
 
 
-def uid(text: str, scope: RedactionScope) -> str:
+def uid(original_uid: str, redaction_scope: RedactionScope) -> str:
     """Keep a generated UID. Replace a handwritten one, which often contains the object's name."""
-    namespace, slash, name = text.partition("/")
+    namespace, slash, name = original_uid.partition("/")
     if not slash:
-        return text if _GENERATED_UID.fullmatch(text) else scope.names.text(text)
-    return f"{scope.names.namespace(namespace)}/{scope.names.local(namespace, name)}"
+        return (
+            original_uid
+            if _GENERATED_UID.fullmatch(original_uid)
+            else redaction_scope.names.text(original_uid)
+        )
+    return f"{redaction_scope.names.namespace(namespace)}/{redaction_scope.names.local(namespace, name)}"
 
 
-def label_value(key: str, value: str, scope: RedactionScope) -> str:
+def label_value(key: str, value: str, redaction_scope: RedactionScope) -> str:
     """Return the replacement for a label value."""
     if key in _KEPT_LABELS or not value:
         return value
     if key in _UID_LABELS:
-        return uid(value, scope)
+        return uid(value, redaction_scope)
     if key == _NAMESPACE_LABEL:
-        return scope.names.namespace(value)
+        return redaction_scope.names.namespace(value)
     if key in _LABELS_WITH_NAMES:
-        return scope.names.local(scope.namespace, value)
-    return scope.names.value(key, value)
+        return redaction_scope.names.local(redaction_scope.namespace, value)
+    return redaction_scope.names.value(key, value)
 
 
-def labels(pairs: Mapping[str, str], scope: RedactionScope) -> dict[str, str]:
+def labels(original_labels: Mapping[str, str], redaction_scope: RedactionScope) -> dict[str, str]:
     """Replace the values in a label map or an equality-based selector."""
-    return {key: label_value(key, value, scope) for key, value in pairs.items()}
+    return {key: label_value(key, value, redaction_scope) for key, value in original_labels.items()}
 
 
-def node_name(name: str, scope: RedactionScope) -> str:
+def node_name(name: str, redaction_scope: RedactionScope) -> str:
     """Replace a node name."""
-    return scope.names.cluster_scoped(NameCategory.NODE, name)
+    return redaction_scope.names.cluster_scoped(NameCategory.NODE, name)
 
 
-def annotation_value(key: str, value: str, scope: RedactionScope) -> str:
+def annotation_value(key: str, value: str, redaction_scope: RedactionScope) -> str:
     """Replace the names in the value of a kept annotation."""
     if key in NODE_SELECTOR_ANNOTATIONS:
-        terms = (term.partition("=") for term in value.split(",") if "=" in term)
-        selector = labels({label.strip(): label_text.strip() for label, _, label_text in terms}, scope)
+        selector_terms = (term.partition("=") for term in value.split(",") if "=" in term)
+        selector = labels(
+            {label.strip(): label_text.strip() for label, _, label_text in selector_terms}, redaction_scope
+        )
         return ",".join(f"{label}={label_text}" for label, label_text in selector.items())
     if key == SAFE_LOCAL_VOLUMES:
-        return ",".join(map(scope.names.text, value.split(",")))
+        return ",".join(map(redaction_scope.names.text, value.split(",")))
     if key in (_POD_CLAIM_ANNOTATION, NODE_GROUP_ANNOTATION):
-        return scope.names.text(value)
-    return node_name(value, scope) if key == _NODE_ANNOTATION else value
+        return redaction_scope.names.text(value)
+    return node_name(value, redaction_scope) if key == _NODE_ANNOTATION else value
 
 
-def scheduler_name(name: str, scope: RedactionScope) -> str:
+def scheduler_name(name: str, redaction_scope: RedactionScope) -> str:
     """Replace a scheduler name other than the default one."""
-    return name if name == _DEFAULT_SCHEDULER else scope.names.text(name)
+    return name if name == _DEFAULT_SCHEDULER else redaction_scope.names.text(name)

@@ -39,17 +39,17 @@ class ClusterGrowth:
         self,
         api_state: ApiState,
         session: Session,
-        supplies: Sequence[PodSupply],
+        pod_supplies: Sequence[PodSupply],
         headroom: Sequence[Headroom],
-        target: int | None,
+        target_sets: int | None,
     ) -> None:
-        self._scale_up, self._session, self._supplies = api_state.scale_up, session, supplies
-        self._headroom, self._target = headroom, target
-        self._pods_per_set = sum(supply.pods_per_set for supply in supplies)
+        self._scale_up, self._session, self._pod_supplies = api_state.scale_up, session, pod_supplies
+        self._headroom, self._target_sets = headroom, target_sets
+        self._pods_per_set = sum(supply.pods_per_set for supply in pod_supplies)
         self._set_count_history: list[int] = []
         self.pods_without_new_node: list[TrackedPod] = []
 
-    def grow(self, fill_result: FillResult, limit: int) -> bool:
+    def grow(self, fill_result: FillResult, max_sets: int) -> bool:
         """Add nodes for more sets, and return whether any were added.
 
         If the cluster could grow but counting stops, `fill_result.blocking` is cleared: the count is a lower bound.
@@ -61,52 +61,64 @@ class ClusterGrowth:
             )
             return False
         pods_gained = (fill_result.sets - self._set_count_history[0]) * self._pods_per_set
-        if self._target is not None:
-            sets = min(self._target - fill_result.sets, -(-_MAX_PODS // self._pods_per_set))
+        if self._target_sets is not None:
+            additional_sets = min(self._target_sets - fill_result.sets, -(-_MAX_PODS // self._pods_per_set))
         else:
-            pods = min(max(_FIRST_BATCH, 3 * pods_gained), _MAX_PODS - pods_gained)
-            sets = -(-pods // self._pods_per_set) if len(self._scale_up.nodes) < _MAX_NODES else 0
-        nodes = self._launch_nodes_for_sets(max(min(sets, limit - fill_result.sets), 1), fill_result)
-        if nodes and (sets <= 0 or len(self._scale_up.nodes) >= MAX_NEW_NODES):
+            additional_pod_count = min(max(_FIRST_BATCH, 3 * pods_gained), _MAX_PODS - pods_gained)
+            additional_sets = (
+                -(-additional_pod_count // self._pods_per_set)
+                if len(self._scale_up.nodes) < _MAX_NODES
+                else 0
+            )
+        launched_nodes = self._launch_nodes_for_sets(
+            max(min(additional_sets, max_sets - fill_result.sets), 1), fill_result
+        )
+        if launched_nodes and (additional_sets <= 0 or len(self._scale_up.nodes) >= MAX_NEW_NODES):
             fill_result.clear_blocker()
             return False
-        if nodes:
+        if launched_nodes:
             simulator = Simulator.attach(self._session.with_autoscaling(None))
             start_nodes(
                 simulator.api_state,
                 [
                     replace(new_node, node=without_headroom(new_node.node, self._headroom))
-                    for new_node in nodes
+                    for new_node in launched_nodes
                 ],
             )
             simulator.settle()
-            self._scale_up.nodes += nodes
-        return bool(nodes)
+            self._scale_up.nodes += launched_nodes
+        return bool(launched_nodes)
 
-    def _launch_nodes_for_sets(self, sets: int, fill_result: FillResult) -> list[NewNode]:
+    def _launch_nodes_for_sets(self, set_count: int, fill_result: FillResult) -> list[NewNode]:
         """Return the nodes that are launched if this many more sets are pending. The cluster is left unchanged."""
-        session, supplies = self._session, [copy(supply) for supply in self._supplies]
+        session, pod_supplies = self._session, [copy(supply) for supply in self._pod_supplies]
         with session.cluster.fork():
             next_pods = [
                 supply.next_pod(session)
-                for _ in range(sets)
-                for supply in supplies
+                for _ in range(set_count)
+                for supply in pod_supplies
                 for _ in range(supply.pods_per_set)
             ]
-            if any(record is None for record in next_pods):
+            if any(pod_record is None for pod_record in next_pods):
                 fill_result.exhausted = True
                 return []
-            created = NewPods(session).admit(list(filter(None, next_pods)))
-            with Simulator.attach(session).fork() as fork:
-                for record in (record for record in created if isinstance(record, PodRecord)):
-                    GroupMembers.for_cluster(session.cluster).add_queued_pod(record)
-                    fork.api_state.enqueue(to_api_pod(record.pod), record)
-                fork.settle()
-                result = fork.api_state.scale_up
-                self._scale_up.add_assumptions(result.unmodeled, result.notes)
+            admitted_pods = NewPods(session).admit(list(filter(None, next_pods)))
+            with Simulator.attach(session).fork() as forked_simulator:
+                for pod_record in (
+                    pod_record for pod_record in admitted_pods if isinstance(pod_record, PodRecord)
+                ):
+                    GroupMembers.for_cluster(session.cluster).add_queued_pod(pod_record)
+                    forked_simulator.api_state.enqueue(to_api_pod(pod_record.pod), pod_record)
+                forked_simulator.settle()
+                fork_scale_up = forked_simulator.api_state.scale_up
+                self._scale_up.add_assumptions(fork_scale_up.unmodeled, fork_scale_up.notes)
                 self.pods_without_new_node = (
                     []
-                    if result.nodes
-                    else [tracked_pod for tracked_pod in fork.tasks if tracked_pod.no_scale_up_reasons][:1]
+                    if fork_scale_up.nodes
+                    else [
+                        tracked_pod
+                        for tracked_pod in forked_simulator.tasks
+                        if tracked_pod.no_scale_up_reasons
+                    ][:1]
                 )
-                return result.nodes
+                return fork_scale_up.nodes

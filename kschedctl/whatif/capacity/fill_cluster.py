@@ -130,162 +130,190 @@ class CapacityCounter:
         self._make_inspector = make_inspector
 
     def count_capacity(
-        self, request: FillRequest, on_settled: Callable[[SimulationResult], None] | None = None
+        self, fill_request: FillRequest, on_settled: Callable[[SimulationResult], None] | None = None
     ) -> CapacityResult:
         """Count the sets that fit. `on_settled` receives the cluster after the changes, before it is filled.
 
         Raises:
             UsageError: The target of a change was not found, or a pod is invalid or cannot be replicated.
         """
-        batch = min(_INITIAL_BATCH_SIZE, request.max_sets)
-        while (result := self._fill(request, batch, on_settled)).fill_result.exhausted:
-            batch, on_settled = min(batch * 4, request.max_sets), None
-        return result
+        batch_size = min(_INITIAL_BATCH_SIZE, fill_request.max_sets)
+        while (capacity_result := self._fill(fill_request, batch_size, on_settled)).fill_result.exhausted:
+            batch_size, on_settled = min(batch_size * 4, fill_request.max_sets), None
+        return capacity_result
 
     def find_missing_nodes(
         self,
-        request: FillRequest,
-        target: int,
+        fill_request: FillRequest,
+        target_sets: int,
         node_types: Sequence[AddNode],
         current_sets: int = 0,
         observer: Observer = SILENT,
     ) -> MissingNodes:
-        """Find how many nodes to add so that `target` sets fit.
+        """Find how many nodes to add so that `target_sets` sets fit.
 
         The node types in `node_types` are added in rotation. `current_sets` is the number of sets that fit without new
         nodes.
         """
         trial_count, last_result = 0, None
 
-        def count_sets_with(count: int) -> int:
+        def count_sets_with(added_node_count: int) -> int:
             nonlocal trial_count, last_result
             observer.progress("clusters filled", trial_count, None)
             last_result = None  # free it first, or two filled clusters would be in memory
             node_additions = [
                 dataclasses.replace(
-                    node_type, count=node_type.count * len(range(index, count, len(node_types)))
+                    node_type, count=node_type.count * len(range(index, added_node_count, len(node_types)))
                 )
-                for index, node_type in enumerate(node_types[:count])
+                for index, node_type in enumerate(node_types[:added_node_count])
             ]
             last_result = self.count_capacity(
-                replace(request, max_sets=target, changes=(*request.changes, *node_additions))
+                replace(fill_request, max_sets=target_sets, changes=(*fill_request.changes, *node_additions))
             )
             trial_count += 1
             return last_result.fill_result.sets
 
-        search_result = fewest_nodes(count_sets_with, target, current_sets, len(node_types))
+        search_result = fewest_nodes(count_sets_with, target_sets, current_sets, len(node_types))
         return MissingNodes(
             search_result.nodes, search_result.max_tried, last_result if search_result.nodes is None else None
         )
 
     def _fill(
-        self, request: FillRequest, batch_size: int, on_settled: Callable[[SimulationResult], None] | None
+        self,
+        fill_request: FillRequest,
+        batch_size: int,
+        on_settled: Callable[[SimulationResult], None] | None,
     ) -> CapacityResult:
         api_state = ApiState(self._base_session.objects)
-        for obj in request.other_objects:
-            if isinstance(obj, DaemonSet):
-                apply_object(api_state, obj, RolloutMode.RECREATE)
+        for api_object in fill_request.other_objects:
+            if isinstance(api_object, DaemonSet):
+                apply_object(api_state, api_object, RolloutMode.RECREATE)
             else:
-                apply_without_pods(api_state, obj)
-        for change in request.changes:
+                apply_without_pods(api_state, api_object)
+        for change in fill_request.changes:
             change.apply(api_state)
-        reserve_headroom(api_state, request.headroom)
+        reserve_headroom(api_state, fill_request.headroom)
         simulator = Simulator.start(
-            api_state, self._base_session, self._options, pending=request.place_pending
+            api_state, self._base_session, self._options, pending=fill_request.place_pending
         )
         session = simulator.session
         ignored_pending_count = (
-            0 if request.place_pending else sum(not r.pod.is_terminating for r in session.pending())
+            0
+            if fill_request.place_pending
+            else sum(not pod_record.pod.is_terminating for pod_record in session.pending())
         )
         simulator.settle()
         if on_settled is not None:
             on_settled(
-                SimulationResult(simulator, SimulationSpec(changes=request.changes), self._base_session)
+                SimulationResult(simulator, SimulationSpec(changes=fill_request.changes), self._base_session)
             )
-        for new_node in api_state.scale_up.nodes if request.headroom else ():
-            api_state.put(without_headroom(new_node.node, request.headroom))
+        for new_node in api_state.scale_up.nodes if fill_request.headroom else ():
+            api_state.put(without_headroom(new_node.node, fill_request.headroom))
         source_pods = [
-            create_extra_replicas(api_state, replica_source, 1) for replica_source in request.wanted
+            create_extra_replicas(api_state, replica_source, 1) for replica_source in fill_request.wanted
         ]
-        own_claims_flags = list(map(needs_own_claims, (pods[0] for pods in source_pods), request.wanted))
-        for i, replica_source in enumerate(request.wanted):
+        own_claims_flags = list(map(needs_own_claims, (pods[0] for pods in source_pods), fill_request.wanted))
+        for i, replica_source in enumerate(fill_request.wanted):
             if own_claims_flags[i]:
                 source_pods[i] = create_extra_replicas(
                     api_state, replica_source, batch_size * replica_source.pods_per_set
                 )
         simulator.sync()
-        before = Utilization.from_cluster(session.cluster)
-        supplies = [
+        utilization_before = Utilization.from_cluster(session.cluster)
+        pod_supplies = [
             _build_pod_supply(session, replica_source, pods, has_own_claims)
             for replica_source, pods, has_own_claims in zip(
-                request.wanted, source_pods, own_claims_flags, strict=True
+                fill_request.wanted, source_pods, own_claims_flags, strict=True
             )
         ]
-        inspect = self._make_inspector(session) if self._make_inspector else None
+        decision_inspector = self._make_inspector(session) if self._make_inspector else None
         can_autoscale = session.autoscaling.enabled and session.has_autoscaler
-        growth = ClusterGrowth(api_state, session, supplies, request.headroom, request.target_sets)
-        limit = request.max_sets if request.past_room or can_autoscale else _max_sets(session, request)
-        sets = request.target_sets or 1
-        exceeded_quotas = session.quotas.exceeded_limits(
-            [(s.template_pod or s.records[0].pod, s.pods_per_set * sets) for s in supplies]
+        cluster_growth = ClusterGrowth(
+            api_state, session, pod_supplies, fill_request.headroom, fill_request.target_sets
         )
-        fill_result = fill_cluster(session, supplies, limit, inspect, growth.grow if can_autoscale else None)
+        set_limit = (
+            fill_request.max_sets
+            if fill_request.past_room or can_autoscale
+            else _max_sets(session, fill_request)
+        )
+        required_sets = fill_request.target_sets or 1
+        exceeded_quotas = session.quotas.exceeded_limits(
+            [
+                (
+                    pod_supply.template_pod or pod_supply.records[0].pod,
+                    pod_supply.pods_per_set * required_sets,
+                )
+                for pod_supply in pod_supplies
+            ]
+        )
+        fill_result = fill_cluster(
+            session,
+            pod_supplies,
+            set_limit,
+            decision_inspector,
+            cluster_growth.grow if can_autoscale else None,
+        )
         if can_autoscale and fill_result.blocking_supply is None:
-            limit = fill_result.sets
+            set_limit = fill_result.sets
         daemon_set_pod_counts = {
-            workload_key(obj): (0, 0) for obj in request.other_objects if isinstance(obj, DaemonSet)
+            workload_key(api_object): (0, 0)
+            for api_object in fill_request.other_objects
+            if isinstance(api_object, DaemonSet)
         }
         for tracked_pod in simulator.tasks:
             if tracked_pod.workload in daemon_set_pod_counts:
-                placed, total = daemon_set_pod_counts[tracked_pod.workload]
-                daemon_set_pod_counts[tracked_pod.workload] = placed + tracked_pod.placed, total + 1
-        after = Utilization.from_cluster(session.cluster)
+                scheduled_count, total_pod_count = daemon_set_pod_counts[tracked_pod.workload]
+                daemon_set_pod_counts[tracked_pod.workload] = (
+                    scheduled_count + tracked_pod.placed,
+                    total_pod_count + 1,
+                )
+        utilization_after = Utilization.from_cluster(session.cluster)
         return CapacityResult(
             fill_result,
-            limit,
+            set_limit,
             session,
-            before,
-            after,
+            utilization_before,
+            utilization_after,
             ignored_pending_count,
             daemon_set_pod_counts,
             api_state,
-            growth.pods_without_new_node,
+            cluster_growth.pods_without_new_node,
             exceeded_quotas,
         )
 
 
-def _max_sets(session: Session, request: FillRequest) -> int:
+def _max_sets(session: Session, fill_request: FillRequest) -> int:
     """Cap the limit at one set beyond the nodes' allocatable pods, and at what Kubernetes supports."""
-    pods_per_set = sum(replica_source.pods_per_set for replica_source in request.wanted)
-    pods = min(total_allocatable_pods(session.cluster.nodes.objects) + pods_per_set, SUPPORTED_PODS)
-    return max(min(request.max_sets, pods // pods_per_set), 1)
+    pods_per_set = sum(replica_source.pods_per_set for replica_source in fill_request.wanted)
+    max_pod_count = min(total_allocatable_pods(session.cluster.nodes.objects) + pods_per_set, SUPPORTED_PODS)
+    return max(min(fill_request.max_sets, max_pod_count // pods_per_set), 1)
 
 
 def _build_pod_supply(
     session: Session, replica_source: ReplicaSource, pods: Sequence[Pod], needs_own_claims: bool
 ) -> PodSupply:
-    admitted = []
+    admitted_pods = []
     for pod in pods:
         admitted_pod = session.admit(pod, existing=replica_source.is_admitted)
         if isinstance(admitted_pod, AdmissionRejection):
             raise UsageError(
                 f"the API server would reject {replica_source.key}: {admitted_pod}", hint=admitted_pod.hint
             )
-        admitted.append(admitted_pod)
-    if session.runs_on_fargate(admitted[0]):
+        admitted_pods.append(admitted_pod)
+    if session.runs_on_fargate(admitted_pods[0]):
         raise UsageError(f"cannot count replicas of {replica_source.key}: Fargate starts a node for each pod")
     is_gang = is_scheduled_as_group(session, pods[0])
     if not needs_own_claims:
-        return PodSupply(replica_source.pods_per_set, is_gang, template_pod=admitted[0])
+        return PodSupply(replica_source.pods_per_set, is_gang, template_pod=admitted_pods[0])
     if is_gang:
         from kschedctl.simulation.bulk.pod_group_sets import with_own_pod_group
 
-        admitted = [
+        admitted_pods = [
             with_own_pod_group(session, admitted_pod, i // replica_source.pods_per_set)
-            for i, admitted_pod in enumerate(admitted)
+            for i, admitted_pod in enumerate(admitted_pods)
         ]
     return PodSupply(
         replica_source.pods_per_set,
         is_gang,
-        records=[session.cluster.add_pod(admitted_pod) for admitted_pod in admitted],
+        records=[session.cluster.add_pod(admitted_pod) for admitted_pod in admitted_pods],
     )

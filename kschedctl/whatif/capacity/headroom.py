@@ -36,22 +36,28 @@ class Headroom(Struct, frozen=True):
         return f"{self.resource}={self.amount if self.percent is None else f'{self.percent:g}%'}"
 
 
-def parse_headroom(text: str) -> Headroom:
+def parse_headroom(headroom_text: str) -> Headroom:
     """Parse `cpu=10%` or `memory=2Gi`.
 
     Raises:
         UsageError: The text is malformed.
     """
-    resource, equals, amount = text.partition("=")
-    if resource and _PERCENTAGE.fullmatch(amount) and float(amount[:-1]) <= 100:
-        return Headroom(resource, percent=float(amount[:-1]))
+    resource, equals_sign, amount_text = headroom_text.partition("=")
+    if resource and _PERCENTAGE.fullmatch(amount_text) and float(amount_text[:-1]) <= 100:
+        return Headroom(resource, percent=float(amount_text[:-1]))
     try:
-        if resource and equals and not amount.endswith("%") and parse_quantity(amount).nano >= 0:
-            return Headroom(resource, amount=parse_quantity(amount))
+        if (
+            resource
+            and equals_sign
+            and not amount_text.endswith("%")
+            and parse_quantity(amount_text).nano >= 0
+        ):
+            return Headroom(resource, amount=parse_quantity(amount_text))
     except QuantityError:
         pass
     raise UsageError(
-        f"invalid headroom {text!r}", hint="Use a percentage or a quantity, such as cpu=10% or memory=2Gi."
+        f"invalid headroom {headroom_text!r}",
+        hint="Use a percentage or a quantity, such as cpu=10% or memory=2Gi.",
     )
 
 
@@ -61,7 +67,7 @@ def check_resources(headroom: Sequence[Headroom], nodes: Sequence[Node]) -> None
     Raises:
         UsageError: There are nodes, but none has the resource.
     """
-    known_resources = sorted({name for node in nodes for name in _allocatable(node)})
+    known_resources = sorted({resource_name for node in nodes for resource_name in _allocatable(node)})
     for reservation in headroom:
         if nodes and reservation.resource not in known_resources:
             raise UsageError(
@@ -71,9 +77,9 @@ def check_resources(headroom: Sequence[Headroom], nodes: Sequence[Node]) -> None
 
 
 def _unknown_resource_hint(reservation: Headroom, known_resources: Sequence[str]) -> str:
-    close_matches = [name for name in known_resources if reservation.resource in name] or get_close_matches(
-        reservation.resource, known_resources
-    )
+    close_matches = [
+        resource_name for resource_name in known_resources if reservation.resource in resource_name
+    ] or get_close_matches(reservation.resource, known_resources)
     did_you_mean = f"Did you mean {' or '.join(close_matches)}? " if close_matches else ""
     return f"{did_you_mean}The nodes have {', '.join(known_resources)}."
 
@@ -89,13 +95,15 @@ def without_headroom(node: Node, headroom: Sequence[Headroom]) -> Node:
     allocatable = dict(_allocatable(node))
     for reservation in (reservation for reservation in headroom if reservation.resource in allocatable):
         to_units = Quantity.milli_value if reservation.resource == "cpu" else Quantity.value
-        total = to_units(parse_quantity(allocatable[reservation.resource]))
+        allocatable_amount = to_units(parse_quantity(allocatable[reservation.resource]))
         if reservation.percent is not None:
-            remaining = total * (100 - Fraction(str(reservation.percent))) // 100
+            remaining_amount = allocatable_amount * (100 - Fraction(str(reservation.percent))) // 100
         else:
             assert reservation.amount is not None
-            remaining = max(total - to_units(reservation.amount), 0)
-        allocatable[reservation.resource] = f"{remaining}m" if reservation.resource == "cpu" else remaining
+            remaining_amount = max(allocatable_amount - to_units(reservation.amount), 0)
+        allocatable[reservation.resource] = (
+            f"{remaining_amount}m" if reservation.resource == "cpu" else remaining_amount
+        )
     return replace(node, status=replace(node.status, allocatable=allocatable))
 
 

@@ -26,7 +26,7 @@ class NodeCountResult(Struct, frozen=True):
 
 
 def fewest_nodes(
-    count_sets_with: Callable[[int], int], target: int, current_sets: int = 0, node_type_count: int = 1
+    count_sets_with: Callable[[int], int], target_sets: int, current_sets: int = 0, node_type_count: int = 1
 ) -> NodeCountResult:
     """Extrapolate from the gain per node so far, alternating with bisection once the target is reached.
 
@@ -34,38 +34,44 @@ def fewest_nodes(
 
     Args:
         count_sets_with: Returns how many sets fit with a number of added nodes. It may stop counting at the target.
-        target: The number of sets that must fit.
+        target_sets: The number of sets that must fit.
         current_sets: The number that fit without added nodes.
         node_type_count: The number of node types. Beyond 8 nodes per type, a trial that gains nothing ends the search.
     """
-    low, sets_at_low, high = 0, current_sets, 1
-    while (sets := count_sets_with(high)) < target:
-        if high >= SUPPORTED_NODES or (sets <= sets_at_low and high > 8 * node_type_count):
-            return NodeCountResult(None, high)
-        low, sets_at_low = high, sets
+    failing_node_count, sets_at_low, upper_node_count = 0, current_sets, 1
+    while (fitting_sets := count_sets_with(upper_node_count)) < target_sets:
+        if upper_node_count >= SUPPORTED_NODES or (
+            fitting_sets <= sets_at_low and upper_node_count > 8 * node_type_count
+        ):
+            return NodeCountResult(None, upper_node_count)
+        failing_node_count, sets_at_low = upper_node_count, fitting_sets
         next_estimate = (
-            _extrapolate_node_count(low, sets_at_low, target, current_sets)
+            _extrapolate_node_count(failing_node_count, sets_at_low, target_sets, current_sets)
             if sets_at_low > current_sets
-            else 2 * low
+            else 2 * failing_node_count
         )
-        high = min(next_estimate, _MAX_GROWTH_FACTOR * low, SUPPORTED_NODES)
-    max_tried, should_bisect = high, False
-    while high - low > 1:
-        extrapolated = (
-            _extrapolate_node_count(low, sets_at_low, target, current_sets)
+        upper_node_count = min(next_estimate, _MAX_GROWTH_FACTOR * failing_node_count, SUPPORTED_NODES)
+    max_tried, should_bisect = upper_node_count, False
+    while upper_node_count - failing_node_count > 1:
+        estimated_node_count = (
+            _extrapolate_node_count(failing_node_count, sets_at_low, target_sets, current_sets)
             if sets_at_low > current_sets
-            else high
+            else upper_node_count
         )
-        middle = (low + high) // 2 if should_bisect else min(extrapolated, high - 1)
+        trial_node_count = (
+            (failing_node_count + upper_node_count) // 2
+            if should_bisect
+            else min(estimated_node_count, upper_node_count - 1)
+        )
         should_bisect = not should_bisect
-        sets = count_sets_with(middle)
-        if sets >= target:
-            high = middle
+        fitting_sets = count_sets_with(trial_node_count)
+        if fitting_sets >= target_sets:
+            upper_node_count = trial_node_count
         else:
-            low, sets_at_low = middle, sets
-    return NodeCountResult(high, max_tried)
+            failing_node_count, sets_at_low = trial_node_count, fitting_sets
+    return NodeCountResult(upper_node_count, max_tried)
 
 
-def _extrapolate_node_count(nodes: int, sets: int, target: int, current_sets: int) -> int:
-    """Extrapolate linearly to the node count that reaches the target. The result exceeds `nodes`."""
-    return max(nodes + 1, -(-nodes * (target - current_sets) // (sets - current_sets)))
+def _extrapolate_node_count(node_count: int, fitting_sets: int, target_sets: int, current_sets: int) -> int:
+    """Extrapolate linearly to the node count that reaches the target. The result exceeds `node_count`."""
+    return max(node_count + 1, -(-node_count * (target_sets - current_sets) // (fitting_sets - current_sets)))

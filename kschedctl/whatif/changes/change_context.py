@@ -30,23 +30,27 @@ class ChangeContext(Struct, frozen=True):
     rollout: RolloutMode = RolloutMode.ROLLING
     namespace: str | None = None
 
-    def qualify_reference(self, text: str) -> str:
+    def qualify_reference(self, object_reference: str) -> str:
         """Prefix `KIND/NAME` with the namespace, if one is set."""
-        return f"{self.namespace}/{text}" if self.namespace and text.count("/") == 1 else text
+        return (
+            f"{self.namespace}/{object_reference}"
+            if self.namespace and object_reference.count("/") == 1
+            else object_reference
+        )
 
-    def patch(self, data: Mapping[str, Any]) -> Patch:
+    def patch(self, patch_document: Mapping[str, Any]) -> Patch:
         """Build a patch change from a document.
 
         Raises:
             UsageError: It lacks `kind` or `metadata.name`.
         """
-        metadata = data.get("metadata")
-        if not data.get("kind") or not isinstance(metadata, Mapping) or not metadata.get("name"):
+        metadata = patch_document.get("metadata")
+        if not patch_document.get("kind") or not isinstance(metadata, Mapping) or not metadata.get("name"):
             raise UsageError("a patch must be an object with kind and metadata.name")
-        return Patch(dict(data), self.rollout, self.namespace or DEFAULT_NAMESPACE)
+        return Patch(dict(patch_document), self.rollout, self.namespace or DEFAULT_NAMESPACE)
 
-    def resolve_path(self, text: str) -> str:
+    def resolve_path(self, file_path: str) -> str:
         """Resolve a path against `directory`."""
-        if self.directory is None or text == "-":
-            return text
-        return os.path.normpath(self.directory / text)
+        if self.directory is None or file_path == "-":
+            return file_path
+        return os.path.normpath(self.directory / file_path)

@@ -36,144 +36,155 @@ class MalformedChangeError(ValueError):
     """A change's argument is malformed. The message names the faulty part."""
 
 
-def parse_fail_domain(text: str, context: ChangeContext) -> list[Change]:
+def parse_fail_domain(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `KEY=VALUE`."""
-    key, equals, value = text.partition("=")
-    if not equals or not value:
-        raise MalformedChangeError(f"missing value for label {key}" if key else "missing label")
-    _check_label(key, value)
-    return [FailDomain(key, value, context.fail_mode)]
+    label_key, equals_sign, label_value = argument_text.partition("=")
+    if not equals_sign or not label_value:
+        raise MalformedChangeError(f"missing value for label {label_key}" if label_key else "missing label")
+    _check_label(label_key, label_value)
+    return [FailDomain(label_key, label_value, change_context.fail_mode)]
 
 
-def parse_add_node(text: str, context: ChangeContext) -> list[Change]:
+def parse_add_node(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `FILE[=N]` or `like=NODE[=N]`. NODE may be a label selector."""
-    if text.startswith(_LIKE_PREFIX):
-        name, count = _split_name_and_count(text.removeprefix(_LIKE_PREFIX))
-        if not name:
+    if argument_text.startswith(_LIKE_PREFIX):
+        node_or_file_name, node_count = _split_name_and_count(argument_text.removeprefix(_LIKE_PREFIX))
+        if not node_or_file_name:
             raise MalformedChangeError("missing node name")
-        return [AddNode(count, like=name)]
-    name, count = (text, 1) if os.path.exists(context.resolve_path(text)) else _split_name_and_count(text)
-    path = context.resolve_path(name)
-    if path != "-" and not os.path.exists(path):
-        raise MalformedChangeError(f"file {path} not found; to copy an existing node, use like={name}")
-    nodes = load_node_templates(path)
-    if not nodes:
-        raise MalformedChangeError(f"{path} contains no Node")
-    return [AddNode(count, template=node) for node in nodes]
+        return [AddNode(node_count, like=node_or_file_name)]
+    node_or_file_name, node_count = (
+        (argument_text, 1)
+        if os.path.exists(change_context.resolve_path(argument_text))
+        else _split_name_and_count(argument_text)
+    )
+    template_path = change_context.resolve_path(node_or_file_name)
+    if template_path != "-" and not os.path.exists(template_path):
+        raise MalformedChangeError(
+            f"file {template_path} not found; to copy an existing node, use like={node_or_file_name}"
+        )
+    node_templates = load_node_templates(template_path)
+    if not node_templates:
+        raise MalformedChangeError(f"{template_path} contains no Node")
+    return [AddNode(node_count, template=node) for node in node_templates]
 
 
-def _split_name_and_count(text: str) -> tuple[str, int]:
+def _split_name_and_count(argument_text: str) -> tuple[str, int]:
     """`NAME=3` -> NAME, 3; `NAME` -> NAME, 1."""
-    name, equals, number = text.rpartition("=")
-    return (name, _parse_bounded_int(number, MAX_ADDED_NODES)) if equals and number.isdecimal() else (text, 1)
+    name, equals_sign, count_text = argument_text.rpartition("=")
+    return (
+        (name, _parse_bounded_int(count_text, MAX_ADDED_NODES))
+        if equals_sign and count_text.isdecimal()
+        else (argument_text, 1)
+    )
 
 
-def _parse_bounded_int(text: str, max_value: int) -> int:
-    if len(text) > len(str(max_value)) or int(text) > max_value:
-        raise MalformedChangeError(f"{text} exceeds the limit of {max_value:,}")
-    return int(text)
+def _parse_bounded_int(digits_text: str, max_value: int) -> int:
+    if len(digits_text) > len(str(max_value)) or int(digits_text) > max_value:
+        raise MalformedChangeError(f"{digits_text} exceeds the limit of {max_value:,}")
+    return int(digits_text)
 
 
-def parse_scale(text: str, context: ChangeContext) -> list[Change]:
+def parse_scale(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `KIND/NAME=N`."""
-    workload, equals, number = text.rpartition("=")
-    if not equals:
+    workload, equals_sign, count_text = argument_text.rpartition("=")
+    if not equals_sign:
         raise MalformedChangeError("missing replica count")
-    if not number.isdecimal():
-        raise MalformedChangeError(f"invalid replica count {number!r}")
+    if not count_text.isdecimal():
+        raise MalformedChangeError(f"invalid replica count {count_text!r}")
     return [
         Scale(
-            context.qualify_reference(_validate_reference(workload)), _parse_bounded_int(number, MAX_REPLICAS)
+            change_context.qualify_reference(_validate_reference(workload)),
+            _parse_bounded_int(count_text, MAX_REPLICAS),
         )
     ]
 
 
-def parse_replicas(text: str, context: ChangeContext) -> list[Change]:
+def parse_replicas(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `current`, `min` or `max`."""
-    if text not in tuple(ReplicaMode):
+    if argument_text not in tuple(ReplicaMode):
         raise MalformedChangeError("unknown mode (to set a count, use --scale)")
-    return [Autoscale(ReplicaMode(text))]
+    return [Autoscale(ReplicaMode(argument_text))]
 
 
-def parse_priority(text: str, context: ChangeContext) -> list[Change]:
+def parse_priority(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `KIND/NAME=CLASS` or `KIND/NAME=NUMBER`."""
-    reference, equals, priority_text = text.rpartition("=")
-    if not equals or not priority_text:
+    reference, equals_sign, priority_text = argument_text.rpartition("=")
+    if not equals_sign or not priority_text:
         raise MalformedChangeError("missing PriorityClass or priority value")
-    value = int(priority_text) if _INTEGER.fullmatch(priority_text) else priority_text
-    if isinstance(value, int) and abs(value) > _HIGHEST_PRIORITY:
-        raise MalformedChangeError(f"priority {value} is out of range")
-    return [Prioritize(context.qualify_reference(_validate_reference(reference)), value)]
+    priority_or_class = int(priority_text) if _INTEGER.fullmatch(priority_text) else priority_text
+    if isinstance(priority_or_class, int) and abs(priority_or_class) > _HIGHEST_PRIORITY:
+        raise MalformedChangeError(f"priority {priority_or_class} is out of range")
+    return [Prioritize(change_context.qualify_reference(_validate_reference(reference)), priority_or_class)]
 
 
-def parse_delete(text: str, context: ChangeContext) -> list[Change]:
+def parse_delete(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `KIND/NAME`."""
-    return [Delete(context.qualify_reference(_validate_reference(text)))]
+    return [Delete(change_context.qualify_reference(_validate_reference(argument_text)))]
 
 
-def parse_taint(text: str, context: ChangeContext) -> list[Change]:
+def parse_taint(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `NODE KEY[=VALUE]:EFFECT`. A trailing `-` removes the taint and makes the effect optional."""
-    nodes, taint_text = _split_nodes_and_argument(text, "taint")
-    remove = taint_text.endswith("-")
+    node_selection, taint_text = _split_nodes_and_argument(argument_text, "taint")
+    should_remove = taint_text.endswith("-")
     key_and_value, colon, effect = taint_text.removesuffix("-").rpartition(":")
-    if not colon and remove:
+    if not colon and should_remove:
         key_and_value, effect = effect, ""
     elif not colon:
         raise MalformedChangeError(f"taint {taint_text!r} is missing an effect")
-    if effect not in (*_TAINT_EFFECTS, "") or (not effect and not remove):
+    if effect not in (*_TAINT_EFFECTS, "") or (not effect and not should_remove):
         raise MalformedChangeError(
             f"invalid taint effect {effect!r}; expected one of {', '.join(_TAINT_EFFECTS)}"
         )
-    key, _, value = key_and_value.partition("=")
-    _check_label(key, value)
-    return [TaintNodes(nodes, Taint(key=key, value=value, effect=effect), remove)]
+    taint_key, _, taint_value = key_and_value.partition("=")
+    _check_label(taint_key, taint_value)
+    return [TaintNodes(node_selection, Taint(key=taint_key, value=taint_value, effect=effect), should_remove)]
 
 
-def parse_label(text: str, context: ChangeContext) -> list[Change]:
+def parse_label(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `NODE KEY=VALUE`, or `NODE KEY-` to remove a label."""
-    nodes, label_text = _split_nodes_and_argument(text, "label")
-    key, equals, value = label_text.partition("=")
-    if not equals and not label_text.endswith("-"):
+    node_selection, label_text = _split_nodes_and_argument(argument_text, "label")
+    label_key, equals_sign, label_value = label_text.partition("=")
+    if not equals_sign and not label_text.endswith("-"):
         raise MalformedChangeError(f"label {label_text!r} needs a value, or a trailing - to remove it")
-    if not equals:
-        key = key.removesuffix("-")
-    _check_label(key, value)
-    return [LabelNodes(nodes, key, value if equals else None)]
+    if not equals_sign:
+        label_key = label_key.removesuffix("-")
+    _check_label(label_key, label_value)
+    return [LabelNodes(node_selection, label_key, label_value if equals_sign else None)]
 
 
-def parse_patch(text: str, context: ChangeContext) -> list[Change]:
+def parse_patch(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Read a file with one patch per document."""
-    if text.startswith(("{", "[")):
+    if argument_text.startswith(("{", "[")):
         raise MalformedChangeError("inline patches are not supported; pass a file, or - for stdin")
     changes: list[Change] = []
-    for document in load_documents(context.resolve_path(text)):
+    for document in load_documents(change_context.resolve_path(argument_text)):
         try:
-            changes.append(context.patch(document.data if isinstance(document.data, dict) else {}))
+            changes.append(change_context.patch(document.data if isinstance(document.data, dict) else {}))
         except UsageError as error:
             raise UsageError(f"{document.place()}: {error.message}") from error
     return changes
 
 
-def _split_nodes_and_argument(text: str, argument_name: str) -> tuple[str, str]:
+def _split_nodes_and_argument(argument_text: str, argument_name: str) -> tuple[str, str]:
     """Split at the last space, because a node selector may contain spaces."""
-    nodes, _, argument = text.rpartition(" ")
+    nodes, _, argument = argument_text.rpartition(" ")
     if not nodes.strip():
         raise MalformedChangeError(f"expected nodes and a {argument_name}, separated by a space")
     return nodes.strip(), argument
 
 
-def _validate_reference(text: str) -> str:
+def _validate_reference(object_reference: str) -> str:
     """Validate `[NAMESPACE/]KIND/NAME`."""
-    parts = text.split("/")
-    if len(parts) == 1 and text:
-        raise MalformedChangeError(f"{text!r} has no kind")
-    if len(parts) > 3 or not all(parts):
-        raise MalformedChangeError(f"expected KIND/NAME or NAMESPACE/KIND/NAME, got {text!r}")
-    return text
+    reference_parts = object_reference.split("/")
+    if len(reference_parts) == 1 and object_reference:
+        raise MalformedChangeError(f"{object_reference!r} has no kind")
+    if len(reference_parts) > 3 or not all(reference_parts):
+        raise MalformedChangeError(f"expected KIND/NAME or NAMESPACE/KIND/NAME, got {object_reference!r}")
+    return object_reference
 
 
-def _check_label(key: str, value: str) -> None:
-    if problems := label_key_problems(key):
-        raise MalformedChangeError(f"invalid label key {key!r}: {problems[0]}")
-    if problems := label_value_problems(value):
-        raise MalformedChangeError(f"invalid label value {value!r}: {problems[0]}")
+def _check_label(label_key: str, label_value: str) -> None:
+    if validation_errors := label_key_problems(label_key):
+        raise MalformedChangeError(f"invalid label key {label_key!r}: {validation_errors[0]}")
+    if validation_errors := label_value_problems(label_value):
+        raise MalformedChangeError(f"invalid label value {label_value!r}: {validation_errors[0]}")

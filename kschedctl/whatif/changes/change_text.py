@@ -28,49 +28,59 @@ from kschedctl.whatif.changes.changes import (
 )
 
 
-def parse_change(kind: str, text: str, context: ChangeContext, *, name: str = "") -> list[Change]:
+def parse_change(
+    change_kind: str, argument_text: str, context: ChangeContext, *, option_name: str = ""
+) -> list[Change]:
     """Parse one argument into changes.
 
     Args:
-        kind: A key of `CHANGE_SYNTAXES`.
-        text: The argument.
+        change_kind: A key of `CHANGE_SYNTAXES`.
+        argument_text: The argument.
         context: The parsing settings.
-        name: The name to use in errors. Defaults to `kind`.
+        option_name: The name to use in errors. Defaults to `change_kind`.
 
     Raises:
         UsageError: The argument is malformed.
         InputError: A file that it names is invalid.
     """
-    syntax = CHANGE_SYNTAXES[kind]
+    change_syntax = CHANGE_SYNTAXES[change_kind]
     try:
-        if not text.strip():
+        if not argument_text.strip():
             raise parsers.MalformedChangeError("the value is empty")
-        return _PARSERS[kind](text.strip(), context)
+        return _PARSERS[change_kind](argument_text.strip(), context)
     except parsers.MalformedChangeError as error:
-        hint = f"Write {syntax.metavar}, for example {syntax.quoted_example}."
-        raise UsageError(f"{name or kind} {text!r}: {error}", hint=hint) from error
+        hint = f"Write {change_syntax.metavar}, for example {change_syntax.quoted_example}."
+        raise UsageError(f"{option_name or change_kind} {argument_text!r}: {error}", hint=hint) from error
 
 
-def describe_change_argument(kind: str, text: str, context: ChangeContext) -> str:
+def describe_change_argument(change_kind: str, argument_text: str, context: ChangeContext) -> str:
     """Describe a change for a report."""
-    unreachable = kind in ("fail-domain", "remove-node") and context.fail_mode is FailMode.UNREACHABLE
-    return f"{kind} {text} (unreachable)" if unreachable else f"{kind} {text}"
+    is_unreachable = (
+        change_kind in ("fail-domain", "remove-node") and context.fail_mode is FailMode.UNREACHABLE
+    )
+    return (
+        f"{change_kind} {argument_text} (unreachable)" if is_unreachable else f"{change_kind} {argument_text}"
+    )
 
 
 def describe_change(change: Change) -> str:
     """Describe a change object in command-line syntax, with object names instead of file names."""
     match change:
-        case DrainNodes(nodes):
-            return f"drain {nodes}"
-        case RemoveNode(nodes, mode):
-            return describe_change_argument("remove-node", nodes, ChangeContext(fail_mode=mode))
-        case Cordon(nodes, cordoned):
-            return f"{'cordon' if cordoned else 'uncordon'} {nodes}"
-        case FailDomain(key, value, mode):
-            return describe_change_argument("fail-domain", f"{key}={value}", ChangeContext(fail_mode=mode))
-        case AddNode(count, like, template):
-            node_source = f"like={like}" if like else template.name if template else ""
-            return f"add-node {node_source}" if count == 1 else f"add-node {node_source}={count}"
+        case DrainNodes(node_selection):
+            return f"drain {node_selection}"
+        case RemoveNode(node_selection, mode):
+            return describe_change_argument("remove-node", node_selection, ChangeContext(fail_mode=mode))
+        case Cordon(node_selection, cordoned):
+            return f"{'cordon' if cordoned else 'uncordon'} {node_selection}"
+        case FailDomain(label_key, label_value, mode):
+            return describe_change_argument(
+                "fail-domain", f"{label_key}={label_value}", ChangeContext(fail_mode=mode)
+            )
+        case AddNode(node_count, source_node_name, template):
+            node_source = (
+                f"like={source_node_name}" if source_node_name else template.name if template else ""
+            )
+            return f"add-node {node_source}" if node_count == 1 else f"add-node {node_source}={node_count}"
         case Scale(workload, replicas):
             return f"scale {workload}={replicas}"
         case Autoscale(mode):
@@ -79,12 +89,12 @@ def describe_change(change: Change) -> str:
             return f"priority {reference}={priority}"
         case Delete(reference):
             return f"delete {reference}"
-        case TaintNodes(nodes, taint, remove):
-            return f"taint {nodes} {str(taint).removesuffix(':')}{'-' if remove else ''}"
-        case LabelNodes(nodes, key, None):
-            return f"label {nodes} {key}-"
-        case LabelNodes(nodes, key, value):
-            return f"label {nodes} {key}={value}"
+        case TaintNodes(node_selection, taint, should_remove):
+            return f"taint {node_selection} {str(taint).removesuffix(':')}{'-' if should_remove else ''}"
+        case LabelNodes(node_selection, label_key, None):
+            return f"label {node_selection} {label_key}-"
+        case LabelNodes(node_selection, label_key, label_value):
+            return f"label {node_selection} {label_key}={label_value}"
         case Patch(patch):
             return f"patch {patch.get('kind')}/{(patch.get('metadata') or {}).get('name')}"
     return str(change)
@@ -92,10 +102,10 @@ def describe_change(change: Change) -> str:
 
 _PARSERS: Final[Mapping[str, Callable[[str, ChangeContext], list[Change]]]] = MappingProxyType(
     {
-        "drain": lambda text, context: [DrainNodes(text)],
-        "remove-node": lambda text, context: [RemoveNode(text, context.fail_mode)],
-        "cordon": lambda text, context: [Cordon(text)],
-        "uncordon": lambda text, context: [Cordon(text, cordoned=False)],
+        "drain": lambda argument_text, context: [DrainNodes(argument_text)],
+        "remove-node": lambda argument_text, context: [RemoveNode(argument_text, context.fail_mode)],
+        "cordon": lambda argument_text, context: [Cordon(argument_text)],
+        "uncordon": lambda argument_text, context: [Cordon(argument_text, cordoned=False)],
         "fail-domain": parsers.parse_fail_domain,
         "add-node": parsers.parse_add_node,
         "scale": parsers.parse_scale,

@@ -95,15 +95,15 @@ class DrainNodes(Change):
         for node in nodes:
             world.put(with_cordon(node, True))
         pods = [
-            p
-            for p in world.pods_on([node.name for node in nodes])
-            if not is_daemon_set_pod(p) and not is_static_pod(p)
+            pod
+            for pod in world.pods_on([node.name for node in nodes])
+            if not is_daemon_set_pod(pod) and not is_static_pod(pod)
         ]
-        budgets = DisruptionBudgets(world)
+        disruption_budgets = DisruptionBudgets(world)
         for pod in pods:
-            for budget in (blocking_pdbs := budgets.request_eviction(pod)):
-                permanent = len(blocking_pdbs) > 1 or not is_healthy(pod)
-                world.bypassed_pdbs[budget.name] = permanent or world.bypassed_pdbs.get(budget.name, False)
+            for pdb in (blocking_pdbs := disruption_budgets.request_eviction(pod)):
+                is_permanent_block = len(blocking_pdbs) > 1 or not is_healthy(pod)
+                world.bypassed_pdbs[pdb.name] = is_permanent_block or world.bypassed_pdbs.get(pdb.name, False)
         for pod in pods:
             world.evict_pod(pod, ShutdownMode.IMMEDIATE if pod.is_terminating else shutdown_mode(world, pod))
 
@@ -159,22 +159,22 @@ class AddNode(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        like = find_nodes(world, self.like)[0] if self.like else None
-        add_nodes(world, self.node(like, ClusterLabels(world.all(Node))), self.count, like)
+        source_node = find_nodes(world, self.like)[0] if self.like else None
+        add_nodes(world, self.node(source_node, ClusterLabels(world.all(Node))), self.count, source_node)
 
     def node(self, like: Node | None, cluster: ClusterLabels) -> Node:
         """Return the node to copy. A template also gets the labels of its kubelet and of its zone."""
-        source = like or self.template
-        if source is None:
+        base_node = like or self.template
+        if base_node is None:
             raise UsageError("AddNode requires `like` or `template`")
-        labels, zone = source.metadata.labels, self.labels.get(ZONE, "")
+        labels, zone = base_node.metadata.labels, self.labels.get(ZONE, "")
         if like is None:
             labels, zone = cluster.with_kubelet_labels(labels), zone or labels.get(ZONE, "")
             if self.name:
                 labels = {**labels, HOSTNAME: self.name}
         labels = {**cluster.labels_in_zone(labels, zone), **self.labels}
-        metadata = replace(source.metadata, name=self.name or source.name, labels=labels)
-        return default_node(replace(source, metadata=metadata))
+        metadata = replace(base_node.metadata, name=self.name or base_node.name, labels=labels)
+        return default_node(replace(base_node, metadata=metadata))
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,10 +232,10 @@ class Prioritize(Change):
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         check_priority(self.priority, world.all(PriorityClass))
-        target = find_object(world, self.reference)
-        pods = world.pods_of(target) if isinstance(target, WORKLOAD_TYPES) else []
-        for obj in (target, *pods):
-            world.put(with_priority(obj, self.priority))
+        target_object = find_object(world, self.reference)
+        pods = world.pods_of(target_object) if isinstance(target_object, WORKLOAD_TYPES) else []
+        for pod_or_workload in (target_object, *pods):
+            world.put(with_priority(pod_or_workload, self.priority))
 
 
 @dataclass(frozen=True, slots=True)
@@ -246,22 +246,22 @@ class Delete(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        target = find_object(world, self.reference)
-        match target:
+        target_object = find_object(world, self.reference)
+        match target_object:
             case Node():
-                remove_nodes(world, [target])
-            case Pod() if is_static_pod(target):
+                remove_nodes(world, [target_object])
+            case Pod() if is_static_pod(target_object):
                 world.notes.append(
-                    f"static pod {target.full_name} keeps running; only its kubelet can remove it"
+                    f"static pod {target_object.full_name} keeps running; only its kubelet can remove it"
                 )
             case Pod():
-                world.evict_pod(target)
-            case _ if isinstance(target, WORKLOAD_TYPES):
-                delete_workload(world, target)
-                if owner := _owning_deployment(world, target):
+                world.evict_pod(target_object)
+            case _ if isinstance(target_object, WORKLOAD_TYPES):
+                delete_workload(world, target_object)
+                if owner := _owning_deployment(world, target_object):
                     world.scaled_workloads.setdefault(owner)
             case _:
-                world.drop(target)
+                world.drop(target_object)
 
 
 @dataclass(frozen=True, slots=True)
@@ -313,28 +313,36 @@ class Patch(Change):
         """See `Change.apply`."""
         metadata = self.patch.get("metadata") or {}
         namespace = metadata.get("namespace") or self.namespace
-        reference = f"{namespace}/{self.patch.get('kind')}/{metadata.get('name')}"
-        old = find_object(world, reference)
-        unknown_field_error = unknown_field_text(self.patch, type(old))
+        object_reference = f"{namespace}/{self.patch.get('kind')}/{metadata.get('name')}"
+        original_object = find_object(world, object_reference)
+        unknown_field_error = unknown_field_text(self.patch, type(original_object))
         if unknown_field_error is not None:
-            raise UsageError(f"cannot patch {reference}: {unknown_field_error}")
-        data = msgspec.to_builtins(old)
-        type_meta = {key: data[key] for key in ("apiVersion", "kind") if key in data}
+            raise UsageError(f"cannot patch {object_reference}: {unknown_field_error}")
+        original_fields = msgspec.to_builtins(original_object)
+        type_meta = {
+            field_name: original_fields[field_name]
+            for field_name in ("apiVersion", "kind")
+            if field_name in original_fields
+        }
         try:
-            new = msgspec.convert(merge_patch(data, {**self.patch, **type_meta}), type(old))
+            patched_object = msgspec.convert(
+                merge_patch(original_fields, {**self.patch, **type_meta}), type(original_object)
+            )
         except msgspec.ValidationError as error:
-            raise UsageError(f"cannot patch {reference}: {error}") from error
-        for path, raw in QuantityCheck().find_invalid(new):
-            raise UsageError(f"cannot patch {reference}: {quantity_message(path, raw)}")
-        for problem in auxiliary_problems(new):
-            raise UsageError(f"cannot patch {reference}: {path_text(problem.path)}: {problem.message}")
-        if isinstance(new, ROLLOUT_KINDS) and ignored_fields(
+            raise UsageError(f"cannot patch {object_reference}: {error}") from error
+        for field_path, raw_quantity in QuantityCheck().find_invalid(patched_object):
+            raise UsageError(f"cannot patch {object_reference}: {quantity_message(field_path, raw_quantity)}")
+        for validation_problem in auxiliary_problems(patched_object):
+            raise UsageError(
+                f"cannot patch {object_reference}: {path_text(validation_problem.path)}: {validation_problem.message}"
+            )
+        if isinstance(patched_object, ROLLOUT_KINDS) and ignored_fields(
             (self.patch.get("spec") or {}).get("template") or {}
         ):
-            new = with_changed_template(new)
-        if isinstance(new, PodDisruptionBudget | ResourceQuota) or (
-            isinstance(new, Pod) and new.spec.node_name
+            patched_object = with_changed_template(patched_object)
+        if isinstance(patched_object, PodDisruptionBudget | ResourceQuota) or (
+            isinstance(patched_object, Pod) and patched_object.spec.node_name
         ):
-            world.put(new)
+            world.put(patched_object)
         else:
-            apply_object(world, new, self.rollout)
+            apply_object(world, patched_object, self.rollout)

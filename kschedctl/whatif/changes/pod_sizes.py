@@ -27,13 +27,13 @@ class PodSize(Struct, frozen=True):
 
 def common_bound_pod_sizes(cluster: ClusterState, max_sizes: int) -> list[PodSize]:
     """Return the most common sizes of bound pods, ignoring DaemonSet pods and static pods."""
-    records = cluster.pods.records
-    bound_pods = (records[pod] for pod in np.flatnonzero(cluster.pods.node >= 0).tolist())
+    pod_records = cluster.pods.records
+    bound_pods = (pod_records[pod] for pod in np.flatnonzero(cluster.pods.node >= 0).tolist())
     return most_common_sizes(
         (
-            record
-            for record in bound_pods
-            if not is_daemon_set_pod(record.pod) and not is_static_pod(record.pod)
+            pod_record
+            for pod_record in bound_pods
+            if not is_daemon_set_pod(pod_record.pod) and not is_static_pod(pod_record.pod)
         ),
         max_sizes,
     )
@@ -41,7 +41,13 @@ def common_bound_pod_sizes(cluster: ClusterState, max_sizes: int) -> list[PodSiz
 
 def most_common_sizes(pods: Iterable[PodRecord], max_sizes: int) -> list[PodSize]:
     """Return the most common sizes of some pods. Ties are in order of appearance."""
-    sizes: Counter[tuple[tuple[str, int], ...]] = Counter()
-    for demand, count in Counter([record.pod_class.demand for record in pods]).items():
-        sizes[tuple(sorted(request for request in demand.requests.items() if request[1] > 0))] += count
-    return [PodSize(dict(size), count) for size, count in sizes.most_common() if size][:max_sizes]
+    pod_count_by_size: Counter[tuple[tuple[str, int], ...]] = Counter()
+    for demand, pod_count in Counter([pod_record.pod_class.demand for pod_record in pods]).items():
+        pod_count_by_size[
+            tuple(sorted(request for request in demand.requests.items() if request[1] > 0))
+        ] += pod_count
+    return [
+        PodSize(dict(request_items), pod_count)
+        for request_items, pod_count in pod_count_by_size.most_common()
+        if request_items
+    ][:max_sizes]

@@ -30,37 +30,41 @@ def check_priority(priority: int | str, objects: Iterable[TopLevel]) -> None:
     """
     if isinstance(priority, int):
         return
-    classes = [*SYSTEM_PRIORITY_CLASSES, *(obj for obj in objects if isinstance(obj, PriorityClass))]
-    names = [
+    priority_classes = [
+        *SYSTEM_PRIORITY_CLASSES,
+        *(api_object for api_object in objects if isinstance(api_object, PriorityClass)),
+    ]
+    priority_class_names = [
         priority_class.name
         for priority_class in sorted(
-            classes, key=lambda priority_class: (priority_class.value, priority_class.name)
+            priority_classes, key=lambda priority_class: (priority_class.value, priority_class.name)
         )
     ]
-    if priority not in names:
+    if priority not in priority_class_names:
         raise UsageError(
             f"PriorityClass {priority} not found",
-            hint=f"Use a number or an existing class: {format_names(names)}.",
+            hint=f"Use a number or an existing class: {format_names(priority_class_names)}.",
         )
 
 
-def with_priority(obj: _T, priority: int | str) -> _T:
+def with_priority(api_object: _T, priority: int | str) -> _T:
     """Return a pod or workload with another PriorityClass or numeric priority.
 
     Raises:
         UsageError: The object is neither a pod nor a workload.
     """
-    match obj:
+    match api_object:
         case Pod():
-            return replace(obj, spec=_with_spec_priority(obj.spec, priority))
+            return replace(api_object, spec=_with_spec_priority(api_object.spec, priority))
         case CronJob():
-            job = replace(
-                obj.spec.job_template, spec=_with_template_priority(obj.spec.job_template.spec, priority)
+            job_template = replace(
+                api_object.spec.job_template,
+                spec=_with_template_priority(api_object.spec.job_template.spec, priority),
             )
-            return replace(obj, spec=replace(obj.spec, job_template=job))
-        case _ if isinstance(obj, WORKLOAD_TYPES):
-            return replace(obj, spec=_with_template_priority(obj.spec, priority))
-    raise UsageError(f"cannot set the priority of {obj.name}: not a pod or workload")
+            return replace(api_object, spec=replace(api_object.spec, job_template=job_template))
+        case _ if isinstance(api_object, WORKLOAD_TYPES):
+            return replace(api_object, spec=_with_template_priority(api_object.spec, priority))
+    raise UsageError(f"cannot set the priority of {api_object.name}: not a pod or workload")
 
 
 def _with_template_priority(spec: Any, priority: int | str) -> Any:
@@ -80,9 +84,11 @@ def _with_spec_priority(spec: PodSpec, priority: int | str) -> PodSpec:
     )
     if not isinstance(new_spec, ManifestPodSpec):
         return new_spec
-    fields = ("priority", "priorityClassName", "preemptionPolicy")
+    priority_fields = ("priority", "priorityClassName", "preemptionPolicy")
     other_fields = {
-        name: value for name, value in (new_spec.written.get("spec") or {}).items() if name not in fields
+        field_name: field_value
+        for field_name, field_value in (new_spec.written.get("spec") or {}).items()
+        if field_name not in priority_fields
     }
-    document = {**other_fields, "priorityClassName" if is_class_name else "priority": priority}
-    return replace(new_spec, written={**new_spec.written, "spec": document})
+    raw_pod_spec = {**other_fields, "priorityClassName" if is_class_name else "priority": priority}
+    return replace(new_spec, written={**new_spec.written, "spec": raw_pod_spec})

@@ -44,8 +44,8 @@ class ReplicaSource(Struct, frozen=True):
     @property
     def key(self) -> WorkloadKey:
         """The source's key. An unnamed pod uses its `generateName`."""
-        key = user_facing_key(self.source)
-        return key if key.name else key._replace(name=self.source.metadata.generate_name)
+        source_key = user_facing_key(self.source)
+        return source_key if source_key.name else source_key._replace(name=self.source.metadata.generate_name)
 
 
 def create_extra_replicas(
@@ -57,8 +57,8 @@ def create_extra_replicas(
         UsageError: The source is a DaemonSet.
     """
     expansion = _expand_source(api_state, replica_source.source, replica_count)
-    for obj in expansion.others:
-        api_state.create(obj)
+    for generated_object in expansion.others:
+        api_state.create(generated_object)
     return [api_state.create_generated_claims(_node_name_to_affinity(pod)) for pod in expansion.pods]
 
 
@@ -72,43 +72,54 @@ def needs_own_claims(pod: Pod, replica_source: ReplicaSource) -> bool:
     """Return whether each copy needs its own PVC or ResourceClaim."""
     if isinstance(replica_source.source, StatefulSet) and replica_source.source.spec.volume_claim_templates:
         return True
-    has_claim_templates = any(entry.resource_claim_template_name for entry in pod.spec.resource_claims)
+    has_claim_templates = any(
+        resource_claim.resource_claim_template_name for resource_claim in pod.spec.resource_claims
+    )
     return has_claim_templates or any(volume.ephemeral is not None for volume in pod.spec.volumes)
 
 
-def _expand_source(api_state: ApiState, source: Pod | Workload, replica_count: int) -> Expansion:
-    used_names = api_state.pod_names_in(source.namespace)
-    match source:
+def _expand_source(api_state: ApiState, pod_or_workload: Pod | Workload, replica_count: int) -> Expansion:
+    used_names = api_state.pod_names_in(pod_or_workload.namespace)
+    match pod_or_workload:
         case Pod():
-            names = islice(
-                generated_names(f"{source.name or source.metadata.generate_name}-", used_names), replica_count
+            new_pod_names = islice(
+                generated_names(
+                    f"{pod_or_workload.name or pod_or_workload.metadata.generate_name}-", used_names
+                ),
+                replica_count,
             )
-            return Expansion(tuple(replacement_pod(source, name) for name in names))
+            return Expansion(tuple(replacement_pod(pod_or_workload, pod_name) for pod_name in new_pod_names))
         case Deployment():
-            return expand_deployment(source, api_state.all(ReplicaSet), replica_count, used_names)
+            return expand_deployment(pod_or_workload, api_state.all(ReplicaSet), replica_count, used_names)
         case ReplicaSet() | ReplicationController():
-            return expand_replicas(source, replica_count, used_names)
+            return expand_replicas(pod_or_workload, replica_count, used_names)
         case StatefulSet():
             next_ordinal = (
-                desired_ordinals(source).stop
-                if f"{source.name}-{desired_ordinals(source).start}" in used_names
+                desired_ordinals(pod_or_workload).stop
+                if f"{pod_or_workload.name}-{desired_ordinals(pod_or_workload).start}" in used_names
                 else 0
             )
             free_ordinals = (
-                i
-                for i in count(next_ordinal or desired_ordinals(source).start)
-                if f"{source.name}-{i}" not in used_names
+                ordinal
+                for ordinal in count(next_ordinal or desired_ordinals(pod_or_workload).start)
+                if f"{pod_or_workload.name}-{ordinal}" not in used_names
             )
-            return expand_stateful_set(source, islice(free_ordinals, replica_count))
+            return expand_stateful_set(pod_or_workload, islice(free_ordinals, replica_count))
         case Job():
-            return expand_job(_with_parallelism(source, replica_count), used_names)
+            return expand_job(_with_parallelism(pod_or_workload, replica_count), used_names)
         case CronJob():
-            template = source.spec.job_template
-            job = _with_parallelism(Job(metadata=source.metadata, spec=template.spec), replica_count)
-            spec = replace(source.spec, suspend=False, job_template=replace(template, spec=job.spec))
-            return expand_cron_job(replace(source, spec=spec))
+            job_template = pod_or_workload.spec.job_template
+            job = _with_parallelism(
+                Job(metadata=pod_or_workload.metadata, spec=job_template.spec), replica_count
+            )
+            spec = replace(
+                pod_or_workload.spec, suspend=False, job_template=replace(job_template, spec=job.spec)
+            )
+            return expand_cron_job(replace(pod_or_workload, spec=spec))
         case DaemonSet():
-            raise UsageError(f"cannot count replicas of {workload_key(source)}: it runs one pod per node")
+            raise UsageError(
+                f"cannot count replicas of {workload_key(pod_or_workload)}: it runs one pod per node"
+            )
 
 
 def _with_parallelism(job: Job, replica_count: int) -> Job:

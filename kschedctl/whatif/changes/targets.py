@@ -44,22 +44,24 @@ def find_nodes(world: Store, target: str) -> list[Node]:
     return select_nodes(nodes, target)
 
 
-def find_nodes_to_drain(world: ApiState, *targets: str) -> list[Node]:
+def find_nodes_to_drain(world: ApiState, *names_or_selectors: str) -> list[Node]:
     """Like `find_nodes`, but a selector skips the nodes that the simulation added, which are meant to take the pods.
 
     Raises:
         UsageError: A target matches no node, or only added ones.
     """
-    selected: dict[str, Node] = {}
-    for target in targets:
-        nodes = matches = find_nodes(world, target)
-        if target == ALL_NODES or SELECTOR_CHARS.search(target):
-            nodes = [node for node in matches if world.loaded.find(Node, node.name) is not None]
+    selected_nodes: dict[str, Node] = {}
+    for name_or_selector in names_or_selectors:
+        nodes = matching_nodes = find_nodes(world, name_or_selector)
+        if name_or_selector == ALL_NODES or SELECTOR_CHARS.search(name_or_selector):
+            nodes = [node for node in matching_nodes if world.loaded.find(Node, node.name) is not None]
         if not nodes:
-            hint = f"A selector never drains added nodes. Select them by name, such as {matches[0].name}."
-            raise UsageError(f"{target!r} matches only nodes that this command added", hint=hint)
-        selected.update((node.name, node) for node in nodes)
-    return list(selected.values())
+            hint = (
+                f"A selector never drains added nodes. Select them by name, such as {matching_nodes[0].name}."
+            )
+            raise UsageError(f"{name_or_selector!r} matches only nodes that this command added", hint=hint)
+        selected_nodes.update((node.name, node) for node in nodes)
+    return list(selected_nodes.values())
 
 
 def find_object(world: Store, reference: str, namespace: str = DEFAULT_NAMESPACE) -> TopLevel:
@@ -68,23 +70,24 @@ def find_object(world: Store, reference: str, namespace: str = DEFAULT_NAMESPACE
     Raises:
         UsageError: The reference is malformed, or the object was not found.
     """
-    parts = reference.split("/")
-    if len(parts) == 3:
-        namespace = parts.pop(0)
-    if len(parts) != 2 or not all(parts):
+    reference_parts = reference.split("/")
+    if len(reference_parts) == 3:
+        namespace = reference_parts.pop(0)
+    if len(reference_parts) != 2 or not all(reference_parts):
         raise UsageError(f"invalid reference {reference!r}", hint="Write KIND/NAME or NAMESPACE/KIND/NAME.")
-    kind = find_kind(parts[0])
+    kind = find_kind(reference_parts[0])
     if kind is None:
-        known_kinds = sorted({k.kind for k in KINDS})
+        known_kinds = sorted({known_kind.kind for known_kind in KINDS})
         raise UsageError(
-            f"{parts[0]!r} is not a supported resource type", hint=did_you_mean(parts[0], known_kinds)
+            f"{reference_parts[0]!r} is not a supported resource type",
+            hint=did_you_mean(reference_parts[0], known_kinds),
         )
-    obj = world.find(kind.type, parts[1], namespace if kind.namespaced else "")
-    if obj is None:
+    api_object = world.find(kind.type, reference_parts[1], namespace if kind.namespaced else "")
+    if api_object is None:
         namespace_suffix = f" in namespace {namespace}" if kind.namespaced else ""
-        hint = _not_found_hint(parts[1], kind.kind.lower(), world.all(kind.type))
-        raise UsageError(f"{kind.kind} {parts[1]} not found{namespace_suffix}", hint=hint)
-    return obj
+        hint = _not_found_hint(reference_parts[1], kind.kind.lower(), world.all(kind.type))
+        raise UsageError(f"{kind.kind} {reference_parts[1]} not found{namespace_suffix}", hint=hint)
+    return api_object
 
 
 def object_exists(world: Store, reference: str) -> bool:
@@ -98,7 +101,7 @@ def object_exists(world: Store, reference: str) -> bool:
 
 def _not_found_hint(name: str, kind: str, objects: Sequence[TopLevel]) -> str | None:
     """Suggest another namespace that has this name, or else similar names."""
-    namespaces = sorted({obj.namespace for obj in objects if obj.name == name})
+    namespaces = sorted({api_object.namespace for api_object in objects if api_object.name == name})
     if namespaces:
         return f"It exists in {', '.join(namespaces[:3])}: use {namespaces[0]}/{kind}/{name}."
-    return did_you_mean(name, sorted({obj.name for obj in objects}))
+    return did_you_mean(name, sorted({api_object.name for api_object in objects}))

@@ -57,16 +57,18 @@ class UnschedulableReason(StrEnum):
 
 def unschedulable_reason(node: Node) -> UnschedulableReason | None:
     """Return whether a node is cordoned or not ready, or None. Other taints only reserve it for some pods."""
-    keys = {taint.key for taint in node.spec.taints if taint.is_hard}
-    if node.spec.unschedulable or CORDON_TAINT in keys:
+    hard_taint_keys = {taint.key for taint in node.spec.taints if taint.is_hard}
+    if node.spec.unschedulable or CORDON_TAINT in hard_taint_keys:
         return UnschedulableReason.CORDONED
-    return None if keys.isdisjoint(_NOT_READY_TAINTS) else UnschedulableReason.NOT_READY
+    return None if hard_taint_keys.isdisjoint(_NOT_READY_TAINTS) else UnschedulableReason.NOT_READY
 
 
 def is_tainted_control_plane(node: Node) -> bool:
     """Return whether a node belongs to the control plane and has a taint that keeps ordinary pods away."""
-    taints = {taint.key for taint in node.spec.taints if taint.is_hard}
-    return bool(taints) and not CONTROL_PLANE_ROLES.isdisjoint(taints | node.metadata.labels.keys())
+    hard_taint_keys = {taint.key for taint in node.spec.taints if taint.is_hard}
+    return bool(hard_taint_keys) and not CONTROL_PLANE_ROLES.isdisjoint(
+        hard_taint_keys | node.metadata.labels.keys()
+    )
 
 
 class ResourceUsage(Struct, frozen=True):
@@ -86,14 +88,16 @@ class ResourceUsage(Struct, frozen=True):
             1 - Fraction(str(percent)) / 100,
             partial(format_resource_amount, resource),
         )
-        excess = self.requested - usable_fraction * self.allocatable
+        excess_requests = self.requested - usable_fraction * self.allocatable
         add_nodes_text = (
-            f", or add nodes with {format_amount(ceil(excess / usable_fraction))}" if usable_fraction else ""
+            f", or add nodes with {format_amount(ceil(excess_requests / usable_fraction))}"
+            if usable_fraction
+            else ""
         )
         usage_text = (
             f"pods request {format_amount(self.requested)} of {format_amount(self.allocatable)} {resource}"
         )
-        return f"{usage_text}; lower requests by {format_amount(ceil(excess))}{add_nodes_text} {resource}"
+        return f"{usage_text}; lower requests by {format_amount(ceil(excess_requests))}{add_nodes_text} {resource}"
 
 
 class Utilization(Struct, frozen=True):
@@ -120,11 +124,11 @@ class Utilization(Struct, frozen=True):
         """Measure a cluster, omitting resources that no node has."""
         allocatable = np.column_stack([cluster.nodes.allocatable, cluster.nodes.allowed_pods])
         requested = np.column_stack([_requests_per_node(cluster), cluster.usage.pod_count])
-        names = (*cluster.resources.names, PODS)
+        resource_names = (*cluster.resources.names, PODS)
         present_columns = np.flatnonzero(allocatable.any(axis=0)).tolist()
         return cls(
             cluster.nodes.objects,
-            tuple(names[i] for i in present_columns),
+            tuple(resource_names[resource_index] for resource_index in present_columns),
             requested[:, present_columns],
             allocatable[:, present_columns],
             np.array([unschedulable_reason(node) is None for node in cluster.nodes.objects], bool),
@@ -133,19 +137,28 @@ class Utilization(Struct, frozen=True):
     @property
     def unschedulable_nodes(self) -> Mapping[str, UnschedulableReason]:
         """The cordoned and not-ready nodes, sorted by name."""
-        reasons = {node.name: unschedulable_reason(node) for node in self.nodes}
-        return {name: reason for name, reason in sorted(reasons.items()) if reason is not None}
+        reason_by_node = {node.name: unschedulable_reason(node) for node in self.nodes}
+        return {name: reason for name, reason in sorted(reason_by_node.items()) if reason is not None}
 
-    def total(self, names: Container[str] | None = None) -> Mapping[str, ResourceUsage]:
+    def total(self, node_names: Container[str] | None = None) -> Mapping[str, ResourceUsage]:
         """Return the usage of each resource on all schedulable nodes, or on the named ones among them."""
-        return self._sum_usage(np.array([names is None or node.name in names for node in self.nodes], bool))
+        return self._sum_usage(
+            np.array([node_names is None or node.name in node_names for node in self.nodes], bool)
+        )
 
-    def by_label(self, keys: Sequence[str]) -> Mapping[str, Mapping[str, ResourceUsage]]:
-        """Return usage grouped by the first of `keys` that each node has. Nodes with none of them are omitted."""
-        values = [n.metadata.first_label(keys) for n in self.nodes]
+    def by_label(self, label_keys: Sequence[str]) -> Mapping[str, Mapping[str, ResourceUsage]]:
+        """Return usage grouped by the first of `label_keys` that each node has.
+
+        Nodes with none of them are omitted.
+        """
+        label_values = [node.metadata.first_label(label_keys) for node in self.nodes]
         return {
-            value: self._sum_usage(np.array([v == value for v in values], bool))
-            for value in sorted({v for v in values if v is not None})
+            label_value: self._sum_usage(
+                np.array([node_label_value == label_value for node_label_value in label_values], bool)
+            )
+            for label_value in sorted(
+                {node_label_value for node_label_value in label_values if node_label_value is not None}
+            )
         }
 
     def by_node(self) -> Mapping[str, Mapping[str, ResourceUsage]]:
@@ -153,8 +166,8 @@ class Utilization(Struct, frozen=True):
         requested, allocatable = self.requested.tolist(), self.allocatable.tolist()
         return {
             node.name: {
-                name: ResourceUsage(requested[row][i], allocatable[row][i])
-                for i, name in enumerate(self.resources)
+                name: ResourceUsage(requested[row][resource_index], allocatable[row][resource_index])
+                for resource_index, name in enumerate(self.resources)
             }
             for row, node in enumerate(self.nodes)
         }
@@ -163,19 +176,25 @@ class Utilization(Struct, frozen=True):
         """Return the requested fraction of a resource on each node that has it."""
         if resource not in self.resources:
             return {}
-        i = self.resources.index(resource)
-        requested, allocatable = self.requested[:, i].tolist(), self.allocatable[:, i].tolist()
+        resource_index = self.resources.index(resource)
+        requested, allocatable = (
+            self.requested[:, resource_index].tolist(),
+            self.allocatable[:, resource_index].tolist(),
+        )
         return {
-            node.name: requested[r] / allocatable[r]
-            for r, node in enumerate(self.nodes)
-            if allocatable[r] > 0
+            node.name: requested[node_row] / allocatable[node_row]
+            for node_row, node in enumerate(self.nodes)
+            if allocatable[node_row] > 0
         }
 
-    def _sum_usage(self, mask: npt.NDArray[np.bool_]) -> Mapping[str, ResourceUsage]:
-        mask = mask & self.is_schedulable
-        requested = _saturating_sum(self.requested[mask])
-        allocatable = _saturating_sum(self.allocatable[mask])
-        return {name: ResourceUsage(requested[i], allocatable[i]) for i, name in enumerate(self.resources)}
+    def _sum_usage(self, node_mask: npt.NDArray[np.bool_]) -> Mapping[str, ResourceUsage]:
+        node_mask = node_mask & self.is_schedulable
+        requested = _saturating_sum(self.requested[node_mask])
+        allocatable = _saturating_sum(self.allocatable[node_mask])
+        return {
+            name: ResourceUsage(requested[resource_index], allocatable[resource_index])
+            for resource_index, name in enumerate(self.resources)
+        }
 
 
 def _requests_per_node(cluster: ClusterState) -> npt.NDArray[np.int64]:
@@ -192,14 +211,17 @@ def _requests_per_node(cluster: ClusterState) -> npt.NDArray[np.int64]:
     return np.clip(exact_sums, INT64_MIN, INT64_MAX).astype(np.int64)
 
 
-def _saturating_sum(rows: npt.NDArray[np.int64]) -> list[int]:
+def _saturating_sum(amount_matrix: npt.NDArray[np.int64]) -> list[int]:
     """Sum each column, saturating at 64 bits."""
-    if not _may_overflow(rows, len(rows)):
-        totals: list[int] = rows.sum(axis=0).tolist()
-        return totals
-    return [min(max(sum(column), INT64_MIN), INT64_MAX) for column in rows.T.tolist()]
+    if not _may_overflow(amount_matrix, len(amount_matrix)):
+        column_totals: list[int] = amount_matrix.sum(axis=0).tolist()
+        return column_totals
+    return [min(max(sum(column), INT64_MIN), INT64_MAX) for column in amount_matrix.T.tolist()]
 
 
-def _may_overflow(values: npt.NDArray[np.int64], count: int) -> bool:
-    """Return whether a sum of `count` of these values could overflow 64 bits."""
-    return bool(values.size) and float(np.abs(values.astype(np.float64)).max()) * count >= INT64_MAX
+def _may_overflow(resource_amounts: npt.NDArray[np.int64], term_count: int) -> bool:
+    """Return whether a sum of `term_count` of these values could overflow 64 bits."""
+    return (
+        bool(resource_amounts.size)
+        and float(np.abs(resource_amounts.astype(np.float64)).max()) * term_count >= INT64_MAX
+    )

@@ -75,10 +75,10 @@ class DrainSimulation(SimulationResult):
     ) -> None:
         self._begin(simulator, options)
         self.nodes, start_seconds = tuple(nodes), simulator.loop.seconds
-        for name in nodes:
-            Cordon(name).apply(self.api_state)
-        for batch in [[name] for name in nodes] if one_by_one else [nodes]:
-            self._evict(batch)
+        for node_name in nodes:
+            Cordon(node_name).apply(self.api_state)
+        for node_batch in [[node_name] for node_name in nodes] if one_by_one else [nodes]:
+            self._evict(node_batch)
             self.unscheduled_per_batch.append(self.unscheduled)
         self._finish(spec, base_session)
         self.duration = self.seconds - start_seconds
@@ -130,10 +130,13 @@ class DrainSimulation(SimulationResult):
     def returning_pods(self) -> list[TrackedPod]:
         """The replacement pods that are scheduled on a drained node because they tolerate the cordon."""
         nodes = set(self.nodes)
-        evicted = [*(pod.task for pod in self.pods), *(eviction.successor for eviction in self.evictions)]
+        evicted_pods = [
+            *(pod.task for pod in self.pods),
+            *(eviction.successor for eviction in self.evictions),
+        ]
         return [
             tracked_pod
-            for tracked_pod in dict.fromkeys(evicted)
+            for tracked_pod in dict.fromkeys(evicted_pods)
             if tracked_pod and tracked_pod.node in nodes and not is_daemon_set_pod(tracked_pod.pod)
         ]
 
@@ -146,21 +149,21 @@ class DrainSimulation(SimulationResult):
     def blocking_pdbs(self) -> list[BlockingPdb]:
         """The PDBs that block the drain."""
         blocked_by_pdb: dict[str, tuple[PdbState, list[PodOnDrainedNode]]] = {}
-        for drained in self.pdb_blocked_pods:
-            for pdb in drained.blocking_pdbs:
-                blocked_by_pdb.setdefault(pdb.name, (pdb, []))[1].append(drained)
-        pending: dict[str, list[TrackedPod]] = defaultdict(list)
+        for drained_pod in self.pdb_blocked_pods:
+            for pdb in drained_pod.blocking_pdbs:
+                blocked_by_pdb.setdefault(pdb.name, (pdb, []))[1].append(drained_pod)
+        pending_by_namespace: dict[str, list[TrackedPod]] = defaultdict(list)
         for tracked_pod in self.tasks if blocked_by_pdb else ():
-            pending[tracked_pod.pod.namespace] += [tracked_pod] if tracked_pod.pending else []
+            pending_by_namespace[tracked_pod.pod.namespace] += [tracked_pod] if tracked_pod.pending else []
         return [
             BlockingPdb(
                 pdb_name=pdb.name,
-                pods=tuple(drained.pod.full_name for drained in pods),
-                overlaps_other_pdbs=all(len(drained.blocking_pdbs) > 1 for drained in pods),
+                pods=tuple(drained_pod.pod.full_name for drained_pod in pods),
+                overlaps_other_pdbs=all(len(drained_pod.blocking_pdbs) > 1 for drained_pod in pods),
                 status_text=pdb.blocking_reason(),
                 pending_pods=tuple(
                     tracked_pod.name
-                    for tracked_pod in pending[pdb.source.namespace]
+                    for tracked_pod in pending_by_namespace[pdb.source.namespace]
                     if pdb.selects(tracked_pod.pod)
                 ),
             )
@@ -171,7 +174,7 @@ class DrainSimulation(SimulationResult):
 def drain(
     base_session: Session,
     options: SchedulingOptions,
-    targets: Sequence[str],
+    names_or_selectors: Sequence[str],
     *,
     force: bool = False,
     manifests: Sequence[TopLevel] = (),
@@ -195,7 +198,7 @@ def drain(
     """
     spec = spec or SimulationSpec(manifests, changes=changes, effects=effects, record_events=record_events)
     simulator = start_simulator(base_session, options, spec)
-    nodes = [node.name for node in find_nodes_to_drain(simulator.api_state, *targets)]
+    nodes = [node.name for node in find_nodes_to_drain(simulator.api_state, *names_or_selectors)]
     simulator.reporting = ReportingOptions(
         make_inspector(simulator.session) if make_inspector else None, False, spec.record_events, observer
     )

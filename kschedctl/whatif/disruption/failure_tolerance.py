@@ -79,9 +79,12 @@ class FailureTolerance(Struct, frozen=True):
         simulator.api_state.commit_claims()  # once, not in every fork
         simulator.sync()
         has_fatal_failure = False
-        for unit, simultaneous_failures in ((FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)):
+        for failure_unit, simultaneous_failures in (
+            (FailureUnit.ZONES, self.zones),
+            (FailureUnit.NODES, self.nodes),
+        ):
             for failure in (
-                self._simulate_failures(simulator, unit, simultaneous_failures, observer, workers)
+                self._simulate_failures(simulator, failure_unit, simultaneous_failures, observer, workers)
                 if simultaneous_failures and not has_fatal_failure
                 else ()
             ):
@@ -93,55 +96,57 @@ class FailureTolerance(Struct, frozen=True):
         if failure.skip_reason or simulator.reporting.inspect is None:
             return failure
         zones = () if failure.failed == failure.nodes else failure.failed
-        pending = unscheduled_after_node_loss(simulator, failure.nodes, self.mode, zones, explain=True)
-        return replace(failure, pending=pending or failure.pending)
+        pending_pods = unscheduled_after_node_loss(simulator, failure.nodes, self.mode, zones, explain=True)
+        return replace(failure, pending=pending_pods or failure.pending)
 
     def _simulate_failures(
         self,
         simulator: Simulator,
-        unit: FailureUnit,
+        failure_unit: FailureUnit,
         simultaneous_failures: int,
         observer: Observer,
         workers: Workers,
     ) -> Iterator[FatalFailure]:
-        domains: dict[str, list[str]] = {}
+        nodes_by_domain: dict[str, list[str]] = {}
         for node in simulator.api_state.nodes:
-            name = node.name if unit is FailureUnit.NODES else node.metadata.first_label(ZONE_KEYS)
-            if name is not None:
-                domains.setdefault(name, []).append(node.name)
-        if not (count := comb(len(domains), simultaneous_failures)):
-            unlabeled = unit is FailureUnit.ZONES and not domains
-            reason = (
+            domain_name = (
+                node.name if failure_unit is FailureUnit.NODES else node.metadata.first_label(ZONE_KEYS)
+            )
+            if domain_name is not None:
+                nodes_by_domain.setdefault(domain_name, []).append(node.name)
+        if not (combination_count := comb(len(nodes_by_domain), simultaneous_failures)):
+            lacks_zone_labels = failure_unit is FailureUnit.ZONES and not nodes_by_domain
+            skip_reason = (
                 f"no node has the label {ZONE_KEYS[0]}; label them with their real zones, "
                 "or test the loss of nodes instead"
-                if unlabeled
-                else f"the cluster has only {len(domains)}"
+                if lacks_zone_labels
+                else f"the cluster has only {len(nodes_by_domain)}"
             )
             yield FatalFailure(
                 (),
                 (),
-                f"cannot simulate the loss of {plural(simultaneous_failures, unit.singular)}: {reason}",
+                f"cannot simulate the loss of {plural(simultaneous_failures, failure_unit.singular)}: {skip_reason}",
             )
             return
-        if count > _MAX_TRIALS:
+        if combination_count > _MAX_TRIALS:
             raise UsageError(
                 (
-                    f"too many failures to simulate: {count} combinations of "
-                    f"{simultaneous_failures} out of {len(domains)} {unit}"
+                    f"too many failures to simulate: {combination_count} combinations of "
+                    f"{simultaneous_failures} out of {len(nodes_by_domain)} {failure_unit}"
                 ),
                 hint=f"The limit is {_MAX_TRIALS}. Lower the number of simultaneous failures.",
             )
-        results = parallel_map(
+        failure_results = parallel_map(
             _simulate_failure,
-            (simulator, domains, self.mode, unit),
-            list(combinations(sorted(domains), simultaneous_failures)),
+            (simulator, nodes_by_domain, self.mode, failure_unit),
+            list(combinations(sorted(nodes_by_domain), simultaneous_failures)),
             workers,
         )
         worker_failures = []
-        for done_count, failure in enumerate(results):
+        for done_count, failure in enumerate(failure_results):
             simulator.api_state.scale_up.add_assumptions(failure.autoscaler_assumptions)
             if done_count % _PROGRESS_INTERVAL == 0:
-                observer.progress("failures", done_count, count)
+                observer.progress("failures", done_count, combination_count)
             if failure.pending and workers.is_this_process:
                 yield failure
             elif failure.pending:
@@ -152,7 +157,7 @@ class FailureTolerance(Struct, frozen=True):
 def unscheduled_after_node_loss(
     simulator: Simulator,
     nodes: Iterable[str],
-    mode: FailMode,
+    fail_mode: FailMode,
     zones: Iterable[str] = (),
     *,
     explain: bool = False,
@@ -161,26 +166,32 @@ def unscheduled_after_node_loss(
 
     Autoscalers add no nodes in the failed `zones`. With `explain`, the pods have their reasons.
     """
-    with simulator.fork() as fork:
-        fork.reporting = ReportingOptions(simulator.reporting.inspect if explain else None)
-        fork.api_state.fail_domains((key, zone) for zone in zones for key in ZONE_KEYS)
-        remove_nodes(
-            fork.api_state, [node for name in nodes if (node := fork.api_state.find(Node, name))], mode
+    with simulator.fork() as forked_simulator:
+        forked_simulator.reporting = ReportingOptions(simulator.reporting.inspect if explain else None)
+        forked_simulator.api_state.fail_domains(
+            (zone_label_key, zone) for zone in zones for zone_label_key in ZONE_KEYS
         )
-        fork.settle()
+        remove_nodes(
+            forked_simulator.api_state,
+            [node for node_name in nodes if (node := forked_simulator.api_state.find(Node, node_name))],
+            fail_mode,
+        )
+        forked_simulator.settle()
         if explain:
-            fork.explain(fork.newly_unscheduled)
-        return tuple(sorted(fork.newly_unscheduled, key=lambda tracked_pod: not tracked_pod.pending))
+            forked_simulator.explain(forked_simulator.newly_unscheduled)
+        return tuple(
+            sorted(forked_simulator.newly_unscheduled, key=lambda tracked_pod: not tracked_pod.pending)
+        )
 
 
 def _simulate_failure(
     shared_args: tuple[Simulator, Mapping[str, Sequence[str]], FailMode, FailureUnit],
     failed_domains: tuple[str, ...],
 ) -> FatalFailure:
-    simulator, domains, mode, unit = shared_args
-    zones = failed_domains if unit is FailureUnit.ZONES else ()
-    nodes = tuple(node for name in failed_domains for node in domains[name])
-    unscheduled_pods = unscheduled_after_node_loss(simulator, nodes, mode, zones)
+    simulator, nodes_by_domain, fail_mode, failure_unit = shared_args
+    zones = failed_domains if failure_unit is FailureUnit.ZONES else ()
+    nodes = tuple(node for domain_name in failed_domains for node in nodes_by_domain[domain_name])
+    unscheduled_pods = unscheduled_after_node_loss(simulator, nodes, fail_mode, zones)
     return FatalFailure(
         failed_domains,
         unscheduled_pods,

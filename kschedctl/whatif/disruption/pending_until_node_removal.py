@@ -41,21 +41,25 @@ def find_pending_until_node_removal(drain_result: DrainSimulation) -> list[Pendi
     ]
     if not pending_pods:
         return []
-    with drain_result.simulator.fork() as fork:
+    with drain_result.simulator.fork() as forked_simulator:
         forked_pods = {
-            t.key: fork.api_state.tracked_by_key[t.key]
-            for t in pending_pods
-            if t.key in fork.api_state.tracked_by_key
+            pending_pod.key: forked_simulator.api_state.tracked_by_key[pending_pod.key]
+            for pending_pod in pending_pods
+            if pending_pod.key in forked_simulator.api_state.tracked_by_key
         }
-        fork.api_state.watch.created, fork.make_loop = list(forked_pods.values()), SinglePassLoop
-        for pod in fork.api_state.pods_on(drain_result.nodes):
-            fork.api_state.delete_pod(pod)
-        remove_nodes(
-            fork.api_state, [node for node in fork.api_state.nodes if node.name in drain_result.nodes]
+        forked_simulator.api_state.watch.created, forked_simulator.make_loop = (
+            list(forked_pods.values()),
+            SinglePassLoop,
         )
-        fork.settle()
+        for pod in forked_simulator.api_state.pods_on(drain_result.nodes):
+            forked_simulator.api_state.delete_pod(pod)
+        remove_nodes(
+            forked_simulator.api_state,
+            [node for node in forked_simulator.api_state.nodes if node.name in drain_result.nodes],
+        )
+        forked_simulator.settle()
     fits_by_class: dict[int, bool] = {}
-    scheduled = []
+    unblocked_pods = []
     for tracked_pod in pending_pods:
         if (
             tracked_pod.record is not None
@@ -67,7 +71,7 @@ def find_pending_until_node_removal(drain_result: DrainSimulation) -> list[Pendi
                 fits_by_class[pod_class.index] = _fits_when_honoring_taints(
                     drain_result.session, tracked_pod.record
                 )
-            scheduled.append(
+            unblocked_pods.append(
                 PendingUntilNodeRemoval(
                     tracked_pod.name,
                     node,
@@ -75,23 +79,30 @@ def find_pending_until_node_removal(drain_result: DrainSimulation) -> list[Pendi
                     fits_by_class[pod_class.index],
                 )
             )
-    return scheduled
+    return unblocked_pods
 
 
 def _required_spread_keys(pod: Pod | None) -> tuple[str, ...]:
-    constraints = () if pod is None else pod.spec.topology_spread_constraints
+    spread_constraints = () if pod is None else pod.spec.topology_spread_constraints
     return tuple(
-        dict.fromkeys(c.topology_key for c in constraints if c.when_unsatisfiable == DO_NOT_SCHEDULE)
+        dict.fromkeys(
+            spread_constraint.topology_key
+            for spread_constraint in spread_constraints
+            if spread_constraint.when_unsatisfiable == DO_NOT_SCHEDULE
+        )
     )
 
 
-def _fits_when_honoring_taints(session: Session, record: PodRecord) -> bool:
+def _fits_when_honoring_taints(session: Session, pod_record: PodRecord) -> bool:
     """Return whether a pending pod is schedulable with `nodeTaintsPolicy: Honor` on its spread constraints."""
-    pod, undo_mark = record.pod, session.cluster.mark()
-    constraints = tuple(replace(c, node_taints_policy="Honor") for c in pod.spec.topology_spread_constraints)
-    remove_existing_pod(session, record)
+    pod, undo_mark = pod_record.pod, session.cluster.mark()
+    spread_constraints = tuple(
+        replace(spread_constraint, node_taints_policy="Honor")
+        for spread_constraint in pod.spec.topology_spread_constraints
+    )
+    remove_existing_pod(session, pod_record)
     changed_record = session.cluster.add_pod(
-        replace(pod, spec=replace(pod.spec, topology_spread_constraints=constraints))
+        replace(pod, spec=replace(pod.spec, topology_spread_constraints=spread_constraints))
     )
     outcome = session.scheduler.decide(changed_record, session.cluster).outcome
     session.cluster.undo_to(undo_mark)

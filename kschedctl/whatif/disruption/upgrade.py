@@ -84,12 +84,14 @@ class UpgradeSimulation(DrainSimulation):
             if not self._upgrade(pool, first_zone):
                 break
         self._finish(spec, base_session)
-        self.duration = max(step.seconds for step in self.steps)
+        self.duration = max(upgrade_step.seconds for upgrade_step in self.steps)
 
     @property
     def karpenter_blockers(self) -> list[str]:
         """What keeps Karpenter from starting the last step."""
-        return [text for text, is_blocking in self.karpenter_obstacles.items() if is_blocking]
+        return [
+            obstacle_text for obstacle_text, is_blocking in self.karpenter_obstacles.items() if is_blocking
+        ]
 
     @property
     def succeeds(self) -> bool:
@@ -111,54 +113,59 @@ class UpgradeSimulation(DrainSimulation):
         """The replacement pods on the nodes that are being drained. Earlier steps may have used those nodes."""
         nodes = set(self.nodes)
         pods = self.steps[-1].pods
-        evicted = [*(pod.task for pod in pods), *(eviction.successor for eviction in self.evictions)]
+        evicted_pods = [*(pod.task for pod in pods), *(eviction.successor for eviction in self.evictions)]
         blocked_pod_names = {pod.pod.full_name for pod in pods if not pod.wave}
-        returned = {
+        returned_pods_by_key = {
             tracked_pod.key: tracked_pod
-            for tracked_pod in evicted
+            for tracked_pod in evicted_pods
             if tracked_pod and tracked_pod.node in nodes
         }
         return [
-            t
-            for t in returned.values()
-            if not is_daemon_set_pod(t.pod) and "/".join(t.key) not in blocked_pod_names
+            returned_pod
+            for returned_pod in returned_pods_by_key.values()
+            if not is_daemon_set_pod(returned_pod.pod) and "/".join(returned_pod.key) not in blocked_pod_names
         ]
 
     def _upgrade(self, pool: UpgradePool, first_zone: int) -> bool:
         """Upgrade one pool, and return whether every step succeeded."""
         strategy = pool.strategy
         surge_nodes = _add_node_copies(self.api_state, pool.surge_templates(first_zone))
-        for index, batch in enumerate(pool.batches(pool.nodes)):
-            if NODE_POOL in batch[0].metadata.labels:
+        for batch_index, node_batch in enumerate(pool.batches(pool.nodes)):
+            if NODE_POOL in node_batch[0].metadata.labels:
                 from kschedctl.whatif.disruption.upgrade_karpenter import drift_obstacles
 
-                for text, is_permanent in drift_obstacles(self.api_state, batch):
-                    self.karpenter_obstacles[text] = is_permanent and not self._options.disable_eviction
+                for obstacle_text, is_permanent in drift_obstacles(self.api_state, node_batch):
+                    self.karpenter_obstacles[obstacle_text] = (
+                        is_permanent and not self._options.disable_eviction
+                    )
                 if self.karpenter_blockers:
-                    self.steps.append(UpgradeStep(pool, (), batch, False, (), 0, ()))
+                    self.steps.append(UpgradeStep(pool, (), node_batch, False, (), 0, ()))
                     return False
             early_replacements = 0 if strategy.temporary_surge else pool.max_surge
             added_nodes = [
-                *(() if index else surge_nodes),
-                *_add_node_copies(self.api_state, batch[:early_replacements]),
+                *(() if batch_index else surge_nodes),
+                *_add_node_copies(self.api_state, node_batch[:early_replacements]),
             ]
-            if strategy.cordons_all and index == (0 if surge_nodes else 1):
+            if strategy.cordons_all and batch_index == (0 if surge_nodes else 1):
                 _cordon(self.api_state, pool.nodes)
-            self._drain(pool, added_nodes, batch, removes_surge=False)
+            self._drain(pool, added_nodes, node_batch, removes_surge=False)
             if strategy.in_place:
-                take_down, finish = partial(_shut_down, batch), partial(_reimage, batch)
-            else:
-                take_down, finish = (
-                    partial(_replace_nodes, batch, ()),
-                    partial(_replace_nodes, batch, batch[early_replacements:]),
+                take_nodes_down, finish_replacement = (
+                    partial(_shut_down, node_batch),
+                    partial(_reimage, node_batch),
                 )
-            if not self._complete_step(take_down, finish):
+            else:
+                take_nodes_down, finish_replacement = (
+                    partial(_replace_nodes, node_batch, ()),
+                    partial(_replace_nodes, node_batch, node_batch[early_replacements:]),
+                )
+            if not self._complete_step(take_nodes_down, finish_replacement):
                 return False
         _cordon(self.api_state, surge_nodes)
-        for batch in pool.batches(surge_nodes):
-            self._drain(pool, (), batch, removes_surge=True)
-            delete = partial(_replace_nodes, batch, ())
-            if not self._complete_step(delete, delete):
+        for node_batch in pool.batches(surge_nodes):
+            self._drain(pool, (), node_batch, removes_surge=True)
+            delete_surge_nodes = partial(_replace_nodes, node_batch, ())
+            if not self._complete_step(delete_surge_nodes, delete_surge_nodes):
                 return False
         return True
 
@@ -172,61 +179,65 @@ class UpgradeSimulation(DrainSimulation):
         self.nodes, start_seconds = tuple(node.name for node in nodes), simulator.loop.seconds
         pods = self._evict(self.nodes)
         terminating_pods = [pod.full_name for pod in api_state.pods_on(self.nodes) if pod.is_terminating]
-        seconds = simulator.loop.seconds - start_seconds
+        drain_seconds = simulator.loop.seconds - start_seconds
         self.steps.append(
-            UpgradeStep(pool, surge_nodes, nodes, removes_surge, pods, seconds, terminating_pods)
+            UpgradeStep(pool, surge_nodes, nodes, removes_surge, pods, drain_seconds, terminating_pods)
         )
 
     def _complete_step(
-        self, take_down: Callable[[ApiState], None], finish: Callable[[ApiState], None]
+        self, take_nodes_down: Callable[[ApiState], None], finish_replacement: Callable[[ApiState], None]
     ) -> bool:
-        """Call `finish` and return True if the drain completed and every pod has a node after `take_down`."""
-        step, returning = self.steps[-1], self.returning_pods
-        strategy = step.pool.strategy  # in place, a returning pod would be down for as long as its node
+        """Call `finish_replacement` and return True if the drain completed and every pod has a node after `take_nodes_down`."""
+        upgrade_step, returning_pods = self.steps[-1], self.returning_pods
+        strategy = (
+            upgrade_step.pool.strategy
+        )  # in place, a returning pod would be down for as long as its node
         if (
             self.pdb_blocked_pods
             or self.unmanaged_pods
-            or (returning and (strategy.needs_empty_node or strategy.in_place))
+            or (returning_pods and (strategy.needs_empty_node or strategy.in_place))
         ):
             return False
         # A drained node counts for topology spread, and attracts pods that tolerate the cordon, until it is deleted.
-        if (returning or self.unscheduled) and not self._schedules_all(take_down):
-            self.recovers_after_step = self._schedules_all(finish)
+        if (returning_pods or self.unscheduled) and not self._schedules_all(take_nodes_down):
+            self.recovers_after_step = self._schedules_all(finish_replacement)
             return False
-        finish(self.api_state)
+        finish_replacement(self.api_state)
         self.simulator.settle()
         self.nodes, self.tasks = (), self.simulator.tasks
-        for drained in step.pods:  # a task follows its pod through later evictions
-            if drained.deletion is not None:
-                drained.deletion = replace(drained.deletion, replacement=copy(drained.task))
+        for drained_pod in upgrade_step.pods:  # a task follows its pod through later evictions
+            if drained_pod.deletion is not None:
+                drained_pod.deletion = replace(drained_pod.deletion, replacement=copy(drained_pod.task))
         return not self.unscheduled
 
-    def _schedules_all(self, change: Callable[[ApiState], None]) -> bool:
+    def _schedules_all(self, apply_node_change: Callable[[ApiState], None]) -> bool:
         """Return whether a change would leave no pod without a node."""
-        keys = [tracked_pod.key for tracked_pod in self.unscheduled]
+        unscheduled_pod_keys = [tracked_pod.key for tracked_pod in self.unscheduled]
         is_at_limit = any(
             reason.limits for tracked_pod in self.unscheduled for reason in tracked_pod.no_scale_up_reasons
         )
-        with self.simulator.fork() as fork:
+        with self.simulator.fork() as forked_simulator:
             if is_at_limit:  # a node that can launch only after the old one is gone comes too late
-                fork.api_state.autoscaling = replace(fork.api_state.autoscaling, enabled=False)
-            change(fork.api_state)
-            fork.settle()
-            tracked_pods = map(fork.api_state.tracked_by_key.get, keys)
-            return not fork.newly_unscheduled and all(
+                forked_simulator.api_state.autoscaling = replace(
+                    forked_simulator.api_state.autoscaling, enabled=False
+                )
+            apply_node_change(forked_simulator.api_state)
+            forked_simulator.settle()
+            tracked_pods = map(forked_simulator.api_state.tracked_by_key.get, unscheduled_pod_keys)
+            return not forked_simulator.newly_unscheduled and all(
                 tracked_pod is not None and tracked_pod.placed for tracked_pod in tracked_pods
             )
 
 
 def _exhausted_pdbs(api_state: ApiState, pools: Sequence[UpgradePool]) -> list[str]:
-    budgets = DisruptionBudgets(api_state)
+    disruption_budgets = DisruptionBudgets(api_state)
     pods = api_state.pods_on(node.name for pool in pools for node in pool.nodes)
-    evicted = (pod for pod in pods if not is_daemon_set_pod(pod) and not is_static_pod(pod))
-    return sorted({budget.name for pod in evicted for budget in budgets.refusing(pod)})
+    evicted_pods = (pod for pod in pods if not is_daemon_set_pod(pod) and not is_static_pod(pod))
+    return sorted({pdb.name for pod in evicted_pods for pdb in disruption_budgets.refusing(pod)})
 
 
 def _add_node_copies(api_state: ApiState, nodes: Sequence[Node]) -> list[Node]:
-    return [new for node in nodes for new in add_nodes(api_state, node, 1, node)]
+    return [new_node for node in nodes for new_node in add_nodes(api_state, node, 1, node)]
 
 
 def _cordon(api_state: ApiState, nodes: Sequence[Node]) -> None:
@@ -235,8 +246,10 @@ def _cordon(api_state: ApiState, nodes: Sequence[Node]) -> None:
             Cordon(node.name).apply(api_state)
 
 
-def _replace_nodes(nodes: Sequence[Node], recreated: Sequence[Node], api_state: ApiState) -> None:
-    _add_node_copies(api_state, recreated)  # first, because a copy takes its static pods from the original
+def _replace_nodes(nodes: Sequence[Node], nodes_to_recreate: Sequence[Node], api_state: ApiState) -> None:
+    _add_node_copies(
+        api_state, nodes_to_recreate
+    )  # first, because a copy takes its static pods from the original
     remove_nodes(api_state, nodes)
 
 

@@ -29,32 +29,40 @@ def limit_surge_to_node_pool(api_state: ApiState, pool: UpgradePool) -> UpgradeP
     node_pool = api_state.find(NodePool, pool.nodes[0].metadata.labels.get(NODE_POOL, ""))
     if node_pool is None:
         return pool
-    surge, cause = min(_surge_bounds(api_state, pool, node_pool), default=(pool.max_surge, ""))
-    if surge >= pool.max_surge and node_pool.is_ready:
+    allowed_surge, restriction_text = min(
+        _surge_bounds(api_state, pool, node_pool), default=(pool.max_surge, "")
+    )
+    if allowed_surge >= pool.max_surge and node_pool.is_ready:
         return pool
     return replace(
         pool,
-        max_surge=surge,
-        max_unavailable=pool.max_unavailable or (0 if surge else 1),
-        restrictions=(cause,),
+        max_surge=allowed_surge,
+        max_unavailable=pool.max_unavailable or (0 if allowed_surge else 1),
+        restrictions=(restriction_text,),
     )
 
 
 def _surge_bounds(api_state: ApiState, pool: UpgradePool, node_pool: NodePool) -> Iterator[tuple[int, str]]:
-    name = node_pool.name
+    pool_name = node_pool.name
     if not node_pool.is_ready:
-        yield 0, f"NodePool {name} is not Ready, so it adds no surge node and may not replace drained nodes"
+        yield (
+            0,
+            f"NodePool {pool_name} is not Ready, so it adds no surge node and may not replace drained nodes",
+        )
         return
-    used = sum_amounts(
-        _capacity(node) for node in api_state.all(Node) if node.metadata.labels.get(NODE_POOL) == name
+    used_pool_capacity = sum_amounts(
+        _capacity(node) for node in api_state.all(Node) if node.metadata.labels.get(NODE_POOL) == pool_name
     )
-    sizes = [_capacity(node) for node in pool.nodes]
+    node_capacities = [_capacity(node) for node in pool.nodes]
     for resource, limit in parse_amounts(node_pool.spec.limits).items():
-        if largest := max(size.get(resource, 0) for size in sizes):
-            count = max((limit - used.get(resource, 0)) // largest, 0)
+        if largest_node_amount := max(node_capacity.get(resource, 0) for node_capacity in node_capacities):
+            surge_node_count = max((limit - used_pool_capacity.get(resource, 0)) // largest_node_amount, 0)
             yield (
-                count,
-                f"limits.{resource} of NodePool {name} allows {plural(count, 'surge node')} of the same size",
+                surge_node_count,
+                (
+                    f"limits.{resource} of NodePool {pool_name} allows "
+                    f"{plural(surge_node_count, 'surge node')} of the same size"
+                ),
             )
 
 
@@ -65,25 +73,41 @@ def _capacity(node: Node) -> Amounts:
 def drift_obstacles(api_state: ApiState, nodes: Sequence[Node]) -> Iterator[tuple[str, bool]]:
     """Yield what keeps Karpenter from replacing nodes of one NodePool, and whether it lasts until a user acts."""
     assert api_state.session is not None
-    now, names = api_state.session.cluster.looked_at, [node.name for node in nodes]
+    now, node_names = api_state.session.cluster.looked_at, [node.name for node in nodes]
     if reason := outage_reason(api_state, AutoscalerName.KARPENTER):
         yield f"Karpenter is stopped: {reason}", True
     node_pool = api_state.find(NodePool, nodes[0].metadata.labels[NODE_POOL]) or NodePool()
-    for budget in node_pool.spec.disruption.budgets:
-        if not budget.nodes.strip("0%") and "Drifted" in (budget.reasons or ["Drifted"]):
-            schedule_text = f' for {budget.duration} from "{budget.schedule}" UTC' if budget.schedule else ""
+    for disruption_budget in node_pool.spec.disruption.budgets:
+        if not disruption_budget.nodes.strip("0%") and "Drifted" in (
+            disruption_budget.reasons or ["Drifted"]
+        ):
+            schedule_text = (
+                f' for {disruption_budget.duration} from "{disruption_budget.schedule}" UTC'
+                if disruption_budget.schedule
+                else ""
+            )
             yield f"NodePool {node_pool.name} has a disruption budget of 0{schedule_text}", not schedule_text
-    permanent = [node.name for node in nodes if node.metadata.annotations.get(DO_NOT_DISRUPT) == "true"]
-    temporary: list[str] = []
-    claims = {claim.status.provider_id: claim.spec for claim in api_state.all(NodeClaim)}
-    specs = {node.name: claims.get(node.spec.provider_id, node_pool.spec.template.spec) for node in nodes}
-    for pod in api_state.pods_on(names):
+    permanent_blockers = [
+        node.name for node in nodes if node.metadata.annotations.get(DO_NOT_DISRUPT) == "true"
+    ]
+    temporary_blockers: list[str] = []
+    claim_by_provider_id = {
+        node_claim.status.provider_id: node_claim.spec for node_claim in api_state.all(NodeClaim)
+    }
+    claim_spec_by_node = {
+        node.name: claim_by_provider_id.get(node.spec.provider_id, node_pool.spec.template.spec)
+        for node in nodes
+    }
+    for pod in api_state.pods_on(node_names):
         if not pod.is_terminating and has_do_not_disrupt(pod, now):
             is_temporary = (
                 pod.metadata.annotations[DO_NOT_DISRUPT] != "true"
                 or pod.spec.restart_policy in ("Never", "OnFailure")
-                or specs[pod.spec.node_name].termination_grace_period
+                or claim_spec_by_node[pod.spec.node_name].termination_grace_period
             )
-            (temporary if is_temporary else permanent).append(pod.full_name)
-    for annotated in filter(None, (permanent, temporary)):
-        yield f"{DO_NOT_DISRUPT} is set on {format_names(annotated)}", annotated is permanent
+            (temporary_blockers if is_temporary else permanent_blockers).append(pod.full_name)
+    for annotated_names in filter(None, (permanent_blockers, temporary_blockers)):
+        yield (
+            f"{DO_NOT_DISRUPT} is set on {format_names(annotated_names)}",
+            annotated_names is permanent_blockers,
+        )

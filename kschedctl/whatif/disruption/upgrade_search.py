@@ -45,48 +45,70 @@ class UpgradeTrials(Struct, frozen=True):
     options: DrainOptions = DrainOptions()
     observer: Observer = SILENT
 
-    def run(self, settings: UpgradeSettings) -> UpgradeSimulation:
+    def run(self, upgrade_settings: UpgradeSettings) -> UpgradeSimulation:
         """Simulate the upgrade. If the platform chooses the surge nodes' zones, return a choice that fails, if any.
 
         Raises:
             UsageError: No node matches.
         """
-        first_result = self._run(settings, 0)
+        first_result = self._run(upgrade_settings, 0)
         layout_count = max(pool.surge_layouts for pool in first_result.pools) if first_result.succeeds else 1
-        other_results = (self._run(settings, zone) for zone in range(1, layout_count))
-        return next((other for other in other_results if not other.succeeds), first_result)
+        other_results = (self._run(upgrade_settings, zone) for zone in range(1, layout_count))
+        return next(
+            (layout_result for layout_result in other_results if not layout_result.succeeds), first_result
+        )
 
-    def smallest_surge(self, settings: UpgradeSettings, result: UpgradeSimulation) -> int | None:
-        """Return the smallest surge that was seen to work, or None. `result` is what `run(settings)` returned."""
-        if _fails_with_any_surge(result):
+    def smallest_surge(
+        self, upgrade_settings: UpgradeSettings, upgrade_result: UpgradeSimulation
+    ) -> int | None:
+        """Return the smallest surge that was seen to work, or None.
+
+        `upgrade_result` is what `run(settings)` returned.
+        """
+        if _fails_with_any_surge(upgrade_result):
             return None
-        pools = result.pools
+        pools = upgrade_result.pools
         current_surge = max(pool.max_surge for pool in pools)
         is_uniform = all(pool.max_surge == min(current_surge, len(pool.nodes)) for pool in pools)
 
-        def run(surge: int) -> UpgradeSimulation:
+        def run(surge_count: int) -> UpgradeSimulation:
             return (
-                result
-                if is_uniform and surge == current_surge
-                else self.run(replace(settings, max_surge=surge))
+                upgrade_result
+                if is_uniform and surge_count == current_surge
+                else self.run(replace(upgrade_settings, max_surge=surge_count))
             )
 
-        limit = current_surge if result.succeeds and is_uniform else max(len(pool.nodes) for pool in pools)
-        surge = 0 if all(pool.max_unavailable for pool in pools) else 1
-        failed_surge = surge - 1
-        while not (trial := run(surge)).succeeds:
-            if surge >= limit or (not result.succeeds and _fails_with_any_surge(trial)):
+        surge_limit = (
+            current_surge
+            if upgrade_result.succeeds and is_uniform
+            else max(len(pool.nodes) for pool in pools)
+        )
+        surge_count = 0 if all(pool.max_unavailable for pool in pools) else 1
+        failed_surge = surge_count - 1
+        while not (trial_upgrade := run(surge_count)).succeeds:
+            if surge_count >= surge_limit or (
+                not upgrade_result.succeeds and _fails_with_any_surge(trial_upgrade)
+            ):
                 return None
-            failed_surge, surge = surge, min(surge + 1 if surge < _MAX_CONSECUTIVE else surge * 2, limit)
-        while surge - failed_surge > 1:
-            middle = (failed_surge + surge) // 2
-            failed_surge, surge = (failed_surge, middle) if run(middle).succeeds else (middle, surge)
-        return surge
+            failed_surge, surge_count = (
+                surge_count,
+                min(surge_count + 1 if surge_count < _MAX_CONSECUTIVE else surge_count * 2, surge_limit),
+            )
+        while surge_count - failed_surge > 1:
+            midpoint_surge = (failed_surge + surge_count) // 2
+            failed_surge, surge_count = (
+                (failed_surge, midpoint_surge)
+                if run(midpoint_surge).succeeds
+                else (midpoint_surge, surge_count)
+            )
+        return surge_count
 
-    def _run(self, settings: UpgradeSettings, first_zone: int) -> UpgradeSimulation:
+    def _run(self, upgrade_settings: UpgradeSettings, first_zone: int) -> UpgradeSimulation:
         platform = self.base_session.mutator.platform.name if self.base_session.mutator else ""
         with self.start_simulator() as simulator:
-            pools = upgrade_pools(find_nodes_to_drain(simulator.api_state, *self.targets), platform, settings)
+            pools = upgrade_pools(
+                find_nodes_to_drain(simulator.api_state, *self.targets), platform, upgrade_settings
+            )
             if simulator.api_state.all(NodePool):
                 from kschedctl.whatif.disruption.upgrade_karpenter import limit_surge_to_node_pool
 
@@ -107,7 +129,7 @@ def simulate_upgrade(
     options: SchedulingOptions,
     spec: SimulationSpec,
     targets: Sequence[str],
-    settings: UpgradeSettings,
+    upgrade_settings: UpgradeSettings,
     *,
     find_surge: bool,
     drain_options: DrainOptions,
@@ -133,15 +155,17 @@ def simulate_upgrade(
         )
         return nullcontext(simulator)
 
-    trials = UpgradeTrials(start_trial, spec, base_session, targets, drain_options, observer)
-    result = trials.run(settings)
-    return result, trials.smallest_surge(settings, result) if find_surge else None
+    upgrade_trials = UpgradeTrials(start_trial, spec, base_session, targets, drain_options, observer)
+    upgrade_result = upgrade_trials.run(upgrade_settings)
+    return upgrade_result, upgrade_trials.smallest_surge(
+        upgrade_settings, upgrade_result
+    ) if find_surge else None
 
 
-def _fails_with_any_surge(result: UpgradeSimulation) -> bool:
+def _fails_with_any_surge(upgrade_result: UpgradeSimulation) -> bool:
     """Return whether an eviction is blocked for a reason other than a lack of nodes."""
-    return bool(result.unmanaged_pods or result.karpenter_blockers) or any(
+    return bool(upgrade_result.unmanaged_pods or upgrade_result.karpenter_blockers) or any(
         blocking_pdb.overlaps_other_pdbs
-        or (not blocking_pdb.pending_pods and blocking_pdb.pdb_name in result.exhausted_pdbs)
-        for blocking_pdb in result.blocking_pdbs
+        or (not blocking_pdb.pending_pods and blocking_pdb.pdb_name in upgrade_result.exhausted_pdbs)
+        for blocking_pdb in upgrade_result.blocking_pdbs
     )

@@ -35,10 +35,14 @@ class UpgradeSettings(Struct, frozen=True):
 
     def __post_init__(self) -> None:
         """Validate the values."""
-        for name, value in (("max surge", self.max_surge), ("max unavailable", self.max_unavailable)):
-            if value is not None and not _COUNT_OR_PERCENT.fullmatch(str(value)):
+        for setting_name, count_or_percent in (
+            ("max surge", self.max_surge),
+            ("max unavailable", self.max_unavailable),
+        ):
+            if count_or_percent is not None and not _COUNT_OR_PERCENT.fullmatch(str(count_or_percent)):
                 raise UsageError(
-                    f"invalid {name} {value!r}", hint="Use a node count or a percentage, such as 2 or 33%."
+                    f"invalid {setting_name} {count_or_percent!r}",
+                    hint="Use a node count or a percentage, such as 2 or 33%.",
                 )
         if _resolve_count(self.max_surge, 1) == _resolve_count(self.max_unavailable, 1) == 0:
             raise UsageError(
@@ -108,12 +112,12 @@ class UpgradePool(Struct, frozen=True):
     def batch_size(self) -> int:
         """How many nodes are drained at once."""
         if self.strategy.in_place:
-            size = self.max_surge or self.max_unavailable
+            nodes_per_batch = self.max_surge or self.max_unavailable
         elif self.strategy.temporary_surge:
-            size = self.max_unavailable or self.max_surge
+            nodes_per_batch = self.max_unavailable or self.max_surge
         else:
-            size = self.max_surge + self.max_unavailable
-        return min(size, self.strategy.max_batch or size)
+            nodes_per_batch = self.max_surge + self.max_unavailable
+        return min(nodes_per_batch, self.strategy.max_batch or nodes_per_batch)
 
     @property
     def step_count(self) -> int:
@@ -124,23 +128,23 @@ class UpgradePool(Struct, frozen=True):
     def surge_layouts(self) -> int:
         """How many values of `first_zone` give different temporary surge nodes."""
         zones = range(len(_group_by_label(self.nodes, ZONE_KEYS)))
-        layouts = {frozenset(node.name for node in self.surge_templates(zone)) for zone in zones}
-        return len(zones) if len(layouts) > 1 else 1
+        distinct_layouts = {frozenset(node.name for node in self.surge_templates(zone)) for zone in zones}
+        return len(zones) if len(distinct_layouts) > 1 else 1
 
     def batches(self, nodes: Sequence[Node]) -> Iterator[Sequence[Node]]:
         """Split nodes into the groups that are drained together."""
-        for group in _group_by_label(nodes, ZONE_KEYS if self.strategy.by_zone else ()).values():
-            for start in range(0, len(group), self.batch_size):
-                yield group[start : start + self.batch_size]
+        for node_group in _group_by_label(nodes, ZONE_KEYS if self.strategy.by_zone else ()).values():
+            for batch_start in range(0, len(node_group), self.batch_size):
+                yield node_group[batch_start : batch_start + self.batch_size]
 
     def surge_templates(self, first_zone: int) -> list[Node]:
         """Return the nodes to copy as temporary surge nodes: one from each zone in turn, smallest first."""
         if not self.strategy.temporary_surge:
             return []
         zones = list(_group_by_label(sorted(self.nodes, key=_node_size), ZONE_KEYS).values())
-        first = first_zone % len(zones)
-        rounds = zip_longest(*zones[first:], *zones[:first])
-        return [node for node in chain.from_iterable(rounds) if node is not None][: self.max_surge]
+        first_zone_index = first_zone % len(zones)
+        round_robin_nodes = zip_longest(*zones[first_zone_index:], *zones[:first_zone_index])
+        return [node for node in chain.from_iterable(round_robin_nodes) if node is not None][: self.max_surge]
 
 
 def upgrade_pools(nodes: Iterable[Node], platform: str, settings: UpgradeSettings) -> list[UpgradePool]:
@@ -149,44 +153,51 @@ def upgrade_pools(nodes: Iterable[Node], platform: str, settings: UpgradeSetting
         (strategy for strategy in _STRATEGIES if strategy.name == platform), _GENERIC_STRATEGY
     )
     pools = []
-    for name, pool_nodes in _group_by_label(sorted(nodes, key=lambda node: node.name), _POOL_KEYS).items():
+    for pool_name, pool_nodes in _group_by_label(
+        sorted(nodes, key=lambda node: node.name), _POOL_KEYS
+    ).items():
         # The platform does not upgrade Karpenter's nodes.
         strategy = (
             _GENERIC_STRATEGY
             if "karpenter.sh/nodepool" in pool_nodes[0].metadata.labels
             else platform_strategy
         )
-        surge = _resolve_count(settings.max_surge, len(pool_nodes))
-        unavailable = _resolve_count(settings.max_unavailable, len(pool_nodes))
-        if unavailable is None:
-            unavailable = 1 if surge == 0 else strategy.max_unavailable
-        if surge is None:
-            surge = _default_surge(strategy, pool_nodes, unavailable)
-        pools.append(UpgradePool(name, pool_nodes, strategy, surge, unavailable))
+        max_surge = _resolve_count(settings.max_surge, len(pool_nodes))
+        max_unavailable = _resolve_count(settings.max_unavailable, len(pool_nodes))
+        if max_unavailable is None:
+            max_unavailable = 1 if max_surge == 0 else strategy.max_unavailable
+        if max_surge is None:
+            max_surge = _default_surge(strategy, pool_nodes, max_unavailable)
+        pools.append(UpgradePool(pool_name, pool_nodes, strategy, max_surge, max_unavailable))
     return pools
 
 
-def _default_surge(strategy: UpgradeStrategy, nodes: Sequence[Node], unavailable: int) -> int:
+def _default_surge(strategy: UpgradeStrategy, nodes: Sequence[Node], max_unavailable: int) -> int:
     if strategy.surge_per_zone:
-        return max(len(_group_by_label(nodes, ZONE_KEYS)), unavailable)
-    return 0 if strategy.in_place and unavailable else 1  # in place, the two settings are alternatives
+        return max(len(_group_by_label(nodes, ZONE_KEYS)), max_unavailable)
+    return 0 if strategy.in_place and max_unavailable else 1  # in place, the two settings are alternatives
 
 
-def _resolve_count(value: int | str | None, pool_size: int) -> int | None:
-    if value is None:
+def _resolve_count(count_or_percent: int | str | None, pool_size: int) -> int | None:
+    if count_or_percent is None:
         return None
     return min(
-        scaled_value(value if str(value).endswith("%") else int(value), pool_size, round_up=True), pool_size
+        scaled_value(
+            count_or_percent if str(count_or_percent).endswith("%") else int(count_or_percent),
+            pool_size,
+            round_up=True,
+        ),
+        pool_size,
     )
 
 
 def _node_size(node: Node) -> list[int]:
     resources = node.status.allocatable or node.status.capacity
-    return [parse_quantity(resources.get(name, "0")).nano for name in ("cpu", "memory")]
+    return [parse_quantity(resources.get(resource_name, "0")).nano for resource_name in ("cpu", "memory")]
 
 
-def _group_by_label(nodes: Iterable[Node], keys: Sequence[str]) -> dict[str, list[Node]]:
-    groups: dict[str, list[Node]] = {}
+def _group_by_label(nodes: Iterable[Node], label_keys: Sequence[str]) -> dict[str, list[Node]]:
+    nodes_by_label: dict[str, list[Node]] = {}
     for node in nodes:
-        groups.setdefault(node.metadata.first_label(keys) or "", []).append(node)
-    return dict(sorted(groups.items()))
+        nodes_by_label.setdefault(node.metadata.first_label(label_keys) or "", []).append(node)
+    return dict(sorted(nodes_by_label.items()))

@@ -49,13 +49,17 @@ def other_gang_members(pod: Pod, workload: Workload, objects: Sequence[TopLevel]
     if not pod.spec.pod_group:
         return ()
     used_names = _used_pod_names(workload, objects)
-    replica_sets = (o for o in objects if isinstance(o, ReplicaSet))
+    replica_sets = (api_object for api_object in objects if isinstance(api_object, ReplicaSet))
     workload_pods = expand(workload, replica_sets=replica_sets, taken=used_names).pods
-    return tuple(member for member in workload_pods if member.name != pod.name)
+    return tuple(gang_member for gang_member in workload_pods if gang_member.name != pod.name)
 
 
 def _used_pod_names(workload: Workload, objects: Sequence[TopLevel]) -> set[str]:
-    return {o.name for o in objects if isinstance(o, Pod) and o.namespace == workload.namespace}
+    return {
+        api_object.name
+        for api_object in objects
+        if isinstance(api_object, Pod) and api_object.namespace == workload.namespace
+    }
 
 
 def template_pod(workload: Workload, objects: Sequence[TopLevel], location: Place | None = None) -> Expansion:
@@ -67,10 +71,10 @@ def template_pod(workload: Workload, objects: Sequence[TopLevel], location: Plac
     used_names = _used_pod_names(workload, objects)
     match workload:
         case Deployment():
-            replica_sets = (o for o in objects if isinstance(o, ReplicaSet))
-            return expand_deployment(workload, replica_sets, count=1, used_names=used_names)
+            replica_sets = (api_object for api_object in objects if isinstance(api_object, ReplicaSet))
+            return expand_deployment(workload, replica_sets, desired_count=1, used_names=used_names)
         case ReplicaSet() | ReplicationController():
-            return expand_replicas(workload, count=1, used_names=used_names)
+            return expand_replicas(workload, desired_count=1, used_names=used_names)
         case StatefulSet():
             return expand_stateful_set(workload, ordinals=[desired_ordinals(workload).start])
         case DaemonSet():
@@ -86,9 +90,11 @@ def template_pod(workload: Workload, objects: Sequence[TopLevel], location: Plac
 def _daemon_set_pods(workload: DaemonSet, objects: Sequence[TopLevel], used_names: set[str]) -> Iterator[Pod]:
     """Yield a pod for each eligible node. It takes the name, and so the place, of the pod that runs there."""
     store = Store(objects)
-    running = {pinned_node(pod): pod.name for pod in store.pods_of(workload)}
+    pod_name_by_node = {pinned_node(pod): pod.name for pod in store.pods_of(workload)}
     for pod in expand(workload, nodes=store.nodes, taken=used_names).pods:
-        yield replace(pod, metadata=replace(pod.metadata, name=running.get(pinned_node(pod), pod.name)))
+        yield replace(
+            pod, metadata=replace(pod.metadata, name=pod_name_by_node.get(pinned_node(pod), pod.name))
+        )
 
 
 class PodCandidate(Struct, frozen=True):
@@ -140,11 +146,11 @@ class PodCandidates(Struct, frozen=True):
         from kschedctl.simulation.simulator import Simulator
 
         api_state = ApiState(objects)
-        for obj in self.other_objects:
-            apply_without_pods(api_state, obj)
-        for obj in self.generated_objects:
-            if api_state.find(type(obj), obj.name, obj.namespace) is None:
-                api_state.create(obj)
+        for api_object in self.other_objects:
+            apply_without_pods(api_state, api_object)
+        for api_object in self.generated_objects:
+            if api_state.find(type(api_object), api_object.name, api_object.namespace) is None:
+                api_state.create(api_object)
         if get_session is None or not (api_state.tracked_pods or api_state.changed_nodes):
             PersistentVolumeController().reconcile(api_state)
             return api_state.objects_except(api_state.uncreated_pods)
@@ -170,29 +176,45 @@ def candidates_from_manifests(
     raise_all(api_version_errors(manifest_set))
     ignored_hook_ids = ignored_hooks(manifest_set.objects, objects)
     located_objects = [
-        (o, place)
-        for o, place in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
-        if id(o) not in ignored_hook_ids
+        (api_object, source_location)
+        for api_object, source_location in zip(
+            manifest_set.objects, manifest_set.source_locations, strict=True
+        )
+        if id(api_object) not in ignored_hook_ids
     ]
-    other_entries = [(obj, place.file or "") for obj, place in located_objects if not isinstance(obj, Pod)]
-    other_objects = tuple(obj for obj, _ in other_entries)
-    built = build_candidates(
-        [(o, p) for o, p in located_objects if isinstance(o, (Pod, *WORKLOAD_TYPES))],
+    other_entries = [
+        (api_object, source_location.file or "")
+        for api_object, source_location in located_objects
+        if not isinstance(api_object, Pod)
+    ]
+    other_objects = tuple(api_object for api_object, _ in other_entries)
+    built_candidates = build_candidates(
+        [
+            (api_object, object_location)
+            for api_object, object_location in located_objects
+            if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
+        ],
         [*objects, *other_objects],
     )
-    if not built.candidates:
+    if not built_candidates.candidates:
         kinds = sorted(
-            {obj.kind for obj in manifest_set.objects} | {kind for _, kind in manifest_set.skipped_counts}
+            {api_object.kind for api_object in manifest_set.objects}
+            | {kind for _, kind in manifest_set.skipped_counts}
         )
         kinds_suffix = f", only {', '.join(kinds)}" if kinds else ""
         raise InputError(f"contains no pods{kinds_suffix}", place=Place(file=", ".join(paths)))
     candidates = (
-        _with_unknown_fields(built.candidates, manifest_set)
+        _with_unknown_fields(built_candidates.candidates, manifest_set)
         if manifest_set.unknown_fields
-        else built.candidates
+        else built_candidates.candidates
     )
-    files = tuple(file for _, file in other_entries)
-    return replace(built, candidates=candidates, other_objects=other_objects, other_object_files=files)
+    other_object_files = tuple(file for _, file in other_entries)
+    return replace(
+        built_candidates,
+        candidates=candidates,
+        other_objects=other_objects,
+        other_object_files=other_object_files,
+    )
 
 
 def _with_unknown_fields(
@@ -201,55 +223,80 @@ def _with_unknown_fields(
     """Attach to each candidate the unknown fields that could affect its result."""
     fields_by_location: dict[Place, list[UnknownField]] = {}
     shared_fields: list[UnknownField] = []
-    for field in manifest_set.unknown_fields:
-        if isinstance(manifest_set.objects[field.index], (Pod, *WORKLOAD_TYPES)):
-            fields_by_location.setdefault(manifest_set.source_locations[field.index], []).append(field)
+    for unknown_field in manifest_set.unknown_fields:
+        if isinstance(manifest_set.objects[unknown_field.index], (Pod, *WORKLOAD_TYPES)):
+            fields_by_location.setdefault(manifest_set.source_locations[unknown_field.index], []).append(
+                unknown_field
+            )
         else:
-            shared_fields.append(field)
+            shared_fields.append(unknown_field)
     return tuple(
         replace(
-            c,
+            pod_candidate,
             unknown_fields=(
-                *(fields_by_location.get(c.source_location, ()) if c.source_location else ()),
+                *(
+                    fields_by_location.get(pod_candidate.source_location, ())
+                    if pod_candidate.source_location
+                    else ()
+                ),
                 *shared_fields,
             ),
         )
-        for c in candidates
+        for pod_candidate in candidates
     )
 
 
 def build_candidates(
-    sources: Sequence[tuple[Pod | Workload, Place | None]], objects: Sequence[TopLevel]
+    located_sources: Sequence[tuple[Pod | Workload, Place | None]], objects: Sequence[TopLevel]
 ) -> PodCandidates:
     """Return the candidates for pods and workloads, with the objects that controllers would create for them."""
-    templates = ObjectStore(o for o in objects if isinstance(o, ResourceClaimTemplate))
+    claim_templates = ObjectStore(
+        api_object for api_object in objects if isinstance(api_object, ResourceClaimTemplate)
+    )
     candidates: list[PodCandidate] = []
-    generated: list[TopLevel] = []
-    for obj, place in sources:
-        expansion = Expansion((obj,)) if isinstance(obj, Pod) else template_pod(obj, objects, place)
-        generated += expansion.others
+    generated_objects: list[TopLevel] = []
+    for api_object, source_location in located_sources:
+        expansion = (
+            Expansion((api_object,))
+            if isinstance(api_object, Pod)
+            else template_pod(api_object, objects, source_location)
+        )
+        generated_objects += expansion.others
         for pod in expansion.pods:
-            workload = None if isinstance(obj, Pod) else obj
+            workload = None if isinstance(api_object, Pod) else api_object
             gang_members = () if workload is None else other_gang_members(pod, workload, objects)
             pods_with_claims = []
-            for member in (pod, *gang_members):
-                pod_with_claims, claims = with_generated_claims(member, templates.find)
+            for gang_member in (pod, *gang_members):
+                pod_with_claims, generated_claims = with_generated_claims(gang_member, claim_templates.find)
                 pods_with_claims.append(pod_with_claims)
-                generated += claims
+                generated_objects += generated_claims
             candidates.append(
-                PodCandidate(pods_with_claims[0], place, workload, gang_members=tuple(pods_with_claims[1:]))
+                PodCandidate(
+                    pods_with_claims[0], source_location, workload, gang_members=tuple(pods_with_claims[1:])
+                )
             )
-    return PodCandidates(tuple(candidates), generated_objects=tuple(generated))
+    return PodCandidates(tuple(candidates), generated_objects=tuple(generated_objects))
 
 
 def one_per_daemon_set(pod_candidates: PodCandidates, session: Session) -> PodCandidates:
     """Keep one pod of each DaemonSet: the first that does not fit its node, or else the first."""
-    kept: list[PodCandidate] = []
-    for _, group in groupby(pod_candidates.candidates, key=lambda candidate: id(candidate.workload)):
-        pods = list(group)
+    kept_candidates: list[PodCandidate] = []
+    for _, workload_candidates in groupby(
+        pod_candidates.candidates, key=lambda candidate: id(candidate.workload)
+    ):
+        pods = list(workload_candidates)
         is_daemon_set = isinstance(pods[0].workload, DaemonSet)
-        kept += [next((c for c in pods if not _fits(session, c.pod)), pods[0])] if is_daemon_set else pods
-    return replace(pod_candidates, candidates=tuple(kept))
+        kept_candidates += (
+            [
+                next(
+                    (pod_candidate for pod_candidate in pods if not _fits(session, pod_candidate.pod)),
+                    pods[0],
+                )
+            ]
+            if is_daemon_set
+            else pods
+        )
+    return replace(pod_candidates, candidates=tuple(kept_candidates))
 
 
 def _fits(session: Session, pod: Pod) -> bool:
@@ -259,7 +306,7 @@ def _fits(session: Session, pod: Pod) -> bool:
 
 def api_version_errors(manifest_set: ManifestSet) -> list[KschedError]:
     """Return kubectl's error for wrong or removed apiVersions, so that those objects are not silently skipped."""
-    problems: list[KschedError] = []
+    version_errors: list[KschedError] = []
     for skipped_object in manifest_set.skipped_objects:
         kind, removed_api = (
             _POD_KINDS.get(skipped_object.kind),
@@ -274,11 +321,11 @@ def api_version_errors(manifest_set: ManifestSet) -> list[KschedError]:
             current_version, removal_note = kind.api_versions[0], ""
         else:
             continue
-        problems.append(
+        version_errors.append(
             InputError(
                 f'no matches for kind "{skipped_object.kind}" in version "{skipped_object.api_version}"',
                 place=skipped_object.place,
                 hint=f"Write apiVersion: {current_version}.{removal_note}",
             )
         )
-    return problems
+    return version_errors

@@ -17,14 +17,14 @@ def group_equivalent_pods(session: Session, pods: Iterable[PodRecord]) -> list[l
     Equivalent pods have the same owner and differ only in name and UID. A pod whose decision or messages
     depend on its name forms its own group.
     """
-    groups: dict[object, list[PodRecord]] = {}
+    pods_by_equivalence: dict[object, list[PodRecord]] = {}
     has_device_classes = bool(session.cluster.objects.all(DeviceClass))
     is_seeded = _is_seeded_by_name(session.scheduler.options)
     for pod in pods:
         needs_own_group = is_seeded or _depends_on_pod_name(pod, has_device_classes=has_device_classes)
-        key = pod.id if needs_own_group else (pod.pod_class.index, pod.pod.is_terminating)
-        groups.setdefault(key, []).append(pod)
-    return list(groups.values())
+        equivalence_key = pod.id if needs_own_group else (pod.pod_class.index, pod.pod.is_terminating)
+        pods_by_equivalence.setdefault(equivalence_key, []).append(pod)
+    return list(pods_by_equivalence.values())
 
 
 def _is_seeded_by_name(options: SchedulingOptions) -> bool:

@@ -32,7 +32,7 @@ def evaluate_pod(
     Read the decision's messages inside the block, because they are built from the current cluster state.
     """
     is_gang = new_pods is not None and waits_for_group(session, pod)
-    evaluation: AbstractContextManager[Decision | AdmissionRejection]
+    decision_context: AbstractContextManager[Decision | AdmissionRejection]
     with session.cluster.fork():
         if isinstance(pod, Pod):
             for new_pod in (pod, *(new_pods or ())) if is_gang else (pod,):
@@ -42,18 +42,22 @@ def evaluate_pod(
             from kschedctl.simulation.group_cycle import evaluate_member, evaluate_new_member
 
             if isinstance(pod, Pod):
-                evaluation = evaluate_new_member(session, pod, new_pods or ())
+                decision_context = evaluate_new_member(session, pod, new_pods or ())
             else:
-                evaluation = evaluate_member(session, pod)
-        elif isinstance(record := _created(session, pod), PodRecord):
-            evaluation = session.deciding(_prepare_record(session, record, is_new=record is not pod))
+                decision_context = evaluate_member(session, pod)
+        elif isinstance(pod_record := _create_or_readmit_pod(session, pod), PodRecord):
+            decision_context = session.deciding(
+                _prepare_record(session, pod_record, is_new=pod_record is not pod)
+            )
         else:
-            evaluation = nullcontext(record)
-        with evaluation as decision:
+            decision_context = nullcontext(pod_record)
+        with decision_context as decision:
             yield decision
 
 
-def _created(session: Session, pod: Pod | PodRecord) -> PodRecord | AdmissionRejection | BlockedDecision:
+def _create_or_readmit_pod(
+    session: Session, pod: Pod | PodRecord
+) -> PodRecord | AdmissionRejection | BlockedDecision:
     """Create a new pod, or recreate a running one if a hook applies to it. A pending pod already exists."""
     new_pods = NewPods(session)
     if isinstance(pod, Pod):
@@ -64,17 +68,17 @@ def _created(session: Session, pod: Pod | PodRecord) -> PodRecord | AdmissionRej
     return new_pods.admit([session.cluster.add_pod(as_unbound(pod).pod)])[0]
 
 
-def _prepare_record(session: Session, record: PodRecord, *, is_new: bool) -> PodRecord:
+def _prepare_record(session: Session, pod_record: PodRecord, *, is_new: bool) -> PodRecord:
     """Unbind a running pod whose node is missing from the input, and start the node of a Fargate pod."""
     cluster = session.cluster
-    if not is_new and record.pod.node_name and cluster.pods.node[record.id] < 0:
-        record = as_unbound(record)
-    if not session.runs_on_fargate(record.pod):
-        return record
-    remove_existing_pod(session, record)
-    node = fargate_node(record.pod, cluster.nodes.row_of)
+    if not is_new and pod_record.pod.node_name and cluster.pods.node[pod_record.id] < 0:
+        pod_record = as_unbound(pod_record)
+    if not session.runs_on_fargate(pod_record.pod):
+        return pod_record
+    remove_existing_pod(session, pod_record)
+    node = fargate_node(pod_record.pod, cluster.nodes.row_of)
     cluster.set_nodes([*cluster.nodes_by_addition(), node])
-    return cluster.add_pod(pin_to_fargate_node(record.pod, node))
+    return cluster.add_pod(pin_to_fargate_node(pod_record.pod, node))
 
 
 @contextmanager
@@ -86,15 +90,15 @@ def evaluate_resize(session: Session, pod: PodRecord) -> Iterator[Decision]:
 
 def current_node_name(session: Session, pod: Pod | PodRecord) -> str | None:
     """Return the current node of a pod, or of the existing pod with the same name."""
-    record = pod if isinstance(pod, PodRecord) else session.find(pod.namespace, pod.name)
-    return (record.pod.node_name or None) if record else None
+    pod_record = pod if isinstance(pod, PodRecord) else session.find(pod.namespace, pod.name)
+    return (pod_record.pod.node_name or None) if pod_record else None
 
 
-def remove_existing_pod(session: Session, record: PodRecord | None) -> None:
+def remove_existing_pod(session: Session, pod_record: PodRecord | None) -> None:
     """Remove a pod from its node and its group, so that another pod can replace it."""
-    if record is None:
+    if pod_record is None:
         return
-    session.cluster.drop_nomination(record.id)
-    GroupMembers.for_cluster(session.cluster).remove_pod(record)
-    if session.cluster.pods.node[record.id] >= 0:
-        session.cluster.remove(record.id)
+    session.cluster.drop_nomination(pod_record.id)
+    GroupMembers.for_cluster(session.cluster).remove_pod(pod_record)
+    if session.cluster.pods.node[pod_record.id] >= 0:
+        session.cluster.remove(pod_record.id)

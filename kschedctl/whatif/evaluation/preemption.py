@@ -106,13 +106,13 @@ def analyze_preemption(session: Session, decision: Decision) -> PreemptionAnalys
     )
 
 
-def pdb_charges_on_node(decision: Decision, row: int) -> dict[int, tuple[PdbCharge, ...]]:
+def pdb_charges_on_node(decision: Decision, node_row: int) -> dict[int, tuple[PdbCharge, ...]]:
     """Return the PDB charges for each potential victim on a node. Upstream also charges reprieved pods."""
     cluster, framework = decision.cluster, decision.framework
     assert framework is not None
     version_facts = framework.version.facts
     victims = sort_by_importance(
-        cluster, lower_priority_pods(cluster, decision.pod, np.array([row])), version_facts
+        cluster, lower_priority_pods(cluster, decision.pod, np.array([node_row])), version_facts
     )
     return _pdb_charges(cluster, victims, version_facts)
 
@@ -121,26 +121,36 @@ def _pdb_charges_for_group(decision: Decision, group: GroupSummary) -> dict[int,
     """Return the PDB charges for a group's victims on all nodes."""
     if decision.framework is None or not group.victims:
         return {}
-    names, cluster, version_facts = set(group.victims), decision.cluster, decision.framework.version.facts
+    victim_names, cluster, version_facts = (
+        set(group.victims),
+        decision.cluster,
+        decision.framework.version.facts,
+    )
     pods = [
-        pod.id for pod in cluster.pods.records if pod.full_name in names and cluster.pods.node[pod.id] >= 0
+        pod.id
+        for pod in cluster.pods.records
+        if pod.full_name in victim_names and cluster.pods.node[pod.id] >= 0
     ]
     victims = sort_by_importance(
         cluster, ranked_victims(np.array(pods), np.zeros(len(pods), np.int64)), version_facts
     )
-    charges = _pdb_charges(cluster, victims, version_facts)
-    return {pod: charges.get(pod, ()) for pod in victims.pods.tolist()}
+    pdb_charges = _pdb_charges(cluster, victims, version_facts)
+    return {pod: pdb_charges.get(pod, ()) for pod in victims.pods.tolist()}
 
 
 def _pdb_charges(
     cluster: ClusterState, victims: PotentialVictims, version_facts: VersionBehavior
 ) -> dict[int, tuple[PdbCharge, ...]]:
     charges_by_pod: dict[int, list[PdbCharge]] = defaultdict(list)
-    charges = count_pdb_disruptions(cluster, victims, version_facts)
-    pods = victims.pods[charges.victim_index].tolist()
-    columns = charges.pdb_index.tolist(), charges.disruptions_used.tolist(), charges.is_violation.tolist()
-    for pod, pdb_index, eviction_number, violates_pdb in zip(pods, *columns, strict=True):
-        charges_by_pod[pod].append(PdbCharge(charges.pdbs[pdb_index], eviction_number, violates_pdb))
+    pdb_charges = count_pdb_disruptions(cluster, victims, version_facts)
+    pods = victims.pods[pdb_charges.victim_index].tolist()
+    charge_columns = (
+        pdb_charges.pdb_index.tolist(),
+        pdb_charges.disruptions_used.tolist(),
+        pdb_charges.is_violation.tolist(),
+    )
+    for pod, pdb_index, eviction_number, violates_pdb in zip(pods, *charge_columns, strict=True):
+        charges_by_pod[pod].append(PdbCharge(pdb_charges.pdbs[pdb_index], eviction_number, violates_pdb))
     return {pod: tuple(pod_charges) for pod, pod_charges in charges_by_pod.items()}
 
 
@@ -152,46 +162,70 @@ def non_candidate_nodes(decision: Decision) -> tuple[NonCandidateNode, ...]:
         non_candidate.row: non_candidate
         for non_candidate in _unfit_without_victims(decision, preemption.failed)
     }
-    result = []
-    for row in [nodes.row_of[decision.pod.pod.node_name]] if decision.is_resize else range(nodes.count):
-        status = preemption.failed.get(row)
+    non_candidates = []
+    for node_row in [nodes.row_of[decision.pod.pod.node_name]] if decision.is_resize else range(nodes.count):
+        status = preemption.failed.get(node_row)
         if status is not None and (status.plugin or status.code is not Code.ERROR):
-            result.append(
-                unfit_by_row.get(row) or NonCandidateNode(row, NonCandidateReason.NO_VICTIMS, status, (), 0)
+            non_candidates.append(
+                unfit_by_row.get(node_row)
+                or NonCandidateNode(node_row, NonCandidateReason.NO_VICTIMS, status, (), 0)
             )
-        elif row not in preemption.candidates:
-            status = decision.row_status(row)
+        elif node_row not in preemption.candidates:
+            status = decision.row_status(node_row)
             if status is not None and status.code is Code.UNRESOLVABLE:
-                details = tuple(
-                    detail for detail in decision.row_details(row) if detail.plugin == status.plugin
+                failure_details = tuple(
+                    detail for detail in decision.row_details(node_row) if detail.plugin == status.plugin
                 )
-                result.append(NonCandidateNode(row, NonCandidateReason.NOT_HELPFUL, status, details, 0))
-    return tuple(result)
+                non_candidates.append(
+                    NonCandidateNode(node_row, NonCandidateReason.NOT_HELPFUL, status, failure_details, 0)
+                )
+    return tuple(non_candidates)
 
 
 def _unfit_without_victims(
     decision: Decision, status_by_row: Mapping[int, Status]
 ) -> Iterator[NonCandidateNode]:
     """Explain the nodes that a plugin rejected in the dry run, by filtering them without lower-priority pods."""
-    framework, phase, cluster = decision.framework, decision.pre_filter_phase, decision.cluster
-    row_indexes = np.array(sorted(row for row, status in status_by_row.items() if status.plugin), np.int64)
-    if not len(row_indexes) or framework is None or phase is None:
+    framework, pre_filter_phase, cluster = decision.framework, decision.pre_filter_phase, decision.cluster
+    row_indexes = np.array(
+        sorted(node_row for node_row, status in status_by_row.items() if status.plugin), np.int64
+    )
+    if not len(row_indexes) or framework is None or pre_filter_phase is None:
         return
-    before = framework.run_filter_plugins(decision.pod, phase, Rows(cluster, row_indexes), run_all=True)
-    rejected = {plugin.name: v.codes for plugin, v in before.verdicts if v.codes is not None}
+    filters_with_victims = framework.run_filter_plugins(
+        decision.pod, pre_filter_phase, Rows(cluster, row_indexes), run_all=True
+    )
+    initial_codes_by_plugin = {
+        plugin.name: plugin_verdicts.codes
+        for plugin, plugin_verdicts in filters_with_victims.verdicts
+        if plugin_verdicts.codes is not None
+    }
     victims = lower_priority_pods(cluster, decision.pod, row_indexes)
-    rows_without_victims = framework.hypothetical_rows(phase, cluster, row_indexes)
+    rows_without_victims = framework.hypothetical_rows(pre_filter_phase, cluster, row_indexes)
     for pods in victims.by_rank(len(row_indexes)):
-        framework.add_or_remove_pods(phase, rows_without_victims, pods, -1)
-    after = framework.run_filter_plugins(decision.pod, phase, rows_without_victims)
+        framework.add_or_remove_pods(pre_filter_phase, rows_without_victims, pods, -1)
+    filters_without_victims = framework.run_filter_plugins(
+        decision.pod, pre_filter_phase, rows_without_victims
+    )
     lower_priority_counts = np.bincount(victims.rows, minlength=len(row_indexes)).tolist()
-    for position, row in enumerate(row_indexes.tolist()):
-        status, reason, details = status_by_row[row], NonCandidateReason.STILL_UNFIT, list[Detail]()
-        for plugin, verdicts in after.verdicts:
-            if plugin.name == status.plugin and verdicts.codes is not None and verdicts.codes[position]:
-                if plugin.name not in rejected or not rejected[plugin.name][position]:
+    for row_position, node_row in enumerate(row_indexes.tolist()):
+        status, reason, failure_details = (
+            status_by_row[node_row],
+            NonCandidateReason.STILL_UNFIT,
+            list[Detail](),
+        )
+        for plugin, verdicts in filters_without_victims.verdicts:
+            if plugin.name == status.plugin and verdicts.codes is not None and verdicts.codes[row_position]:
+                if (
+                    plugin.name not in initial_codes_by_plugin
+                    or not initial_codes_by_plugin[plugin.name][row_position]
+                ):
                     reason = NonCandidateReason.UNFIT_BY_EVICTION
                 # Only node-local plugins give details for hypothetical nodes. One without state has failed.
-                if not plugin.spec.has_row_state and plugin.name in phase.states:
-                    details += plugin.details(phase.states[plugin.name], rows_without_victims, position)
-        yield NonCandidateNode(row, reason, status, tuple(details), lower_priority_counts[position])
+                if not plugin.spec.has_row_state and plugin.name in pre_filter_phase.states:
+                    failure_details += plugin.details(
+                        pre_filter_phase.states[plugin.name], rows_without_victims, row_position
+                    )
+        yield NonCandidateNode(
+            node_row, reason, status, tuple(failure_details), lower_priority_counts[row_position]
+        )

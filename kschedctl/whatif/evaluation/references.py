@@ -33,7 +33,9 @@ class ResolvedReference(Struct, frozen=True):
         return f"{self.namespace}/{self.kind}/{self.name}"
 
 
-def resolve_reference(objects: Sequence[TopLevel], text: str, namespace: str | None) -> ResolvedReference:
+def resolve_reference(
+    objects: Sequence[TopLevel], reference_text: str, namespace: str | None
+) -> ResolvedReference:
     """Resolve `POD`, `NAMESPACE/POD`, `TYPE/NAME` or `NAMESPACE/TYPE/NAME`.
 
     A namespace can be named like a type (`jobs/report`). The type wins unless only the pod exists.
@@ -42,31 +44,42 @@ def resolve_reference(objects: Sequence[TopLevel], text: str, namespace: str | N
         UsageError: The reference has no type, and no such pod exists.
     """
     namespace = namespace or "default"
-    *prefix, name = text.split("/", 2)
-    if len(prefix) == 2:
-        return ResolvedReference(prefix[0], prefix[1], name)
-    if prefix and "." in prefix[0]:  # deployment.apps cannot be a namespace
-        return ResolvedReference(namespace, prefix[0], name)
+    *prefix_parts, name = reference_text.split("/", 2)
+    if len(prefix_parts) == 2:
+        return ResolvedReference(prefix_parts[0], prefix_parts[1], name)
+    if prefix_parts and "." in prefix_parts[0]:  # deployment.apps cannot be a namespace
+        return ResolvedReference(namespace, prefix_parts[0], name)
     same_name_objects = [
-        obj for obj in objects if obj.name == name and isinstance(obj, (Pod, *WORKLOAD_TYPES))
+        api_object
+        for api_object in objects
+        if api_object.name == name and isinstance(api_object, (Pod, *WORKLOAD_TYPES))
     ]
-    existing = {(obj.namespace, KIND_BY_TYPE[type(obj)].kind) for obj in same_name_objects}
-    pod = ResolvedReference(prefix[0] if prefix else namespace, "pod", name)
-    pod_exists = (pod.namespace, "Pod") in existing
-    kind = find_kind(prefix[0]) if prefix else None
-    if kind is not None and (not pod_exists or (namespace, kind.kind) in existing):
-        return ResolvedReference(namespace, prefix[0], name)
+    namespace_kind_pairs = {
+        (api_object.namespace, KIND_BY_TYPE[type(api_object)].kind) for api_object in same_name_objects
+    }
+    pod_reference = ResolvedReference(prefix_parts[0] if prefix_parts else namespace, "pod", name)
+    pod_exists = (pod_reference.namespace, "Pod") in namespace_kind_pairs
+    kind = find_kind(prefix_parts[0]) if prefix_parts else None
+    if kind is not None and (not pod_exists or (namespace, kind.kind) in namespace_kind_pairs):
+        return ResolvedReference(namespace, prefix_parts[0], name)
     if pod_exists:
-        return pod
+        return pod_reference
     if same_name_objects:
-        choices = sorted(f"{obj.namespace}/{_format_reference(obj)}" for obj in same_name_objects)
-        hint: str | None = f"Did you mean {join_with_or(choices[:_MAX_NAMES])}?"
+        matching_references = sorted(
+            f"{api_object.namespace}/{_format_reference(api_object)}" for api_object in same_name_objects
+        )
+        hint: str | None = f"Did you mean {join_with_or(matching_references[:_MAX_NAMES])}?"
     else:
         hint = _similar_names_hint(
-            name, [o.name for o in objects if isinstance(o, Pod) and o.namespace == pod.namespace]
+            name,
+            [
+                api_object.name
+                for api_object in objects
+                if isinstance(api_object, Pod) and api_object.namespace == pod_reference.namespace
+            ],
         )
     raise UsageError(
-        f"{text}: no such file, and pod {name!r} not found in namespace {pod.namespace!r}",
+        f"{reference_text}: no such file, and pod {name!r} not found in namespace {pod_reference.namespace!r}",
         hint=hint or "Pass a file, POD, NAMESPACE/POD, TYPE/NAME or NAMESPACE/TYPE/NAME.",
     )
 
@@ -84,36 +97,47 @@ def find_candidate(session: Session, kind_name: str, name: str, namespace: str) 
             hint="Name a pod or workload, such as pod/NAME or deployment/NAME.",
         )
     if kind.type is Pod:
-        if (record := session.find(namespace, name)) is not None:
-            return record
-        hint = _not_found_hint(namespace, name, [(r.namespace, r.name) for r in session.cluster.pods.records])
+        if (pod_record := session.find(namespace, name)) is not None:
+            return pod_record
+        hint = _not_found_hint(
+            namespace,
+            name,
+            [(pod_record.namespace, pod_record.name) for pod_record in session.cluster.pods.records],
+        )
         raise UsageError(f"pod {namespace}/{name} not found, or already terminated", hint=hint)
-    obj = session.cluster.objects.all(kind.type).get((namespace if kind.namespaced else "", name))
-    if isinstance(obj, WORKLOAD_TYPES):
-        return obj
-    if obj is None and kind.namespaced:
+    api_object = session.cluster.objects.all(kind.type).get((namespace if kind.namespaced else "", name))
+    if isinstance(api_object, WORKLOAD_TYPES):
+        return api_object
+    if api_object is None and kind.namespaced:
         hint = _not_found_hint(namespace, name, session.cluster.objects.all(kind.type))
         raise UsageError(f"{kind.kind} {namespace}/{name} not found", hint=hint)
     message = f"{kind_name}/{name}: a {kind.kind} has no pods of its own"
-    if isinstance(obj, Service) and (owners := list(_workloads_selected_by(session, obj))[:_MAX_NAMES]):
-        titles = " and ".join(f"{workload_key(owner).kind} {owner.name}" for owner in owners)
-        hint = f"Use {' or '.join(map(_format_reference, owners))}."
-        raise UsageError(f"{message}; it selects those of {titles}", hint=hint)
+    if isinstance(api_object, Service) and (
+        selected_workloads := list(_workloads_selected_by(session, api_object))[:_MAX_NAMES]
+    ):
+        workload_titles = " and ".join(
+            f"{workload_key(owner).kind} {owner.name}" for owner in selected_workloads
+        )
+        hint = f"Use {' or '.join(map(_format_reference, selected_workloads))}."
+        raise UsageError(f"{message}; it selects those of {workload_titles}", hint=hint)
     raise UsageError(message, hint="Name a pod or workload, such as pod/NAME or deployment/NAME.")
 
 
-def _not_found_hint(namespace: str, name: str, known: Collection[tuple[str, str]]) -> str | None:
+def _not_found_hint(namespace: str, name: str, known_object_keys: Collection[tuple[str, str]]) -> str | None:
     """Suggest another namespace that has this name, or else similar names."""
-    if namespaces := sorted({known_namespace for known_namespace, known_name in known if known_name == name}):
+    if namespaces := sorted(
+        {known_namespace for known_namespace, known_name in known_object_keys if known_name == name}
+    ):
         return f"It exists in {', '.join(namespaces[:_MAX_NAMES])}: use -n {namespaces[0]}."
     return _similar_names_hint(
-        name, [known_name for known_namespace, known_name in known if known_namespace == namespace]
+        name,
+        [known_name for known_namespace, known_name in known_object_keys if known_namespace == namespace],
     )
 
 
-def _similar_names_hint(name: str, known: Sequence[str]) -> str | None:
+def _similar_names_hint(name: str, known_names: Sequence[str]) -> str | None:
     """Suggest similar names."""
-    close_matches = get_close_matches(name, known, n=_MAX_NAMES)
+    close_matches = get_close_matches(name, known_names, n=_MAX_NAMES)
     return f"Did you mean {join_with_or(close_matches)}?" if close_matches else None
 
 
@@ -121,15 +145,17 @@ def _workloads_selected_by(session: Session, service: Service) -> Iterator[Workl
     """Yield the top-level workloads whose pods a Service selects."""
     selector_items = (service.spec.selector or {}).items()
     for kind in WORKLOAD_TYPES if selector_items else ():
-        for obj in session.cluster.objects.all(kind).values():
-            is_top_level = obj.namespace == service.namespace and obj.metadata.controller is None
+        for api_object in session.cluster.objects.all(kind).values():
+            is_top_level = (
+                api_object.namespace == service.namespace and api_object.metadata.controller is None
+            )
             if (
-                isinstance(obj, WORKLOAD_TYPES)
+                isinstance(api_object, WORKLOAD_TYPES)
                 and is_top_level
-                and selector_items <= pod_template(obj).metadata.labels.items()
+                and selector_items <= pod_template(api_object).metadata.labels.items()
             ):
-                yield obj
+                yield api_object
 
 
-def _format_reference(obj: TopLevel) -> str:
-    return f"{KIND_BY_TYPE[type(obj)].kind.lower()}/{obj.name}"
+def _format_reference(api_object: TopLevel) -> str:
+    return f"{KIND_BY_TYPE[type(api_object)].kind.lower()}/{api_object.name}"

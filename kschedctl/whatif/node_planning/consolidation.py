@@ -75,20 +75,28 @@ class NodeTypeMatcher:
         )
         resources = _priced_resources(node)
         offered_in_zone = [
-            entry for entry in self._known_types if not entry[0].zones or zone in entry[0].zones
+            known_type
+            for known_type in self._known_types
+            if not known_type[0].zones or zone in known_type[0].zones
         ]
-        matches = [node_type for node_type, types, _ in offered_in_zone if instance_type in types]
-        matches += [node_type for node_type, _, offered in offered_in_zone if offered == resources]
-        return matches[0] if matches else None
+        matching_node_types = [
+            node_type
+            for node_type, instance_type_names, _ in offered_in_zone
+            if instance_type in instance_type_names
+        ]
+        matching_node_types += [
+            node_type for node_type, _, offered_resources in offered_in_zone if offered_resources == resources
+        ]
+        return matching_node_types[0] if matching_node_types else None
 
 
 def _priced_resources(node: Node) -> dict[str, Quantity]:
     """Return the allocatable resources except `pods`, which is a kubelet setting and does not affect the price."""
-    offered = node.status.allocatable or node.status.capacity
+    offered_resources = node.status.allocatable or node.status.capacity
     return {
-        name: parse_quantity(raw)
-        for name, raw in offered.items()
-        if name != PODS and parse_quantity(raw).nano
+        resource_name: parse_quantity(raw_quantity)
+        for resource_name, raw_quantity in offered_resources.items()
+        if resource_name != PODS and parse_quantity(raw_quantity).nano
     }
 
 
@@ -138,7 +146,7 @@ class NodeRemoval(Struct, frozen=True):
     @property
     def evicted_pods(self) -> list[PodOnDrainedNode]:
         """The evicted pods."""
-        return [drained for drained in self.pods if drained.wave]
+        return [drained_pod for drained_pod in self.pods if drained_pod.wave]
 
 
 class ConsolidationResult(Struct, frozen=True):
@@ -185,7 +193,7 @@ def consolidate(
     base_session: Session,
     options: SchedulingOptions,
     requirements: ConsolidationRequirements,
-    inspect: DecisionInspector | None = None,
+    decision_inspector: DecisionInspector | None = None,
     observer: Observer = SILENT,
 ) -> ConsolidationResult:
     """Search for the removable nodes that save the most.
@@ -194,75 +202,104 @@ def consolidate(
         base_session: The cluster. It is not modified.
         options: The scheduler options.
         requirements: The requirements.
-        inspect: Called with the decisions for unschedulable pods.
+        decision_inspector: Called with the decisions for unschedulable pods.
         observer: Receives progress updates.
 
     Raises:
         UsageError: HiGHS is not installed, or the target of a change was not found.
         InputError: An object is invalid.
     """
-    make_inspector = None if inspect is None else lambda _: inspect
-    result = simulate(base_session, options, requirements.spec_with_headroom, inspector=make_inspector)
-    api_state, session = build_api_state(base_session.objects, requirements.spec), settled_session(result)
+    make_inspector = None if decision_inspector is None else lambda _: decision_inspector
+    initial_simulation = simulate(
+        base_session, options, requirements.spec_with_headroom, inspector=make_inspector
+    )
+    api_state, session = (
+        build_api_state(base_session.objects, requirements.spec),
+        settled_session(initial_simulation),
+    )
     nodes = {node.name: node for node in api_state.nodes}  # before headroom is subtracted
     node_types = dict(
         zip(nodes, map(NodeTypeMatcher(requirements.shapes, api_state).match, nodes.values()), strict=True)
     )
-    prices = {
-        name: node_type.price if node_type else float(not requirements.shapes)
-        for name, node_type in node_types.items()
+    price_by_node = {
+        node_name: node_type.price if node_type else float(not requirements.shapes)
+        for node_name, node_type in node_types.items()
     }
-    unpriced = {name for name, node_type in node_types.items() if requirements.shapes and node_type is None}
-    unscheduled_pods, failure = (
-        result.simulator.newly_unscheduled,
-        next(requirements.survival.fatal_failures(result.simulator), None),
+    unpriced_nodes = {
+        node_name for node_name, node_type in node_types.items() if requirements.shapes and node_type is None
+    }
+    unscheduled_pods, fatal_failure = (
+        initial_simulation.simulator.newly_unscheduled,
+        next(requirements.survival.fatal_failures(initial_simulation.simulator), None),
     )
-    keep_reasons, drains, removed = dict[str, KeepReason](), list[DrainSimulation](), list[NodeRemoval]()
+    keep_reasons, drains, node_removals = (
+        dict[str, KeepReason](),
+        list[DrainSimulation](),
+        list[NodeRemoval](),
+    )
     lower_bound, orders_tried, search_finished = None, 0, True
-    while not (unscheduled_pods or failure):
+    while not (unscheduled_pods or fatal_failure):
         simulator = start_simulator(session, options, SimulationSpec(), pending=False)
-        nodes_to_keep = {node.name for target in requirements.keep for node in find_nodes(api_state, target)}
-        keep_reasons = find_unremovable_nodes(simulator.api_state, nodes_to_keep, unpriced)
-        remaining_nodes = prices.keys() & session.cluster.nodes.names
-        candidates = {name: prices[name] for name in sorted(remaining_nodes - keep_reasons.keys())}
-        search = RemovalSearch(
+        nodes_to_keep = {
+            node.name
+            for name_or_selector in requirements.keep
+            for node in find_nodes(api_state, name_or_selector)
+        }
+        keep_reasons = find_unremovable_nodes(simulator.api_state, nodes_to_keep, unpriced_nodes)
+        remaining_nodes = price_by_node.keys() & session.cluster.nodes.names
+        candidate_prices = {
+            node_name: price_by_node[node_name] for node_name in sorted(remaining_nodes - keep_reasons.keys())
+        }
+        removal_search = RemovalSearch(
             simulator,
-            candidates,
+            candidate_prices,
             requirements.survival,
             orders_tried,
             requirements.max_removal_orders,
             observer,
         )
-        if not drains and search.lower_bound is not None:
-            lower_bound = search.lower_bound.cost + sum(prices.get(name, 0) for name in keep_reasons)
-        removable, undrainable = {name: list[PodOnDrainedNode]() for name in search.nodes()}, set[str]()
-        while removable:
-            drain_result = drain(session, options, list(removable), one_by_one=True)
-            if (name := _first_undrainable_node(drain_result, requirements.survival)) is None:
+        if not drains and removal_search.lower_bound is not None:
+            lower_bound = removal_search.lower_bound.cost + sum(
+                price_by_node.get(node_name, 0) for node_name in keep_reasons
+            )
+        pods_by_removable_node, undrainable_nodes = (
+            {node_name: list[PodOnDrainedNode]() for node_name in removal_search.nodes()},
+            set[str](),
+        )
+        while pods_by_removable_node:
+            drain_result = drain(session, options, list(pods_by_removable_node), one_by_one=True)
+            if (node_name := _first_undrainable_node(drain_result, requirements.survival)) is None:
                 break
-            undrainable.add(name)
-            del removable[name]
-        orders_tried, search_finished = search.orders_tried, search_finished and search.has_trials_left
-        if not removable:
-            keep_reasons |= search.keep_reasons(undrainable, inspect)
+            undrainable_nodes.add(node_name)
+            del pods_by_removable_node[node_name]
+        orders_tried, search_finished = (
+            removal_search.orders_tried,
+            search_finished and removal_search.has_trials_left,
+        )
+        if not pods_by_removable_node:
+            keep_reasons |= removal_search.keep_reasons(undrainable_nodes, decision_inspector)
             break
         drains.append(drain_result)
         for pod in drain_result.pods:
-            removable[pod.node].append(pod)
-        for name, pods in removable.items():
-            removed.append(NodeRemoval(nodes[name], len(drains), node_types[name], prices[name], pods))
+            pods_by_removable_node[pod.node].append(pod)
+        for node_name, pods in pods_by_removable_node.items():
+            node_removals.append(
+                NodeRemoval(
+                    nodes[node_name], len(drains), node_types[node_name], price_by_node[node_name], pods
+                )
+            )
         session = settled_session(drain_result)
     return ConsolidationResult(
-        removals=removed,
+        removals=node_removals,
         keep_reasons=keep_reasons,
-        cost=sum(prices.values()),
+        cost=sum(price_by_node.values()),
         lower_bound=lower_bound,
-        simulation=result,
+        simulation=initial_simulation,
         drains=drains,
         unscheduled_pods=unscheduled_pods,
-        failed=failure,
+        failed=fatal_failure,
         session=session,
-        utilization_before=result.utilization_before,
+        utilization_before=initial_simulation.utilization_before,
         utilization_after=_utilization_without_headroom(session, api_state),
         orders_tried=orders_tried,
         search_finished=search_finished,
@@ -271,14 +308,16 @@ def consolidate(
 
 def _first_undrainable_node(drain_result: DrainSimulation, failure_tolerance: FailureTolerance) -> str | None:
     """Return the first node whose drain fails. If none does, delete the nodes and check that failures are survived."""
-    undrainable = {pod.node for pod in (*drain_result.unmanaged_pods, *drain_result.pdb_blocked_pods)} | {
-        t.running_on for t in drain_result.returning_pods
-    }
-    for name, unscheduled_pods in zip(drain_result.nodes, drain_result.unscheduled_per_batch, strict=True):
-        if unscheduled_pods or name in undrainable:
-            return name
-    for name in drain_result.nodes:
-        RemoveNode(name).apply(drain_result.api_state)
+    undrainable_nodes = {
+        pod.node for pod in (*drain_result.unmanaged_pods, *drain_result.pdb_blocked_pods)
+    } | {returning_pod.running_on for returning_pod in drain_result.returning_pods}
+    for node_name, unscheduled_pods in zip(
+        drain_result.nodes, drain_result.unscheduled_per_batch, strict=True
+    ):
+        if unscheduled_pods or node_name in undrainable_nodes:
+            return node_name
+    for node_name in drain_result.nodes:
+        RemoveNode(node_name).apply(drain_result.api_state)
     return (
         drain_result.nodes[-1]
         if not drain_result.succeeds or next(failure_tolerance.fatal_failures(drain_result.simulator), None)

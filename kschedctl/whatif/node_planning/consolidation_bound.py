@@ -35,7 +35,7 @@ class KeptNodesBound(Struct, frozen=True):
     coverage_by_row: Mapping[int, Floats] = {}
 
 
-def kept_nodes_lower_bound(session: Session, price: Mapping[int, float]) -> KeptNodesBound | None:
+def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) -> KeptNodesBound | None:
     """Solve the relaxation. Return None if it is infeasible or there is nothing to choose.
 
     All pods that a controller would recreate are repacked. They may be split, and may use any node that
@@ -43,68 +43,84 @@ def kept_nodes_lower_bound(session: Session, price: Mapping[int, float]) -> Kept
 
     Args:
         session: The settled cluster. It is not modified.
-        price: The price of each removable node, by row.
+        price_by_row: The price of each removable node, by row.
     """
     cluster = session.cluster
-    rows = np.array(sorted(price), np.int64)
-    classes, capacity = _movable_pods(cluster)
-    if not len(rows) or not classes:
+    candidate_rows = np.array(sorted(price_by_row), np.int64)
+    pods_by_class, capacity = _movable_pods(cluster)
+    if not len(candidate_rows) or not pods_by_class:
         return None
-    records = [members[0] for members in classes]
-    request = request_matrix(cluster, records)
-    running = np.zeros((len(classes), cluster.nodes.count), np.int64)
-    fits = np.zeros(running.shape, bool)
-    for index, members in enumerate(classes):
-        np.add.at(running[index], cluster.pods.node[[record.id for record in members]], 1)
-        fits[index] = usable_nodes(session, as_unbound(members[0]))[0]
+    class_samples = [class_pods[0] for class_pods in pods_by_class]
+    class_requests = request_matrix(cluster, class_samples)
+    running_pod_counts = np.zeros((len(pods_by_class), cluster.nodes.count), np.int64)
+    class_fits_node = np.zeros(running_pod_counts.shape, bool)
+    for class_index, class_pods in enumerate(pods_by_class):
+        np.add.at(
+            running_pod_counts[class_index],
+            cluster.pods.node[[pod_record.id for pod_record in class_pods]],
+            1,
+        )
+        class_fits_node[class_index] = usable_nodes(session, as_unbound(class_pods[0]))[0]
     # A running pod may stay on its node even if it could not be scheduled there now.
-    fits |= running > 0
-    usable = np.maximum(capacity, running.T @ request)
-    max_pods_per_node, count = (
-        np.maximum(pods_per_node(records, request, usable), running) * fits,
-        running.sum(axis=1),
+    class_fits_node |= running_pod_counts > 0
+    usable_node_capacity = np.maximum(capacity, running_pod_counts.T @ class_requests)
+    max_pods_per_node, pods_per_class = (
+        np.maximum(pods_per_node(class_samples, class_requests, usable_node_capacity), running_pod_counts)
+        * class_fits_node,
+        running_pod_counts.sum(axis=1),
     )
     rows_by_node_kind: dict[tuple[float, bytes, bytes], list[int]] = {}
-    for row in rows.tolist():
+    for row in candidate_rows.tolist():
         rows_by_node_kind.setdefault(
-            (price[row], usable[row].tobytes(), max_pods_per_node[:, row].tobytes()), []
+            (price_by_row[row], usable_node_capacity[row].tobytes(), max_pods_per_node[:, row].tobytes()), []
         ).append(row)
-    groups = list(rows_by_node_kind.values())
+    equivalent_node_rows = list(rows_by_node_kind.values())
     representative_rows, unremovable_rows = (
-        [group[0] for group in groups],
-        np.setdiff1d(np.arange(cluster.nodes.count), rows),
+        [node_kind_rows[0] for node_kind_rows in equivalent_node_rows],
+        np.setdiff1d(np.arange(cluster.nodes.count), candidate_rows),
     )
     problem = PackingProblem(
-        price=np.array([price[row] for row in representative_rows]),
+        price=np.array([price_by_row[row] for row in representative_rows]),
         shape=np.arange(len(representative_rows)),
-        limit=[len(group) for group in groups],
-        room=usable[representative_rows],
-        count=count,
-        request=request,
+        limit=[len(node_kind_rows) for node_kind_rows in equivalent_node_rows],
+        room=usable_node_capacity[representative_rows],
+        count=pods_per_class,
+        request=class_requests,
         most=max_pods_per_node[:, representative_rows],
         free=usable_capacity(
-            usable[unremovable_rows], max_pods_per_node[:, unremovable_rows], count, request
+            usable_node_capacity[unremovable_rows],
+            max_pods_per_node[:, unremovable_rows],
+            pods_per_class,
+            class_requests,
         ),
         at_home=max_pods_per_node[:, unremovable_rows].sum(axis=1),
         evictable=False,
     )
-    if (bound := cost_lower_bound(problem)) is None:
+    if (cost_bound := cost_lower_bound(problem)) is None:
         return None
-    shares = {row: share for group, share in zip(groups, problem.coverage().T, strict=True) for row in group}
-    return KeptNodesBound(bound.cost, list(zip(groups, bound.nodes.tolist(), strict=True)), shares)
+    coverage_by_row = {
+        row: node_coverage
+        for node_kind_rows, node_coverage in zip(equivalent_node_rows, problem.coverage().T, strict=True)
+        for row in node_kind_rows
+    }
+    return KeptNodesBound(
+        cost_bound.cost,
+        list(zip(equivalent_node_rows, cost_bound.nodes.tolist(), strict=True)),
+        coverage_by_row,
+    )
 
 
 def _movable_pods(cluster: ClusterState) -> tuple[list[list[PodRecord]], Floats]:
     """Return the movable pods by template, and each node's capacity for them, float64 (N, R + 1)."""
-    classes: dict[int, list[PodRecord]] = {}
+    pods_by_class: dict[int, list[PodRecord]] = {}
     capacity = np.column_stack([cluster.nodes.allocatable, cluster.nodes.allowed_pods]).astype(np.float64)
     for row, pods in enumerate(cluster.usage.pods):
-        for record in (cluster.pods.records[pod] for pod in pods):
-            if record.pod.is_terminating:
+        for pod_record in (cluster.pods.records[pod] for pod in pods):
+            if pod_record.pod.is_terminating:
                 continue
-            if is_recreated(record.pod):
-                classes.setdefault(record.pod_class.template, []).append(record)
+            if is_recreated(pod_record.pod):
+                pods_by_class.setdefault(pod_record.pod_class.template, []).append(pod_record)
             else:
-                capacity[row, :-1] -= cluster.pods.classes.requests[record.pod_class.index]
+                capacity[row, :-1] -= cluster.pods.classes.requests[pod_record.pod_class.index]
                 capacity[row, -1] -= 1  # the pod count
-    return list(classes.values()), capacity
+    return list(pods_by_class.values()), capacity

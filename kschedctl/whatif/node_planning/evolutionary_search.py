@@ -45,33 +45,36 @@ class EvolutionarySearch:
         self._forecast, self._problem, self._required_coverage = forecast, problem, required_coverage
         self._rng, self._tie_break_rng = random.Random(0), np.random.RandomState(0)
         zones = forecast.zone[: len(problem.price)]
-        self._zone: list[int] = zones.tolist()
-        self._node_type: list[int] = problem.shape.tolist()
-        self._price: list[float] = np.maximum(problem.price, _EPSILON).tolist()
+        self._zone_by_column: list[int] = zones.tolist()
+        self._node_type_by_column: list[int] = problem.shape.tolist()
+        self._price_by_column: list[float] = np.maximum(problem.price, _EPSILON).tolist()
         self._column_by_type_and_zone = {
-            key: column for column, key in enumerate(zip(self._node_type, self._zone, strict=True))
+            type_and_zone: column
+            for column, type_and_zone in enumerate(
+                zip(self._node_type_by_column, self._zone_by_column, strict=True)
+            )
         }
         fits_any_pod = problem.most.any(axis=0)
         columns = np.concatenate(
             [
-                problem.undominated_columns(np.flatnonzero(fits_any_pod & (zones == z)))
-                for z in np.unique(zones)
+                problem.undominated_columns(np.flatnonzero(fits_any_pod & (zones == zone_index)))
+                for zone_index in np.unique(zones)
             ]
         )
         self._candidate_columns: list[int] = columns.tolist()
         # Draw types by their rank in capacity for the price.
-        capacity_per_price = problem.coverage().clip(0, 1).sum(axis=0) / self._price
-        ranks = np.searchsorted(
+        capacity_per_price = problem.coverage().clip(0, 1).sum(axis=0) / self._price_by_column
+        value_ranks = np.searchsorted(
             np.sort(capacity_per_price[columns]), capacity_per_price[columns], side="right"
         )
-        self._cumulative_weights: list[int] = np.cumsum(ranks + len(ranks) // 4).tolist()
+        self._cumulative_weights: list[int] = np.cumsum(value_ranks + len(value_ranks) // 4).tolist()
         self._max_nodes = int(problem.count.sum())
-        self._results: dict[_NodeColumns, tuple[float, float]] = {}
+        self._cost_and_pending_by_mix: dict[_NodeColumns, tuple[float, float]] = {}
 
-    def record_result(self, mix: Ints, pending: float) -> None:
+    def record_result(self, mix: Ints, pending_count: float) -> None:
         """Replace the forecast for a mix with the result of its simulation."""
-        nodes = _mix_to_columns(mix)
-        self._results[nodes] = self._cost(nodes), pending
+        node_columns = _mix_to_columns(mix)
+        self._cost_and_pending_by_mix[node_columns] = self._cost(node_columns), pending_count
 
     def forecast_pending(self, mix: Ints) -> float:
         """Return the forecast for a mix."""
@@ -81,88 +84,130 @@ class EvolutionarySearch:
 
     def generation_size(self, mix: Ints) -> int:
         """Return how many mixes like this one a generation has, or 0 if too few for a search."""
-        size = _NODES_PER_GENERATION // (len(self._forecast.existing_nodes) + int(mix.sum()))
-        return min(size, _MAX_MIXES) if size >= _MIN_MIXES and self._candidate_columns else 0
-
-    def propose(self, best: Ints) -> list[Ints]:
-        """Advance some generations, and return mixes that cost less than `best`, the largest expected saving first."""
-        max_cost = self._cost(_mix_to_columns(best)) - _EPSILON
-        size = self.generation_size(best)
-        for _ in range(_GENERATIONS):
-            self._breed(size)
-        working_mixes = sorted(
-            (cost, n) for n, (cost, pending) in self._results.items() if not pending and cost < max_cost
+        population_size = _NODES_PER_GENERATION // (len(self._forecast.existing_nodes) + int(mix.sum()))
+        return (
+            min(population_size, _MAX_MIXES)
+            if population_size >= _MIN_MIXES and self._candidate_columns
+            else 0
         )
-        if not (finalists := [nodes for _, nodes in working_mixes[: size // _RECHECK_COUNT + 1]]):
+
+    def propose(self, best_mix: Ints) -> list[Ints]:
+        """Advance some generations, and return mixes that cost less than `best_mix`, the largest expected saving first."""
+        max_cost = self._cost(_mix_to_columns(best_mix)) - _EPSILON
+        population_size = self.generation_size(best_mix)
+        for _ in range(_GENERATIONS):
+            self._breed(population_size)
+        working_mixes = sorted(
+            (cost, mix_columns)
+            for mix_columns, (cost, pending_counts) in self._cost_and_pending_by_mix.items()
+            if not pending_counts and cost < max_cost
+        )
+        if not (
+            finalist_mixes := [
+                node_columns for _, node_columns in working_mixes[: population_size // _RECHECK_COUNT + 1]
+            ]
+        ):
             return []
         # Among thousands of mixes, some work only because ties fell their way.
-        pending = self._forecast.estimate_pending(
-            _pad_mixes(finalists * _RECHECK_COUNT), self._tie_break_rng
+        pending_counts = self._forecast.estimate_pending(
+            _pad_mixes(finalist_mixes * _RECHECK_COUNT), self._tie_break_rng
         ).reshape(_RECHECK_COUNT, -1)
-        savings = {}
-        for nodes, counts in zip(finalists, pending.T, strict=True):
-            self._results[nodes] = self._cost(nodes), float(counts.mean())
-            if not counts.all():
-                savings[nodes] = (max_cost - self._cost(nodes)) * (counts == 0).mean()
-        return [np.bincount(n, minlength=len(best)) for n in sorted(savings, key=lambda n: -savings[n])]
-
-    def _breed(self, size: int) -> None:
-        known_mixes = list(self._results)
-        cost, pending = np.array(list(self._results.values())).T
-        target_cost = float(cost[pending == 0].min())
-        fittest = [
-            np.argsort(cost + target_cost * p * pending, kind="stable")[:_PARENT_COUNT]
-            for p in _PENDING_POD_PENALTIES
+        expected_savings = {}
+        for node_columns, rechecked_pending in zip(finalist_mixes, pending_counts.T, strict=True):
+            self._cost_and_pending_by_mix[node_columns] = (
+                self._cost(node_columns),
+                float(rechecked_pending.mean()),
+            )
+            if not rechecked_pending.all():
+                expected_savings[node_columns] = (max_cost - self._cost(node_columns)) * (
+                    rechecked_pending == 0
+                ).mean()
+        return [
+            np.bincount(mix_columns, minlength=len(best_mix))
+            for mix_columns in sorted(
+                expected_savings, key=lambda mix_columns: -expected_savings[mix_columns]
+            )
         ]
-        parents = [known_mixes[index] for index in np.concatenate(fittest)]
-        mutated = dict.fromkeys(self._mutate(self._rng.choice(parents), target_cost) for _ in range(2 * size))
-        # All mixes are padded to the longest, so one with many tiny nodes would slow the rest.
-        max_length = 2 * max(map(len, parents)) + 8
-        children = [n for n in mutated if n not in self._results and 0 < len(n) <= max_length]
-        allowed = (
-            n for n in children if meets_requirements(self._required_coverage.take(n, axis=1).sum(axis=1))
+
+    def _breed(self, population_size: int) -> None:
+        known_mixes = list(self._cost_and_pending_by_mix)
+        cost, pending_counts = np.array(list(self._cost_and_pending_by_mix.values())).T
+        target_cost = float(cost[pending_counts == 0].min())
+        fittest_indexes = [
+            np.argsort(cost + target_cost * pending_penalty * pending_counts, kind="stable")[:_PARENT_COUNT]
+            for pending_penalty in _PENDING_POD_PENALTIES
+        ]
+        parent_mixes = [known_mixes[index] for index in np.concatenate(fittest_indexes)]
+        mutated_mixes = dict.fromkeys(
+            self._mutate(self._rng.choice(parent_mixes), target_cost) for _ in range(2 * population_size)
         )
-        if children := list(islice(allowed, size)):
-            for nodes, count in zip(
-                children,
-                self._forecast.estimate_pending(_pad_mixes(children), self._tie_break_rng),
+        # All mixes are padded to the longest, so one with many tiny nodes would slow the rest.
+        max_length = 2 * max(map(len, parent_mixes)) + 8
+        child_mixes = [
+            mix_columns
+            for mix_columns in mutated_mixes
+            if mix_columns not in self._cost_and_pending_by_mix and 0 < len(mix_columns) <= max_length
+        ]
+        covering_mixes = (
+            mix_columns
+            for mix_columns in child_mixes
+            if meets_requirements(self._required_coverage.take(mix_columns, axis=1).sum(axis=1))
+        )
+        if child_mixes := list(islice(covering_mixes, population_size)):
+            for node_columns, pending_count in zip(
+                child_mixes,
+                self._forecast.estimate_pending(_pad_mixes(child_mixes), self._tie_break_rng),
                 strict=True,
             ):
-                self._results[nodes] = self._cost(nodes), float(count)
+                self._cost_and_pending_by_mix[node_columns] = self._cost(node_columns), float(pending_count)
 
-    def _mutate(self, parent: _NodeColumns, target_cost: float) -> _NodeColumns:
+    def _mutate(self, parent_mix: _NodeColumns, target_cost: float) -> _NodeColumns:
         """Remove some nodes, and spend up to about `target_cost` on one or two types. Cubes favor small steps."""
-        rng, nodes = self._rng, list(parent)
+        rng, node_columns = self._rng, list(parent_mix)
         for _ in range(rng.choice((1, 1, 2))):
-            start = int(rng.random() * len(nodes))
-            del nodes[start : start + 1 + int(len(nodes) * rng.random() ** 3)]
+            start = int(rng.random() * len(node_columns))
+            del node_columns[start : start + 1 + int(len(node_columns) * rng.random() ** 3)]
         if rng.random() < _RESTART_CHANCE:
-            nodes = []
-        budget = target_cost * (1.03 - 0.25 * rng.random() ** 3) - self._cost(nodes)
-        for share in rng.choice(((1.0,), (rng.random(), 1.0))):
+            node_columns = []
+        remaining_budget = target_cost * (1.03 - 0.25 * rng.random() ** 3) - self._cost(node_columns)
+        for budget_share in rng.choice(((1.0,), (rng.random(), 1.0))):
             candidate_columns = rng.choices(
                 self._candidate_columns, cum_weights=self._cumulative_weights, k=4
             )
-            if parent and rng.random() < _SAME_TYPE_CHANCE:
-                candidate_columns.insert(0, rng.choice(parent))
+            if parent_mix and rng.random() < _SAME_TYPE_CHANCE:
+                candidate_columns.insert(0, rng.choice(parent_mix))
             column = next(
-                (c for c in candidate_columns if self._price[c] <= budget * share), candidate_columns[0]
+                (
+                    column_index
+                    for column_index in candidate_columns
+                    if self._price_by_column[column_index] <= remaining_budget * budget_share
+                ),
+                candidate_columns[0],
             )
-            zones = rng.choices(self._zone, k=rng.choice((1, 1, 2, 6)))
-            count = min(int(budget * share / self._price[column]), self._max_nodes)
-            if (limit := self._problem.limit[self._node_type[column]]) is not None:
-                count = min(count, limit - sum(self._node_type[c] == self._node_type[column] for c in nodes))
-            for index in range(count):
-                nodes.append(
+            zones = rng.choices(self._zone_by_column, k=rng.choice((1, 1, 2, 6)))
+            added_node_count = min(
+                int(remaining_budget * budget_share / self._price_by_column[column]), self._max_nodes
+            )
+            if (node_type_limit := self._problem.limit[self._node_type_by_column[column]]) is not None:
+                added_node_count = min(
+                    added_node_count,
+                    node_type_limit
+                    - sum(
+                        self._node_type_by_column[column_index] == self._node_type_by_column[column]
+                        for column_index in node_columns
+                    ),
+                )
+            for index in range(added_node_count):
+                node_columns.append(
                     self._column_by_type_and_zone.get(
-                        (self._node_type[column], zones[index % len(zones)]), column
+                        (self._node_type_by_column[column], zones[index % len(zones)]), column
                     )
                 )
-                budget -= self._price[column]
-        return tuple(sorted(nodes))
+                remaining_budget -= self._price_by_column[column]
+        return tuple(sorted(node_columns))
 
-    def _cost(self, nodes: Iterable[int]) -> float:
-        return sum(map(self._price.__getitem__, nodes))
+    def _cost(self, node_columns: Iterable[int]) -> float:
+        return sum(map(self._price_by_column.__getitem__, node_columns))
 
 
 def _mix_to_columns(mix: Ints) -> _NodeColumns:

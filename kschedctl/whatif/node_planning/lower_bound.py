@@ -49,14 +49,14 @@ class PackingProblem(Struct, frozen=True):
     at_home: Ints
     evictable: bool
 
-    def restrict_to(self, classes: Mask) -> PackingProblem:
+    def restrict_to(self, class_mask: Mask) -> PackingProblem:
         """Restrict the problem to some classes, bool (C,)."""
         return replace(
             self,
-            count=self.count[classes],
-            request=self.request[classes],
-            most=self.most[classes],
-            at_home=self.at_home[classes],
+            count=self.count[class_mask],
+            request=self.request[class_mask],
+            most=self.most[class_mask],
+            at_home=self.at_home[class_mask],
         )
 
     def coverage(self) -> Floats:
@@ -69,43 +69,56 @@ class PackingProblem(Struct, frozen=True):
             np.minimum(self.most, self.count[:, None]),
             np.minimum(self.at_home, self.count),
         )
-        supply, demand = (
+        supply_rows, demand_rows = (
             [self.most, self.room.T],
             [self.count - fits_on_existing, self.count @ self.request - self.free],
         )
-        fits = max_pods_per_node > 0
-        for columns in {row.tobytes(): row for row in (*fits, fits.any(axis=0))}.values():
-            confined_classes = ~fits[:, ~columns].any(axis=1)
-            request = self.request[confined_classes]
-            placed = fits_on_existing[confined_classes] @ request
-            demand.append(
-                self.count[confined_classes] @ request
-                - (placed if self.evictable else np.minimum(placed, self.free))
+        class_fits_column = max_pods_per_node > 0
+        for columns in {
+            row.tobytes(): row for row in (*class_fits_column, class_fits_column.any(axis=0))
+        }.values():
+            confined_classes = ~class_fits_column[:, ~columns].any(axis=1)
+            class_requests = self.request[confined_classes]
+            requests_on_existing = fits_on_existing[confined_classes] @ class_requests
+            demand_rows.append(
+                self.count[confined_classes] @ class_requests
+                - (requests_on_existing if self.evictable else np.minimum(requests_on_existing, self.free))
             )
-            usable = np.minimum(self.room, max_pods_per_node[confined_classes].T @ request)
+            usable_capacity = np.minimum(self.room, max_pods_per_node[confined_classes].T @ class_requests)
             # Once a resource that every pod needs is used up, the rest of the others is stranded.
-            for scarce_resource in np.flatnonzero(request.all(axis=0)):
-                ratio = (request / request[:, [scarce_resource]]).max(axis=0, initial=0)
-                usable = np.minimum(usable, usable[:, [scarce_resource]] * ratio)
-            supply.append(usable.T)
-        needed = np.concatenate(demand)
-        return np.asarray(np.vstack(supply)[needed > 0] / needed[needed > 0, None])
+            for scarce_resource in np.flatnonzero(class_requests.all(axis=0)):
+                max_request_ratio = (class_requests / class_requests[:, [scarce_resource]]).max(
+                    axis=0, initial=0
+                )
+                usable_capacity = np.minimum(
+                    usable_capacity, usable_capacity[:, [scarce_resource]] * max_request_ratio
+                )
+            supply_rows.append(usable_capacity.T)
+        required_amounts = np.concatenate(demand_rows)
+        return np.asarray(
+            np.vstack(supply_rows)[required_amounts > 0] / required_amounts[required_amounts > 0, None]
+        )
 
     def undominated_columns(self, columns: Ints) -> Ints:
         """Drop each of some columns that another without a limit matches in price and capacity."""
         capacities = np.vstack([self.room.T[self.request.any(axis=0)], self.most]).T
-        remaining, kept = columns[np.lexsort((-capacities[columns].sum(axis=1), self.price[columns]))], []
-        while len(remaining):
-            cheapest, remaining = remaining[0], remaining[1:]
-            kept.append(cheapest)
-            if self.limit[self.shape[cheapest]] is None:
-                remaining = remaining[(capacities[remaining] > capacities[cheapest]).any(axis=1)]
-        return np.array(sorted(kept), np.int64)
+        remaining_columns, kept_columns = (
+            columns[np.lexsort((-capacities[columns].sum(axis=1), self.price[columns]))],
+            [],
+        )
+        while len(remaining_columns):
+            cheapest_column, remaining_columns = remaining_columns[0], remaining_columns[1:]
+            kept_columns.append(cheapest_column)
+            if self.limit[self.shape[cheapest_column]] is None:
+                remaining_columns = remaining_columns[
+                    (capacities[remaining_columns] > capacities[cheapest_column]).any(axis=1)
+                ]
+        return np.array(sorted(kept_columns), np.int64)
 
 
-def meets_requirements(shares: Floats) -> Mask:
+def meets_requirements(coverage_shares: Floats) -> Mask:
     """Return whether summed shares of `PackingProblem.coverage` meet all requirements, along the first axis."""
-    return np.asarray((shares >= 1 - _TOLERANCE).all(axis=0))
+    return np.asarray((coverage_shares >= 1 - _TOLERANCE).all(axis=0))
 
 
 class CostBound(Struct, frozen=True):
@@ -126,37 +139,39 @@ def cost_lower_bound(problem: PackingProblem) -> CostBound | None:
     Raises:
         UsageError: HiGHS is not installed.
     """
-    solver, nodes = new_solver(), np.zeros(len(problem.price), np.int64)
-    columns = problem.undominated_columns(np.arange(len(nodes)))
-    shares = problem.coverage()[:, columns]
-    if not len(shares):
-        return CostBound(nodes, 0.0)
+    solver, node_counts = new_solver(), np.zeros(len(problem.price), np.int64)
+    columns = problem.undominated_columns(np.arange(len(node_counts)))
+    coverage_shares = problem.coverage()[:, columns]
+    if not len(coverage_shares):
+        return CostBound(node_counts, 0.0)
     # HiGHS drops tiny coefficients. Rounding them up keeps the result a lower bound.
-    shares = np.where(shares > 0, np.clip(shares, _MIN_COEFFICIENT, 1), 0)
-    for _ in shares:
+    coverage_shares = np.where(coverage_shares > 0, np.clip(coverage_shares, _MIN_COEFFICIENT, 1), 0)
+    for _ in coverage_shares:
         add_row(solver, 1, solver.inf)
-    for limit in problem.limit:
-        add_row(solver, 0, solver.inf if limit is None else limit)
-    for column, share in zip(columns, shares.T, strict=True):
-        rows = [*range(len(shares)), len(shares) + int(problem.shape[column])]
-        add_column(solver, float(problem.price[column]), rows, [*share, 1], is_integer=True)
+    for node_limit in problem.limit:
+        add_row(solver, 0, solver.inf if node_limit is None else node_limit)
+    for column, column_coverage in zip(columns, coverage_shares.T, strict=True):
+        constraint_rows = [*range(len(coverage_shares)), len(coverage_shares) + int(problem.shape[column])]
+        add_column(
+            solver, float(problem.price[column]), constraint_rows, [*column_coverage, 1], is_integer=True
+        )
     solver.run()
     if not len(columns) or solver.getModelStatus() == import_highspy().HighsModelStatus.kInfeasible:
         return None
-    nodes[columns] = np.rint(solver.getSolution().col_value)
-    return CostBound(nodes, max(float(solver.getInfo().mip_dual_bound) - _TOLERANCE, 0.0))
+    node_counts[columns] = np.rint(solver.getSolution().col_value)
+    return CostBound(node_counts, max(float(solver.getInfo().mip_dual_bound) - _TOLERANCE, 0.0))
 
 
 def normalized_amounts(problem: PackingProblem) -> tuple[Floats, Floats, Floats]:
-    """Return `request`, `node_capacity` and `free` as fractions of the largest amount of each resource."""
-    scale = np.maximum(
+    """Return `class_requests`, `node_capacity` and `free_capacity` as fractions of the largest amount of each resource."""
+    resource_scale = np.maximum(
         np.maximum(problem.room.max(axis=0, initial=0), problem.request.max(axis=0, initial=0)), 1
     )
-    request, free = problem.request / scale, problem.free / scale
+    class_requests, free_capacity = problem.request / resource_scale, problem.free / resource_scale
     # HiGHS rejects tiny coefficients. Round requests down and capacity up, so the result stays a lower bound.
-    request = np.where(request < _MIN_COEFFICIENT, 0, request)
-    node_capacity = np.where(problem.room > 0, np.maximum(problem.room / scale, _MIN_COEFFICIENT), 0)
-    return request, node_capacity, free
+    class_requests = np.where(class_requests < _MIN_COEFFICIENT, 0, class_requests)
+    node_capacity = np.where(problem.room > 0, np.maximum(problem.room / resource_scale, _MIN_COEFFICIENT), 0)
+    return class_requests, node_capacity, free_capacity
 
 
 def import_highspy() -> Any:
@@ -186,23 +201,30 @@ def new_solver() -> Any:
     return solver
 
 
-def add_row(solver: Any, low: float, high: float) -> None:
+def add_row(solver: Any, lower_limit: float, upper_limit: float) -> None:
     """Add a constraint, which later columns fill in."""
-    solver.addRow(low, high, 0, np.array([], np.int32), np.array([], np.float64))
+    solver.addRow(lower_limit, upper_limit, 0, np.array([], np.int32), np.array([], np.float64))
 
 
 def add_column(
     solver: Any,
     cost: float,
-    rows: Sequence[int],
-    values: Sequence[float],
+    constraint_rows: Sequence[int],
+    coefficients: Sequence[float],
     max_value: float | None = None,
     *,
     is_integer: bool = False,
 ) -> None:
     """Add a variable from 0 to `max_value`, with its coefficients in some rows."""
-    high = solver.inf if max_value is None else max_value
-    solver.addCol(cost, 0.0, high, len(rows), np.array(rows, np.int32), np.array(values, np.float64))
+    upper_limit = solver.inf if max_value is None else max_value
+    solver.addCol(
+        cost,
+        0.0,
+        upper_limit,
+        len(constraint_rows),
+        np.array(constraint_rows, np.int32),
+        np.array(coefficients, np.float64),
+    )
     if is_integer:
-        last = solver.getNumCol() - 1
-        solver.changeColIntegrality(last, import_highspy().HighsVarType.kInteger)
+        new_column_index = solver.getNumCol() - 1
+        solver.changeColIntegrality(new_column_index, import_highspy().HighsVarType.kInteger)

@@ -39,10 +39,10 @@ class NodeType(Struct, frozen=True):
     limit: int | None = None
     zones: tuple[str, ...] = ()
 
-    def add_nodes_change(self, zone: str, count: int) -> AddNode:
+    def add_nodes_change(self, zone: str, node_count: int) -> AddNode:
         """Return the change that adds nodes of this type. An empty zone keeps the copied node's zone."""
         return AddNode(
-            count, self.like, self.template, node_name(self.name, zone), {ZONE: zone} if zone else {}
+            node_count, self.like, self.template, node_name(self.name, zone), {ZONE: zone} if zone else {}
         )
 
 
@@ -67,16 +67,23 @@ def load_catalog(path: str, stdin: BinaryIO | None = None) -> NodeTypeCatalog:
         InputError: The input has one problem.
         InputErrors: The input has several problems.
     """
-    file = load_instance_types(path, stdin)
-    if not (entries := file.entries):
-        return catalog_for_cluster(file, [])
+    instance_type_file = load_instance_types(path, stdin)
+    if not (catalog_entries := instance_type_file.entries):
+        return catalog_for_cluster(instance_type_file, [])
     return NodeTypeCatalog(
         tuple(
-            NodeType(e.name, e.like_node, e.template, 1.0 if e.price is None else e.price, e.limit, e.zones)
-            for e in entries
+            NodeType(
+                catalog_entry.name,
+                catalog_entry.like_node,
+                catalog_entry.template,
+                1.0 if catalog_entry.price is None else catalog_entry.price,
+                catalog_entry.limit,
+                catalog_entry.zones,
+            )
+            for catalog_entry in catalog_entries
         ),
-        tuple(entry.location for entry in entries),
-        entries[0].price is not None,
+        tuple(catalog_entry.location for catalog_entry in catalog_entries),
+        catalog_entries[0].price is not None,
     )
 
 
@@ -87,21 +94,26 @@ def catalog_for_cluster(file: InstanceTypeFile, nodes: Sequence[Node]) -> NodeTy
         InputError: A `like` node was not found.
         InputErrors: Several were not found.
     """
-    types, labels = file.resolve(nodes), ClusterLabels(nodes)
-    stated_zones = {entry.name: entry.zones for entry in file.entries}
+    resolved_types, cluster_labels = file.resolve(nodes), ClusterLabels(nodes)
+    stated_zones = {catalog_entry.name: catalog_entry.zones for catalog_entry in file.entries}
     node_types = tuple(
         NodeType(
             name=instance_type.name,
             like=instance_type.like,
             template=None
             if instance_type.like
-            else instance_type.template or build_node(instance_type, Offering(), labels),
-            price=min((o.price for o in instance_type.offerings if o.price is not None), default=1.0),
+            else instance_type.template or build_node(instance_type, Offering(), cluster_labels),
+            price=min(
+                (offering.price for offering in instance_type.offerings if offering.price is not None),
+                default=1.0,
+            ),
             limit=instance_type.limit,
-            zones=stated_zones.get(instance_type.name, labels.zones),
+            zones=stated_zones.get(instance_type.name, cluster_labels.zones),
         )
-        for instance_type in types.types
+        for instance_type in resolved_types.types
         if instance_type.offerings
     )
-    places = tuple(entry.location for entry in file.entries) or (Place(file=file.path),) * len(node_types)
-    return NodeTypeCatalog(node_types, places, types.has_prices)
+    source_locations = tuple(catalog_entry.location for catalog_entry in file.entries) or (
+        Place(file=file.path),
+    ) * len(node_types)
+    return NodeTypeCatalog(node_types, source_locations, resolved_types.has_prices)

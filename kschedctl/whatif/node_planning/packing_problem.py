@@ -99,26 +99,34 @@ class SampleCluster:
             base_session.objects, SimulationSpec(manifests, spec.rollout, spec.changes)
         )
         rolling_workloads = (
-            api_state.ownership.workload(key) for key, applied in api_state.deployed.items() if applied.rolls
+            api_state.ownership.workload(key)
+            for key, applied_workload in api_state.deployed.items()
+            if applied_workload.rolls
         )
         self._terminating_pods = {
             pod_key(pod) for owner in rolling_workloads if owner for pod in api_state.pods_of(owner)
         }
         # Nodes from templates bypass the controllers, which would create thousands of DaemonSet pods.
-        labels, template_nodes_state, names = ClusterLabels(api_state.nodes), ApiState(()), []
+        cluster_labels, template_nodes_state, sample_node_names = (
+            ClusterLabels(api_state.nodes),
+            ApiState(()),
+            [],
+        )
         for index, column in enumerate(self.columns):
-            change = dataclasses.replace(
+            add_node_change = dataclasses.replace(
                 node_types[column.node_type_index].add_nodes_change(column.zone, 1),
                 name=f"plan-sample-{index}",
             )
-            names.append(f"{change.name}-new-1")
-            if change.like:
-                change.apply(api_state)
+            sample_node_names.append(f"{add_node_change.name}-new-1")
+            if add_node_change.like:
+                add_node_change.apply(api_state)
             else:
-                node = change.node(None, labels)
-                node_labels = {**node.metadata.labels, HOSTNAME: names[-1]}
+                node = add_node_change.node(None, cluster_labels)
+                node_labels = {**node.metadata.labels, HOSTNAME: sample_node_names[-1]}
                 template_nodes_state.put(
-                    replace(node, metadata=replace(node.metadata, name=names[-1], labels=node_labels))
+                    replace(
+                        node, metadata=replace(node.metadata, name=sample_node_names[-1], labels=node_labels)
+                    )
                 )
         for final_change in final_changes:
             final_change.apply(api_state)
@@ -127,14 +135,16 @@ class SampleCluster:
         self._terminating_pods.update(api_state.watch.terminating)
         self._cluster = cluster = self._session.cluster
         cluster.set_nodes([*cluster.nodes_by_addition(), *template_nodes_state.nodes])
-        self._new_node_rows = np.array([cluster.nodes.row_of[name] for name in names], np.int64)
+        self._new_node_rows = np.array(
+            [cluster.nodes.row_of[node_name] for node_name in sample_node_names], np.int64
+        )
         self._existing_node_rows = np.setdiff1d(np.arange(cluster.nodes.count), self._new_node_rows)
         self.nodes = [cluster.nodes.objects[row] for row in self._new_node_rows]
         self._new_pods = NewPods(self._session)
-        self._records: dict[str, PodRecord | None] = {}
+        self._record_by_pod_name: dict[str, PodRecord | None] = {}
         self._usable_nodes_cache: dict[int, tuple[Mask, Mask]] = {}
         self._daemon_set_pods = list(
-            self._find_daemon_set_pods(api_state, set(names), template_nodes_state.nodes)
+            self._find_daemon_set_pods(api_state, set(sample_node_names), template_nodes_state.nodes)
         )
 
     def _find_daemon_set_pods(
@@ -143,21 +153,21 @@ class SampleCluster:
         """Yield the DaemonSet pods of the new nodes, each with the rows that run one like it."""
         row_of = self._cluster.nodes.row_of
         for tracked_pod in api_state.tracked_pods:
-            if (name := pinned_node(tracked_pod.pod)) in new_node_names and (
-                record := self._admit_and_add(
-                    tracked_pod.pod, existing=api_state.uncreated_pods.get(tracked_pod.key, False)
+            if (node_name := pinned_node(tracked_pod.pod)) in new_node_names and (
+                pod_record := self._admit_and_add(
+                    tracked_pod.pod, is_existing_pod=api_state.uncreated_pods.get(tracked_pod.key, False)
                 )
             ):
-                yield record, [row_of[name]]
+                yield pod_record, [row_of[node_name]]
         for daemon_set in api_state.all(DaemonSet):
             spec = daemon_pod_spec(daemon_set)
             nodes = [node for node in template_nodes if should_run_on(spec, node)]
             if nodes and (
-                record := self._admit_and_add(
-                    expand_daemon_set(daemon_set, nodes[:1]).pods[0], existing=False
+                pod_record := self._admit_and_add(
+                    expand_daemon_set(daemon_set, nodes[:1]).pods[0], is_existing_pod=False
                 )
             ):
-                yield record, [row_of[node.name] for node in nodes]
+                yield pod_record, [row_of[node.name] for node in nodes]
 
     def packing_problem(
         self, tracked_pods: Sequence[TrackedPod], *, use_existing_nodes: bool
@@ -166,21 +176,24 @@ class SampleCluster:
 
         `use_existing_nodes` lets the pods use the free capacity of existing nodes.
         """
-        cluster, classes = self._cluster, self._group_by_template(tracked_pods)
-        records = [record for record, _ in classes]
-        masks = np.array([self._usable_node_masks(r) for r in records], bool).reshape(
-            len(records), 2, cluster.nodes.count
+        cluster, pod_classes = self._cluster, self._group_by_template(tracked_pods)
+        class_samples = [pod_record for pod_record, _ in pod_classes]
+        usable_node_masks = np.array(
+            [self._usable_node_masks(pod_record) for pod_record in class_samples], bool
+        ).reshape(len(class_samples), 2, cluster.nodes.count)
+        pods_per_class = np.array([len(class_pods) for _, class_pods in pod_classes], np.int64)
+        class_requests, free_capacity = (
+            request_matrix(cluster, class_samples),
+            free_capacity_per_node(cluster),
         )
-        count = np.array([len(members) for _, members in classes], np.int64)
-        request, free = request_matrix(cluster, records), free_capacity_per_node(cluster)
-        for class_request, passes_filters in zip(request, masks[:, 1], strict=True):
-            class_request[(class_request > free[passes_filters]).any(axis=0)] = (
+        for class_request, passes_filters in zip(class_requests, usable_node_masks[:, 1], strict=True):
+            class_request[(class_request > free_capacity[passes_filters]).any(axis=0)] = (
                 0  # the profile ignores the resource, or DRA provides it
             )
-        for daemon_set_pod, rows in self._daemon_set_pods:
-            free[rows] -= request_matrix(cluster, [daemon_set_pod])
-        new_node_capacity = free[self._new_node_rows]
-        fits = masks[:, 1, self._new_node_rows] & (new_node_capacity >= 0).all(axis=1)
+        for daemon_set_pod, node_rows in self._daemon_set_pods:
+            free_capacity[node_rows] -= request_matrix(cluster, [daemon_set_pod])
+        new_node_capacity = free_capacity[self._new_node_rows]
+        fits_new_node = usable_node_masks[:, 1, self._new_node_rows] & (new_node_capacity >= 0).all(axis=1)
         problem = PackingProblem(
             price=np.array(
                 [self._node_types[column.node_type_index].price for column in self.columns], np.float64
@@ -188,118 +201,155 @@ class SampleCluster:
             shape=np.array([column.node_type_index for column in self.columns], np.int64),
             limit=[node_type.limit for node_type in self._node_types],
             room=np.maximum(new_node_capacity, 0),
-            count=count,
-            request=request,
-            most=pods_per_node(records, request, new_node_capacity) * fits,
-            free=np.zeros(free.shape[1]),
-            at_home=np.zeros(len(records), np.int64),
+            count=pods_per_class,
+            request=class_requests,
+            most=pods_per_node(class_samples, class_requests, new_node_capacity) * fits_new_node,
+            free=np.zeros(free_capacity.shape[1]),
+            at_home=np.zeros(len(class_samples), np.int64),
             evictable=False,
         )
         if use_existing_nodes:
-            problem = self._with_existing_nodes(problem, records, masks[:, 0])
-        return problem, [members for _, members in classes]
+            problem = self._with_existing_nodes(problem, class_samples, usable_node_masks[:, 0])
+        return problem, [class_pods for _, class_pods in pod_classes]
 
     def unusable_nodes(self, tracked_pods: Sequence[TrackedPod]) -> list[str]:
         """Return the existing nodes that none of some pods could use, however empty."""
-        masks = [self._usable_node_masks(record)[0] for record, _ in self._group_by_template(tracked_pods)]
-        rows = self._existing_node_rows[~np.any(masks, axis=0)[self._existing_node_rows]] if masks else []
-        return sorted(self._cluster.nodes.names[row] for row in rows)
+        usable_node_masks = [
+            self._usable_node_masks(pod_record)[0] for pod_record, _ in self._group_by_template(tracked_pods)
+        ]
+        node_rows = (
+            self._existing_node_rows[~np.any(usable_node_masks, axis=0)[self._existing_node_rows]]
+            if usable_node_masks
+            else []
+        )
+        return sorted(self._cluster.nodes.names[row] for row in node_rows)
 
     def build_forecast(self, tracked_pods: Sequence[TrackedPod]) -> PendingPodForecast:
         """Return a model of how some pods are scheduled."""
-        cluster, records = self._cluster, [record for record, _ in self._group_by_template(tracked_pods)]
+        cluster, class_samples = (
+            self._cluster,
+            [pod_record for pod_record, _ in self._group_by_template(tracked_pods)],
+        )
         problem, _ = self.packing_problem(tracked_pods, use_existing_nodes=False)
-        free, preemptible, victims = self._reclaimable_capacity(records)
-        free[self._new_node_rows] = problem.room
-        allowed = np.array([self._usable_node_masks(record)[0] for record in records])
-        allowed[:, self._new_node_rows] = problem.most > 0
-        rows = np.concatenate(
-            [self._new_node_rows, self._existing_node_rows[allowed[:, self._existing_node_rows].any(axis=0)]]
+        free_capacity, preemptible_capacity, victims = self._reclaimable_capacity(class_samples)
+        free_capacity[self._new_node_rows] = problem.room
+        allowed_nodes = np.array([self._usable_node_masks(pod_record)[0] for pod_record in class_samples])
+        allowed_nodes[:, self._new_node_rows] = problem.most > 0
+        node_rows = np.concatenate(
+            [
+                self._new_node_rows,
+                self._existing_node_rows[allowed_nodes[:, self._existing_node_rows].any(axis=0)],
+            ]
         )
         lowest_victim_priority = min((victim.priority for victim in victims), default=2**31)
-        batches = [
+        pod_batches = [
             QueuedPods(
                 count=int(problem.count[index]),
                 request=problem.request[index],
-                allowed_nodes=allowed[index, rows],
-                max_per_node=1 if is_one_per_node(record) else int(problem.count[index]),
-                can_preempt=record.priority > lowest_victim_priority
-                and record.pod.spec.preemption_policy != "Never",
-                preferences=ScoringPreferences.from_pod(self._session, record),
+                allowed_nodes=allowed_nodes[index, node_rows],
+                max_per_node=1 if is_one_per_node(pod_record) else int(problem.count[index]),
+                can_preempt=pod_record.priority > lowest_victim_priority
+                and pod_record.pod.spec.preemption_policy != "Never",
+                preferences=ScoringPreferences.from_pod(self._session, pod_record),
             )
-            for index, record in sorted(enumerate(records), key=lambda entry: -entry[1].priority)
+            for index, pod_record in sorted(
+                enumerate(class_samples), key=lambda indexed_record: -indexed_record[1].priority
+            )
         ]
-        zones = [zone_from_labels(cluster.nodes.objects[row].metadata.labels) for row in rows]
+        zones = [zone_from_labels(cluster.nodes.objects[row].metadata.labels) for row in node_rows]
         return PendingPodForecast(
-            batches=batches,
-            existing_nodes=np.arange(len(self._new_node_rows), len(rows)),
+            batches=pod_batches,
+            existing_nodes=np.arange(len(self._new_node_rows), len(node_rows)),
             zone=np.unique(["", *zones], return_inverse=True)[1][1:],
-            allocatable=cluster.nodes.allocatable[rows].astype(np.float64),
-            free=np.maximum(free[rows], 0),
-            preemptible=preemptible[rows],
+            allocatable=cluster.nodes.allocatable[node_rows].astype(np.float64),
+            free=np.maximum(free_capacity[node_rows], 0),
+            preemptible=preemptible_capacity[node_rows],
         )
 
-    def _reclaimable_capacity(self, records: Sequence[PodRecord]) -> tuple[Floats, Floats, list[PodRecord]]:
+    def _reclaimable_capacity(
+        self, class_samples: Sequence[PodRecord]
+    ) -> tuple[Floats, Floats, list[PodRecord]]:
         """Return each node's free and preemptible capacity, and one possible victim of each template."""
         cluster = self._cluster
         preemptors = (
-            r for r in (*records, *self._session.pending()) if r.pod.spec.preemption_policy != "Never"
+            pod_record
+            for pod_record in (*class_samples, *self._session.pending())
+            if pod_record.pod.spec.preemption_policy != "Never"
         )
-        highest_priority = max((record.priority for record in preemptors), default=-(2**31))
-        free = free_capacity_per_node(cluster)
-        preemptible, victims = np.zeros_like(free), dict[int, PodRecord]()
+        highest_priority = max((pod_record.priority for pod_record in preemptors), default=-(2**31))
+        free_capacity = free_capacity_per_node(cluster)
+        preemptible_capacity, victims = np.zeros_like(free_capacity), dict[int, PodRecord]()
         for row in self._existing_node_rows:
-            for record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
+            for pod_record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
                 is_leaving = (
-                    record.pod.is_terminating or (record.namespace, record.name) in self._terminating_pods
+                    pod_record.pod.is_terminating
+                    or (pod_record.namespace, pod_record.name) in self._terminating_pods
                 )
-                if not is_leaving and (record.priority >= highest_priority or is_static_pod(record.pod)):
+                if not is_leaving and (
+                    pod_record.priority >= highest_priority or is_static_pod(pod_record.pod)
+                ):
                     continue
-                if is_leaving or not self.must_reschedule_victims or record.pod.metadata.controller is None:
-                    free[row] += request_matrix(cluster, [record])[0]
-                elif is_recreated(record.pod):
-                    preemptible[row] += request_matrix(cluster, [record])[0]
-                    victims[record.pod_class.template] = record
-        return free, preemptible, list(victims.values())
+                if (
+                    is_leaving
+                    or not self.must_reschedule_victims
+                    or pod_record.pod.metadata.controller is None
+                ):
+                    free_capacity[row] += request_matrix(cluster, [pod_record])[0]
+                elif is_recreated(pod_record.pod):
+                    preemptible_capacity[row] += request_matrix(cluster, [pod_record])[0]
+                    victims[pod_record.pod_class.template] = pod_record
+        return free_capacity, preemptible_capacity, list(victims.values())
 
     def _with_existing_nodes(
-        self, problem: PackingProblem, records: Sequence[PodRecord], allowed: Mask
+        self, problem: PackingProblem, class_samples: Sequence[PodRecord], allowed_nodes: Mask
     ) -> PackingProblem:
         """Add the capacity that is free, or that rollouts and preemption could free, on usable nodes."""
-        free, preemptible, victims = self._reclaimable_capacity(records)
-        max_pods_per_node = pods_per_node(records, problem.request, free + preemptible) * allowed
-        max_pods_per_node[:, self._new_node_rows], free[self._new_node_rows] = 0, 0
-        free, usable = np.maximum(free, 0), max_pods_per_node.any(axis=0)
-        if evictable := bool(preemptible[usable].any()):
+        free_capacity, preemptible_capacity, victims = self._reclaimable_capacity(class_samples)
+        max_pods_per_node = (
+            pods_per_node(class_samples, problem.request, free_capacity + preemptible_capacity)
+            * allowed_nodes
+        )
+        max_pods_per_node[:, self._new_node_rows], free_capacity[self._new_node_rows] = 0, 0
+        free_capacity, usable_node_mask = np.maximum(free_capacity, 0), max_pods_per_node.any(axis=0)
+        if has_evictable_pods := bool(preemptible_capacity[usable_node_mask].any()):
             for victim in victims:
-                usable |= self._usable_node_masks(as_unbound(victim))[0]
-            total = free[usable].sum(axis=0)
+                usable_node_mask |= self._usable_node_masks(as_unbound(victim))[0]
+            total_free_capacity = free_capacity[usable_node_mask].sum(axis=0)
         else:
-            total = usable_capacity(free, max_pods_per_node, problem.count, problem.request)
-        return replace(problem, free=total, at_home=max_pods_per_node.sum(axis=1), evictable=evictable)
+            total_free_capacity = usable_capacity(
+                free_capacity, max_pods_per_node, problem.count, problem.request
+            )
+        return replace(
+            problem,
+            free=total_free_capacity,
+            at_home=max_pods_per_node.sum(axis=1),
+            evictable=has_evictable_pods,
+        )
 
     def _group_by_template(
         self, tracked_pods: Sequence[TrackedPod]
     ) -> list[tuple[PodRecord, list[TrackedPod]]]:
         """Group pods by template, omitting those that admission rejects."""
-        classes: dict[int, tuple[PodRecord, list[TrackedPod]]] = {}
+        pod_classes: dict[int, tuple[PodRecord, list[TrackedPod]]] = {}
         for tracked_pod in tracked_pods:
-            if tracked_pod.name not in self._records:
-                self._records[tracked_pod.name] = self._admit_and_add(
-                    tracked_pod.pod, existing=tracked_pod.origin is not PodOrigin.NEW
+            if tracked_pod.name not in self._record_by_pod_name:
+                self._record_by_pod_name[tracked_pod.name] = self._admit_and_add(
+                    tracked_pod.pod, is_existing_pod=tracked_pod.origin is not PodOrigin.NEW
                 )
-            if (record := self._records[tracked_pod.name]) is not None:
-                classes.setdefault(record.pod_class.template, (record, []))[1].append(tracked_pod)
-        return list(classes.values())
+            if (pod_record := self._record_by_pod_name[tracked_pod.name]) is not None:
+                pod_classes.setdefault(pod_record.pod_class.template, (pod_record, []))[1].append(tracked_pod)
+        return list(pod_classes.values())
 
-    def _admit_and_add(self, pod: Pod, *, existing: bool) -> PodRecord | None:
-        admitted = self._session.admit(pod, existing=existing)
-        if isinstance(admitted, AdmissionRejection):
+    def _admit_and_add(self, pod: Pod, *, is_existing_pod: bool) -> PodRecord | None:
+        admitted_pod = self._session.admit(pod, existing=is_existing_pod)
+        if isinstance(admitted_pod, AdmissionRejection):
             return None
-        (result,) = self._new_pods.admit([self._cluster.add_pod(admitted)])
-        return result if isinstance(result, PodRecord) else result.pod  # it may be released in the simulation
+        (admission_result,) = self._new_pods.admit([self._cluster.add_pod(admitted_pod)])
+        return (
+            admission_result if isinstance(admission_result, PodRecord) else admission_result.pod
+        )  # it may be released in the simulation
 
-    def _usable_node_masks(self, record: PodRecord) -> tuple[Mask, Mask]:
-        if record.pod_class.template not in self._usable_nodes_cache:
-            self._usable_nodes_cache[record.pod_class.template] = usable_nodes(self._session, record)
-        return self._usable_nodes_cache[record.pod_class.template]
+    def _usable_node_masks(self, pod_record: PodRecord) -> tuple[Mask, Mask]:
+        if pod_record.pod_class.template not in self._usable_nodes_cache:
+            self._usable_nodes_cache[pod_record.pod_class.template] = usable_nodes(self._session, pod_record)
+        return self._usable_nodes_cache[pod_record.pod_class.template]

@@ -48,33 +48,40 @@ class ScoringPreferences(Struct, frozen=True):
     preferred_max_skew: dict[str, int] = {}
 
     @classmethod
-    def from_pod(cls, session: Session, record: PodRecord) -> ScoringPreferences:
+    def from_pod(cls, session: Session, pod_record: PodRecord) -> ScoringPreferences:
         """Read them from a pod and its profile."""
-        if (framework := session.scheduler.framework(record.pod.spec.scheduler_name)) is None:
+        if (framework := session.scheduler.framework(pod_record.pod.spec.scheduler_name)) is None:
             return cls()
         fit_weight, balance_weight, spread_weight = (
-            framework.profile.weight(name) if framework.runs_plugin_at(name, ExtensionPoint.SCORE) else 0
-            for name in (_FIT_PLUGIN, _BALANCE_PLUGIN, _SPREAD_PLUGIN)
+            framework.profile.weight(plugin_name)
+            if framework.runs_plugin_at(plugin_name, ExtensionPoint.SCORE)
+            else 0
+            for plugin_name in (_FIT_PLUGIN, _BALANCE_PLUGIN, _SPREAD_PLUGIN)
         )
         if (
             fit_weight
             and framework.plugin(_FIT_PLUGIN).context.args.scoring_strategy.type != "LeastAllocated"
         ):
             fit_weight = -fit_weight
-        skews: dict[str, dict[str, int]] = {DO_NOT_SCHEDULE: {}, SCHEDULE_ANYWAY: {}}
-        for when_unsatisfiable in skews if framework.has_plugin(_SPREAD_PLUGIN) else ():
-            builder = ConstraintBuilder(framework.plugin(_SPREAD_PLUGIN).context)
+        max_skews_by_mode: dict[str, dict[str, int]] = {DO_NOT_SCHEDULE: {}, SCHEDULE_ANYWAY: {}}
+        for when_unsatisfiable in max_skews_by_mode if framework.has_plugin(_SPREAD_PLUGIN) else ():
+            constraint_builder = ConstraintBuilder(framework.plugin(_SPREAD_PLUGIN).context)
             try:
-                constraints, _ = builder.applicable_constraints(record, session.cluster, when_unsatisfiable)
+                constraints, _ = constraint_builder.applicable_constraints(
+                    pod_record, session.cluster, when_unsatisfiable
+                )
             except SelectorError:
                 continue
-            skews[when_unsatisfiable] = {c.topology_key: c.max_skew for c in constraints}
+            max_skews_by_mode[when_unsatisfiable] = {
+                spread_constraint.topology_key: spread_constraint.max_skew
+                for spread_constraint in constraints
+            }
         return cls(
             fit_weight,
             balance_weight,
             framework.version.facts.balance_is_relative,
             spread_weight,
-            *skews.values(),
+            *max_skews_by_mode.values(),
         )
 
 
@@ -127,78 +134,105 @@ class PendingPodForecast(Struct, frozen=True):
         nodes = np.vstack(
             [np.repeat(self.existing_nodes[:, None], new_node_columns.shape[1], axis=1), new_node_columns]
         )
-        free, pending = self.free.T.take(nodes, axis=1) * (nodes >= 0), np.zeros(nodes.shape[1])
-        for batch in self.batches:
-            placed = self._place_batch(batch, nodes, free, rng.random_sample(nodes.shape))
-            free -= batch.request[:, None, None] * placed
-            pending += batch.count - placed.sum(axis=0)
-        if (victims := self.preemptible.sum(axis=0)).any():
+        free_capacity, pending_counts = (
+            self.free.T.take(nodes, axis=1) * (nodes >= 0),
+            np.zeros(nodes.shape[1]),
+        )
+        for pod_batch in self.batches:
+            placed_counts = self._place_batch(pod_batch, nodes, free_capacity, rng.random_sample(nodes.shape))
+            free_capacity -= pod_batch.request[:, None, None] * placed_counts
+            pending_counts += pod_batch.count - placed_counts.sum(axis=0)
+        if (victim_requests := self.preemptible.sum(axis=0)).any():
             # Preempted pods need a node too. An overdrawn node has negative slots for the average victim.
-            pending += np.maximum(-_pod_slots(free, victims / victims[-1]).sum(axis=0), 0)
-        return pending
+            pending_counts += np.maximum(
+                -_pod_slots(free_capacity, victim_requests / victim_requests[-1]).sum(axis=0), 0
+            )
+        return pending_counts
 
-    def _place_batch(self, batch: QueuedPods, nodes: Ints, free: Floats, noise: Floats) -> Floats:
+    def _place_batch(
+        self, pod_batch: QueuedPods, nodes: Ints, free_capacity: Floats, tie_break_noise: Floats
+    ) -> Floats:
         """Return how many pods of a batch each node gets, float64 (nodes, M)."""
-        preferences, mixes = batch.preferences, np.arange(nodes.shape[1])
-        allowed, zone = batch.allowed_nodes[nodes] & (nodes >= 0), self.zone[nodes]
-        slots, slots_with_preemption = (
-            np.minimum(_pod_slots(amount, batch.request), batch.max_per_node * allowed).astype(np.float32)
-            for amount in (free, free + self.preemptible.T[:, nodes] if batch.can_preempt else free)
+        preferences, mix_indexes = pod_batch.preferences, np.arange(nodes.shape[1])
+        allowed_nodes, zone = pod_batch.allowed_nodes[nodes] & (nodes >= 0), self.zone[nodes]
+        free_pod_slots, slots_with_preemption = (
+            np.minimum(_pod_slots(amount, pod_batch.request), pod_batch.max_per_node * allowed_nodes).astype(
+                np.float32
+            )
+            for amount in (
+                free_capacity,
+                free_capacity + self.preemptible.T[:, nodes] if pod_batch.can_preempt else free_capacity,
+            )
         )
-        total = np.maximum(self.allocatable.T[[CPU, MEMORY]], 1).take(nodes, axis=1)
+        node_allocatable = np.maximum(self.allocatable.T[[CPU, MEMORY]], 1).take(nodes, axis=1)
         used_fraction, pod_fraction = (
-            1 - free[[CPU, MEMORY]] / total,
-            batch.request[[CPU, MEMORY], None, None] / total,
+            1 - free_capacity[[CPU, MEMORY]] / node_allocatable,
+            pod_batch.request[[CPU, MEMORY], None, None] / node_allocatable,
         )
-        score = (_resource_score(preferences, used_fraction, pod_fraction) + noise).astype(np.float32)
-        on_node, in_zone = np.zeros((2, *nodes.shape), np.float32)
-        counts, excluded = {HOSTNAME: on_node, ZONE: in_zone}, ~allowed * np.float32(_EXCLUSION_PENALTY)
-        zones = sum(((zone == number) & (slots > 0)).any(axis=0) for number in np.unique(self.zone))
-        labeled = {HOSTNAME: allowed, ZONE: zone > 0}
+        node_scores = (_resource_score(preferences, used_fraction, pod_fraction) + tie_break_noise).astype(
+            np.float32
+        )
+        pods_on_node, pods_in_zone = np.zeros((2, *nodes.shape), np.float32)
+        pod_counts_by_key, exclusion_penalty = (
+            {HOSTNAME: pods_on_node, ZONE: pods_in_zone},
+            ~allowed_nodes * np.float32(_EXCLUSION_PENALTY),
+        )
+        usable_zone_counts = sum(
+            ((zone == zone_index) & (free_pod_slots > 0)).any(axis=0) for zone_index in np.unique(self.zone)
+        )
+        has_topology_label = {HOSTNAME: allowed_nodes, ZONE: zone > 0}
         soft_spread_offsets = {
-            key: labeled[key] * np.float32(skew - 1)
-            for key, skew in preferences.preferred_max_skew.items()
-            if key in counts
+            topology_key: has_topology_label[topology_key] * np.float32(skew - 1)
+            for topology_key, skew in preferences.preferred_max_skew.items()
+            if topology_key in pod_counts_by_key
         }
-        for _ in range(batch.count):
-            feasible = on_node < slots_with_preemption
-            for key in preferences.required_max_skew.keys() & counts:
-                feasible &= (
-                    counts[key] < (counts[key] + excluded).min(axis=0) + preferences.required_max_skew[key]
+        for _ in range(pod_batch.count):
+            feasible_nodes = pods_on_node < slots_with_preemption
+            for topology_key in preferences.required_max_skew.keys() & pod_counts_by_key:
+                feasible_nodes &= (
+                    pod_counts_by_key[topology_key]
+                    < (pod_counts_by_key[topology_key] + exclusion_penalty).min(axis=0)
+                    + preferences.required_max_skew[topology_key]
                 )
-            if batch.can_preempt:
-                fits = feasible & (on_node < slots)
-                feasible &= fits | ~fits.any(axis=0)
-            rejected = ~feasible * np.float32(_EXCLUSION_PENALTY)
-            ranking = score - rejected
+            if pod_batch.can_preempt:
+                fits_without_preemption = feasible_nodes & (pods_on_node < free_pod_slots)
+                feasible_nodes &= fits_without_preemption | ~fits_without_preemption.any(axis=0)
+            rejection_penalty = ~feasible_nodes * np.float32(_EXCLUSION_PENALTY)
+            adjusted_scores = node_scores - rejection_penalty
             if soft_spread_offsets:
-                domains = {HOSTNAME: feasible.sum(axis=0), ZONE: zones}
+                domain_counts = {HOSTNAME: feasible_nodes.sum(axis=0), ZONE: usable_zone_counts}
                 spread_penalty = np.rint(
                     sum(
-                        counts[k] * np.log(domains[k] + 2).astype(np.float32) + soft_spread_offsets[k]
-                        for k in soft_spread_offsets
+                        pod_counts_by_key[topology_key]
+                        * np.log(domain_counts[topology_key] + 2).astype(np.float32)
+                        + soft_spread_offsets[topology_key]
+                        for topology_key in soft_spread_offsets
                     )
                 )
-                ranking -= spread_penalty * (
-                    100 * preferences.spread_weight / (spread_penalty - rejected).max(axis=0, initial=1)
+                adjusted_scores -= spread_penalty * (
+                    100
+                    * preferences.spread_weight
+                    / (spread_penalty - rejection_penalty).max(axis=0, initial=1)
                 )
-            chosen = ranking.argmax(axis=0), mixes
-            on_node[chosen] += feasible[chosen]
-            in_zone += (zone == zone[chosen]) & (feasible[chosen] & labeled[ZONE][chosen])
-            chosen_fraction = pod_fraction[:, *chosen]
-            score[chosen] = (
+            chosen_nodes = adjusted_scores.argmax(axis=0), mix_indexes
+            pods_on_node[chosen_nodes] += feasible_nodes[chosen_nodes]
+            pods_in_zone += (zone == zone[chosen_nodes]) & (
+                feasible_nodes[chosen_nodes] & has_topology_label[ZONE][chosen_nodes]
+            )
+            chosen_fraction = pod_fraction[:, *chosen_nodes]
+            node_scores[chosen_nodes] = (
                 _resource_score(
                     preferences,
-                    used_fraction[:, *chosen] + chosen_fraction * on_node[chosen],
+                    used_fraction[:, *chosen_nodes] + chosen_fraction * pods_on_node[chosen_nodes],
                     chosen_fraction,
                 )
-                + noise[chosen]
+                + tie_break_noise[chosen_nodes]
             )
-        return np.asarray(on_node, np.float64)
+        return np.asarray(pods_on_node, np.float64)
 
 
-def _pod_slots(free: Floats, request: Floats) -> Floats:
-    return np.asarray(np.floor((free[request > 0] / request[request > 0, None, None]).min(axis=0)))
+def _pod_slots(free_capacity: Floats, request: Floats) -> Floats:
+    return np.asarray(np.floor((free_capacity[request > 0] / request[request > 0, None, None]).min(axis=0)))
 
 
 def _resource_score(preferences: ScoringPreferences, used_fraction: Floats, pod_fraction: Floats) -> Floats:

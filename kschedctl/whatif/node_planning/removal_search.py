@@ -57,13 +57,13 @@ class RemovalSearch:
     ) -> None:
         self._simulator = simulator
         self._session = session = simulator.session
-        self._price = price
-        self._rules = ScaleDownRules(simulator.api_state)
+        self._price_by_node = price
+        self._scale_down_rules = ScaleDownRules(simulator.api_state)
         self._failure_tolerance = survival
         self._observer = observer
         self._removed_by_order: dict[tuple[tuple[str, ...], frozenset[str]], list[str]] = {}
         self._movable_pod_counts = {
-            name: sum(map(is_recreated, simulator.api_state.pods_on([name]))) for name in price
+            node_name: sum(map(is_recreated, simulator.api_state.pods_on([node_name]))) for node_name in price
         }
         self._last_fatal_failure: FatalFailure | None = None
         self.orders_tried = walks
@@ -71,43 +71,54 @@ class RemovalSearch:
         self._max_orders = walks + max((most_walks - walks) // 2, 1)
         row_of = session.cluster.nodes.row_of
         self.lower_bound: KeptNodesBound | None = kept_nodes_lower_bound(
-            session, {row_of[name]: price for name, price in price.items()}
+            session, {row_of[node_name]: price for node_name, price in price.items()}
         )
-        self._coverage = np.sum(
+        self._total_coverage = np.sum(
             list(self.lower_bound.coverage_by_row.values()) if self.lower_bound else [], axis=0
         )
 
     def nodes(self) -> list[str]:
         """Return the best set of removable nodes found."""
-        best: list[str] = []
-        if not self._price:
-            return best
-        for cordoned, order in self._initial_orders():
-            if not self.has_trials_left or self._is_optimal(best):
+        best_removal_set: list[str] = []
+        if not self._price_by_node:
+            return best_removal_set
+        for cordoned_nodes, removal_order in self._initial_orders():
+            if not self.has_trials_left or self._is_optimal(best_removal_set):
                 break
-            best = self._better_removal_set(best, self._stabilize(self._remove_in_order(order, cordoned)))
-        return self._swap_for_costlier_nodes(best)
+            best_removal_set = self._better_removal_set(
+                best_removal_set, self._stabilize(self._remove_in_order(removal_order, cordoned_nodes))
+            )
+        return self._swap_for_costlier_nodes(best_removal_set)
 
     def keep_reasons(
-        self, undrainable: Collection[str], inspect: DecisionInspector | None
+        self, undrainable_nodes: Collection[str], decision_inspector: DecisionInspector | None
     ) -> dict[str, KeepReason]:
-        """Explain why each remaining candidate stays. `undrainable` lists the nodes whose drain got stuck."""
-        reasons = {}
-        for name in self._price:
-            with self._simulator.fork() as fork:
-                fork.reporting = ReportingOptions(inspect)
-                reasons[name] = self._keep_reason(fork, name, undrainable)
-        return reasons
+        """Explain why each remaining candidate stays. `undrainable_nodes` lists the nodes whose drain got stuck."""
+        keep_reason_by_node = {}
+        for node_name in self._price_by_node:
+            with self._simulator.fork() as forked_simulator:
+                forked_simulator.reporting = ReportingOptions(decision_inspector)
+                keep_reason_by_node[node_name] = self._keep_reason(
+                    forked_simulator, node_name, undrainable_nodes
+                )
+        return keep_reason_by_node
 
-    def _keep_reason(self, fork: Simulator, name: str, undrainable: Collection[str]) -> KeepReason:
-        tracked_pods = _evict_all_pods(fork, name, until_pending=not self._has_capacity_without([name]))
-        pending = [tracked_pod for tracked_pod in tracked_pods if not tracked_pod.placed]
-        fork.explain(pending[:1])
-        returning_pods = [tracked_pod for tracked_pod in tracked_pods if tracked_pod.node == name]
-        if pending:
-            names = tuple(tracked_pod.name for tracked_pod in pending)
+    def _keep_reason(
+        self, forked_simulator: Simulator, node_name: str, undrainable_nodes: Collection[str]
+    ) -> KeepReason:
+        tracked_pods = _evict_all_pods(
+            forked_simulator, node_name, until_pending=not self._has_capacity_without([node_name])
+        )
+        pending_pods = [tracked_pod for tracked_pod in tracked_pods if not tracked_pod.placed]
+        forked_simulator.explain(pending_pods[:1])
+        returning_pods = [tracked_pod for tracked_pod in tracked_pods if tracked_pod.node == node_name]
+        if pending_pods:
+            pending_pod_names = tuple(tracked_pod.name for tracked_pod in pending_pods)
             return KeepReason(
-                KeepReasonCode.NO_CAPACITY, "Its pods cannot be rescheduled", names, pending[0].inspected
+                KeepReasonCode.NO_CAPACITY,
+                "Its pods cannot be rescheduled",
+                pending_pod_names,
+                pending_pods[0].inspected,
             )
         if returning_pods:
             return KeepReason(
@@ -115,21 +126,29 @@ class RemovalSearch:
                 "Its pods tolerate the cordon",
                 tuple(tracked_pod.name for tracked_pod in returning_pods),
             )
-        if fatal_failure := self._find_fatal_failure(fork, [name]):
+        if fatal_failure := self._find_fatal_failure(forked_simulator, [node_name]):
             message = f"Needed to survive the loss of {' and '.join(fatal_failure.failed)}"
             return KeepReason(KeepReasonCode.FAILURE, fatal_failure.skip_reason or message)
-        if name in undrainable:
+        if node_name in undrainable_nodes:
             return KeepReason(KeepReasonCode.DRAIN, "Its drain would not complete")
         return KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
 
     def _initial_orders(self) -> list[tuple[Collection[str], list[str]]]:
         """Return the walks to try, each as the nodes to cordon first and the removal order."""
-        by_saving = sorted(self._price, key=self._removal_order)
-        by_utilization = sorted(self._price, key=lambda name: (self._peak_utilization(name), name))
-        orders: list[tuple[Collection[str], list[str]]] = [((), by_saving), ((), by_utilization)]
-        if target := self._nodes_removed_by_relaxation():
-            orders.insert(0, (target, sorted(by_saving, key=lambda name: name not in target)))
-        return orders
+        by_saving = sorted(self._price_by_node, key=self._removal_order)
+        by_utilization = sorted(
+            self._price_by_node, key=lambda node_name: (self._peak_utilization(node_name), node_name)
+        )
+        removal_orders: list[tuple[Collection[str], list[str]]] = [((), by_saving), ((), by_utilization)]
+        if relaxed_removals := self._nodes_removed_by_relaxation():
+            removal_orders.insert(
+                0,
+                (
+                    relaxed_removals,
+                    sorted(by_saving, key=lambda node_name: node_name not in relaxed_removals),
+                ),
+            )
+        return removal_orders
 
     def _nodes_removed_by_relaxation(self) -> set[str]:
         """Return the nodes that the relaxation removes.
@@ -138,67 +157,81 @@ class RemovalSearch:
         capacity in every zone, and then those with fewer pods.
         """
         nodes = self._session.cluster.nodes
-        zone = {node.name: zone_from_labels(node.metadata.labels) for node in nodes.objects}
-        cpu = dict(zip(nodes.names, nodes.allocatable[:, CPU].tolist(), strict=True))
-        capacity, target = Counter[str](), set[str]()
-        for name in nodes.names:
-            capacity[zone[name]] += cpu[name]
-        groups = self.lower_bound.keep_counts if self.lower_bound else []
-        size = {name: (price, cpu[name]) for name, price in self._price.items()}
-        surplus = Counter(size[nodes.names[row]] for rows, kept in groups for row in rows[kept:])
-        candidates = sorted(self._price, key=self._removal_order)
-        while candidates := [name for name in candidates if surplus[size[name]]]:
-            name = min(
-                candidates, key=lambda name: (self._movable_pod_counts[name] > 0, -capacity[zone[name]])
+        zone_by_node = {node.name: zone_from_labels(node.metadata.labels) for node in nodes.objects}
+        cpu_by_node = dict(zip(nodes.names, nodes.allocatable[:, CPU].tolist(), strict=True))
+        cpu_by_zone, relaxed_removals = Counter[str](), set[str]()
+        for node_name in nodes.names:
+            cpu_by_zone[zone_by_node[node_name]] += cpu_by_node[node_name]
+        keep_counts = self.lower_bound.keep_counts if self.lower_bound else []
+        price_and_cpu_by_node = {
+            node_name: (price, cpu_by_node[node_name]) for node_name, price in self._price_by_node.items()
+        }
+        surplus_by_size = Counter(
+            price_and_cpu_by_node[nodes.names[row]]
+            for rows, keep_count in keep_counts
+            for row in rows[keep_count:]
+        )
+        candidates = sorted(self._price_by_node, key=self._removal_order)
+        while candidates := [
+            node_name for node_name in candidates if surplus_by_size[price_and_cpu_by_node[node_name]]
+        ]:
+            node_name = min(
+                candidates,
+                key=lambda node_name: (
+                    self._movable_pod_counts[node_name] > 0,
+                    -cpu_by_zone[zone_by_node[node_name]],
+                ),
             )
-            candidates.remove(name)
-            if self._may_remove(name, sorted(target)):
-                target.add(name)
-                surplus[size[name]] -= 1
-                capacity[zone[name]] -= cpu[name]
-        return target
+            candidates.remove(node_name)
+            if self._may_remove(node_name, sorted(relaxed_removals)):
+                relaxed_removals.add(node_name)
+                surplus_by_size[price_and_cpu_by_node[node_name]] -= 1
+                cpu_by_zone[zone_by_node[node_name]] -= cpu_by_node[node_name]
+        return relaxed_removals
 
-    def _remove_in_order(self, order: Sequence[str], cordoned: Collection[str]) -> list[str]:
-        """Return the nodes that can be emptied in order, with `cordoned` cordoned from the start."""
-        if (key := (tuple(order), frozenset(cordoned))) in self._removed_by_order:
-            return self._removed_by_order[key]
+    def _remove_in_order(self, removal_order: Sequence[str], cordoned_nodes: Collection[str]) -> list[str]:
+        """Return the nodes that can be emptied in order, with `cordoned_nodes` cordoned from the start."""
+        if (order_cache_key := (tuple(removal_order), frozenset(cordoned_nodes))) in self._removed_by_order:
+            return self._removed_by_order[order_cache_key]
         self.orders_tried += 1
         removed_nodes: list[str] = []
         with self._simulator.fork() as removal_fork:
-            for name in cordoned:
-                Cordon(name).apply(removal_fork.api_state)
-            for done, name in enumerate(order):
-                self._observer.progress("nodes tried", done, len(order))
-                if self._may_remove(name, removed_nodes) and self._try_removal(
-                    removal_fork, [*removed_nodes, name], cordoned
+            for node_name in cordoned_nodes:
+                Cordon(node_name).apply(removal_fork.api_state)
+            for tried_count, node_name in enumerate(removal_order):
+                self._observer.progress("nodes tried", tried_count, len(removal_order))
+                if self._may_remove(node_name, removed_nodes) and self._try_removal(
+                    removal_fork, [*removed_nodes, node_name], cordoned_nodes
                 ):
-                    removed_nodes.append(name)
-                elif name in cordoned:
-                    Cordon(name, cordoned=False).apply(removal_fork.api_state)
-        self._removed_by_order[key] = removed_nodes
-        if removed_nodes == list(order[: len(removed_nodes)]) and set(removed_nodes) == set(cordoned):
+                    removed_nodes.append(node_name)
+                elif node_name in cordoned_nodes:
+                    Cordon(node_name, cordoned=False).apply(removal_fork.api_state)
+        self._removed_by_order[order_cache_key] = removed_nodes
+        if removed_nodes == list(removal_order[: len(removed_nodes)]) and set(removed_nodes) == set(
+            cordoned_nodes
+        ):
             self._removed_by_order[tuple(removed_nodes), frozenset(removed_nodes)] = removed_nodes
         return removed_nodes
 
     def _try_removal(
-        self, removal_fork: Simulator, removed_nodes: Sequence[str], cordoned: Collection[str]
+        self, removal_fork: Simulator, removed_nodes: Sequence[str], cordoned_nodes: Collection[str]
     ) -> bool:
         """Empty the last node of `removed_nodes`, and keep the result if all requirements still hold."""
-        leaving = {*cordoned, *removed_nodes}
-        with removal_fork.fork() as fork:
-            tracked_pods = _evict_all_pods(fork, removed_nodes[-1])
+        leaving_nodes = {*cordoned_nodes, *removed_nodes}
+        with removal_fork.fork() as forked_simulator:
+            tracked_pods = _evict_all_pods(forked_simulator, removed_nodes[-1])
             if any(
-                not tracked_pod.placed or tracked_pod.node in leaving for tracked_pod in tracked_pods
-            ) or self._find_fatal_failure(fork, removed_nodes):
+                not tracked_pod.placed or tracked_pod.node in leaving_nodes for tracked_pod in tracked_pods
+            ) or self._find_fatal_failure(forked_simulator, removed_nodes):
                 return False
-            fork.keep()
+            forked_simulator.keep()
             return True
 
-    def _may_remove(self, name: str, removed_nodes: Sequence[str]) -> bool:
+    def _may_remove(self, node_name: str, removed_nodes: Sequence[str]) -> bool:
         """Run the checks that need no simulation."""
-        return self._rules.keeps_minimum_sizes(name, removed_nodes) and self._has_capacity_without(
-            [*removed_nodes, name]
-        )
+        return self._scale_down_rules.keeps_minimum_sizes(
+            node_name, removed_nodes
+        ) and self._has_capacity_without([*removed_nodes, node_name])
 
     def _has_capacity_without(self, nodes: Sequence[str]) -> bool:
         """Return whether the relaxation allows removing some nodes. If not, no simulation is needed."""
@@ -207,101 +240,124 @@ class RemovalSearch:
         row_of = self._session.cluster.nodes.row_of
         return bool(
             meets_requirements(
-                self._coverage - sum(self.lower_bound.coverage_by_row[row_of[name]] for name in nodes)
+                self._total_coverage
+                - sum(self.lower_bound.coverage_by_row[row_of[node_name]] for node_name in nodes)
             )
         )
 
     def _stabilize(self, nodes: Sequence[str]) -> list[str]:
         """Repeat a walk with its removable nodes cordoned from the start, until the set is stable."""
-        removed = sorted(nodes, key=self._removal_order)
+        removed_nodes = sorted(nodes, key=self._removal_order)
         for _ in range(_MAX_STABILIZE_ROUNDS):
-            rest = sorted((name for name in self._price if name not in removed), key=self._removal_order)
-            emptied = sorted(self._remove_in_order([*removed, *rest], removed), key=self._removal_order)
-            if emptied == removed or not self.has_trials_left:
+            remaining_nodes = sorted(
+                (node_name for node_name in self._price_by_node if node_name not in removed_nodes),
+                key=self._removal_order,
+            )
+            emptied_nodes = sorted(
+                self._remove_in_order([*removed_nodes, *remaining_nodes], removed_nodes),
+                key=self._removal_order,
+            )
+            if emptied_nodes == removed_nodes or not self.has_trials_left:
                 break
-            removed = emptied
+            removed_nodes = emptied_nodes
         # Other removals may depend on nodes that joined the set later. Keep only those removable together.
         for _ in range(_MAX_STABILIZE_ROUNDS):
-            emptied = self._remove_in_order(removed, removed)
-            if emptied == removed:
+            emptied_nodes = self._remove_in_order(removed_nodes, removed_nodes)
+            if emptied_nodes == removed_nodes:
                 break
-            removed = emptied
-        return removed
+            removed_nodes = emptied_nodes
+        return removed_nodes
 
     def _swap_for_costlier_nodes(self, nodes: list[str]) -> list[str]:
         """Try removing a more expensive node instead of a cheaper one."""
         while not self._is_optimal(nodes):
-            pairs = sorted(
-                (self._price[restored_node] - self._price[name], restored_node, name)
+            swap_candidates = sorted(
+                (
+                    self._price_by_node[restored_node] - self._price_by_node[node_name],
+                    restored_node,
+                    node_name,
+                )
                 for restored_node in nodes
-                for name in self._price
-                if name not in nodes and self._price[name] > self._price[restored_node] + _PRICE_EPSILON
+                for node_name in self._price_by_node
+                if node_name not in nodes
+                and self._price_by_node[node_name] > self._price_by_node[restored_node] + _PRICE_EPSILON
             )
-            for _, restored_node, name in pairs:
+            for _, restored_node, node_name in swap_candidates:
                 if not self.has_trials_left:
                     return nodes
                 other_removed = [node for node in nodes if node != restored_node]
-                if not self._has_capacity_without([name, *other_removed]):
+                if not self._has_capacity_without([node_name, *other_removed]):
                     continue
-                better = self._better_removal_set(
-                    nodes, self._remove_in_order([name, *other_removed], [name, *other_removed])
+                better_removal_set = self._better_removal_set(
+                    nodes, self._remove_in_order([node_name, *other_removed], [node_name, *other_removed])
                 )
-                if better is not nodes:
-                    nodes = sorted(better, key=self._removal_order)
+                if better_removal_set is not nodes:
+                    nodes = sorted(better_removal_set, key=self._removal_order)
                     break
             else:
                 break
         return nodes
 
-    def _better_removal_set(self, nodes: list[str], others: list[str]) -> list[str]:
-        def value(names: Sequence[str]) -> tuple[float, int]:
-            return round(self._total_price(names), 9), -sum(self._movable_pod_counts[name] for name in names)
+    def _better_removal_set(self, nodes: list[str], other_removal_set: list[str]) -> list[str]:
+        def removal_score(node_names: Sequence[str]) -> tuple[float, int]:
+            return round(self._total_price(node_names), 9), -sum(
+                self._movable_pod_counts[node_name] for node_name in node_names
+            )
 
-        return others if value(others) > value(nodes) else nodes
+        return other_removal_set if removal_score(other_removal_set) > removal_score(nodes) else nodes
 
     def _is_optimal(self, nodes: Sequence[str]) -> bool:
-        remaining_cost = self._total_price(self._price) - self._total_price(nodes)
-        cheapest = min(self._price.values(), default=0.0)
+        remaining_cost = self._total_price(self._price_by_node) - self._total_price(nodes)
+        lowest_price = min(self._price_by_node.values(), default=0.0)
         if self.lower_bound is None:
             return False
         # If all nodes cost the same, a result less than one node above the bound is optimal.
-        slack = cheapest if cheapest == max(self._price.values(), default=0.0) else 0.0
-        return remaining_cost < self.lower_bound.cost + max(slack - _PRICE_EPSILON, _SOLVER_TOLERANCE)
+        price_slack = lowest_price if lowest_price == max(self._price_by_node.values(), default=0.0) else 0.0
+        return remaining_cost < self.lower_bound.cost + max(price_slack - _PRICE_EPSILON, _SOLVER_TOLERANCE)
 
     def _find_fatal_failure(self, simulator: Simulator, removed_nodes: Sequence[str]) -> FatalFailure | None:
         """Return a failure that the cluster does not survive once some empty nodes are deleted."""
         if not self._failure_tolerance.is_required:
             return None
-        with simulator.fork() as fork:
-            for name in removed_nodes:
-                RemoveNode(name).apply(fork.api_state)
+        with simulator.fork() as forked_simulator:
+            for node_name in removed_nodes:
+                RemoveNode(node_name).apply(forked_simulator.api_state)
             # The failure that was fatal last time usually is again.
-            last = self._last_fatal_failure
+            previous_failure = self._last_fatal_failure
             if (
-                last
-                and set(last.failed).isdisjoint(removed_nodes)
-                and unscheduled_after_node_loss(fork, last.failed, self._failure_tolerance.mode)
+                previous_failure
+                and set(previous_failure.failed).isdisjoint(removed_nodes)
+                and unscheduled_after_node_loss(
+                    forked_simulator, previous_failure.failed, self._failure_tolerance.mode
+                )
             ):
-                return last
-            fatal_failure = next(self._failure_tolerance.fatal_failures(fork), None)
-        self._last_fatal_failure = fatal_failure or last
+                return previous_failure
+            fatal_failure = next(self._failure_tolerance.fatal_failures(forked_simulator), None)
+        self._last_fatal_failure = fatal_failure or previous_failure
         return fatal_failure
 
-    def _removal_order(self, name: str) -> tuple[bool, float, str]:
+    def _removal_order(self, node_name: str) -> tuple[bool, float, str]:
         """Return a sort key: empty nodes first, then the largest saving per evicted pod."""
-        movable_count = self._movable_pod_counts[name]
-        return movable_count > 0, -self._price[name] / max(movable_count, 1), name
+        movable_count = self._movable_pod_counts[node_name]
+        return movable_count > 0, -self._price_by_node[node_name] / max(movable_count, 1), node_name
 
-    def _peak_utilization(self, name: str) -> float:
+    def _peak_utilization(self, node_name: str) -> float:
         cluster = self._session.cluster
-        row = cluster.nodes.row_of[name]
-        pairs = zip(
+        row = cluster.nodes.row_of[node_name]
+        requested_vs_allocatable = zip(
             cluster.usage.requested[row].tolist(), cluster.nodes.allocatable[row].tolist(), strict=True
         )
-        return max((used / allocatable for used, allocatable in pairs if allocatable), default=0.0)
+        return max(
+            (
+                requested_amount / allocatable
+                for requested_amount, allocatable in requested_vs_allocatable
+                if allocatable
+            ),
+            default=0.0,
+        )
 
-    def _total_price(self, names: Collection[str]) -> float:
-        return sum(self._price[name] for name in names)
+    def _total_price(self, node_names: Collection[str]) -> float:
+        return sum(self._price_by_node[node_name] for node_name in node_names)
 
     @property
     def has_trials_left(self) -> bool:
@@ -316,18 +372,23 @@ def _evict_all_pods(simulator: Simulator, node: str, *, until_pending: bool = Fa
     """
     Cordon(node).apply(simulator.api_state)
     pods = list(filter(is_recreated, simulator.api_state.pods_on([node])))
-    batch = _INITIAL_BATCH_SIZE if until_pending else len(pods)
-    if batch < len(pods):
+    batch_size = _INITIAL_BATCH_SIZE if until_pending else len(pods)
+    if batch_size < len(pods):
         cluster = simulator.session.cluster
-        records = [cluster.pods.records[pod] for pod in cluster.usage.pods[cluster.nodes.row_of[node]]]
-        requests = request_matrix(cluster, records)
-        shares = (requests / np.maximum(free_capacity_per_node(cluster).clip(0).sum(axis=0), 1)).max(axis=1)
-        size = {record.full_name: share for record, share in zip(records, shares, strict=True)}
-        pods.sort(key=lambda pod: -size.get(pod.full_name, 0))
+        pod_records = [cluster.pods.records[pod] for pod in cluster.usage.pods[cluster.nodes.row_of[node]]]
+        requests = request_matrix(cluster, pod_records)
+        dominant_shares = (requests / np.maximum(free_capacity_per_node(cluster).clip(0).sum(axis=0), 1)).max(
+            axis=1
+        )
+        share_by_pod = {
+            pod_record.full_name: share
+            for pod_record, share in zip(pod_records, dominant_shares, strict=True)
+        }
+        pods.sort(key=lambda pod: -share_by_pod.get(pod.full_name, 0))
     while True:
-        for pod in pods[:batch]:
+        for pod in pods[:batch_size]:
             simulator.api_state.evict_pod(pod)
         simulator.settle()
-        pods, batch = pods[batch:], 2 * batch
+        pods, batch_size = pods[batch_size:], 2 * batch_size
         if not pods or simulator.newly_unscheduled:
             return simulator.tasks

@@ -82,26 +82,29 @@ def find_unremovable_nodes(
         nodes_to_keep: The nodes that the user wants to keep.
         unpriced_nodes: The nodes that match no type in the catalogue.
     """
-    rules = ScaleDownRules(api_state)
-    reasons = {
-        node.name: next(_keep_reasons(node, rules, nodes_to_keep, unpriced_nodes), None)
+    scale_down_rules = ScaleDownRules(api_state)
+    keep_reason_by_node = {
+        node.name: next(_keep_reasons(node, scale_down_rules, nodes_to_keep, unpriced_nodes), None)
         for node in api_state.nodes
     }
-    return {name: reason for name, reason in reasons.items() if reason is not None}
+    return {node_name: reason for node_name, reason in keep_reason_by_node.items() if reason is not None}
 
 
 def _keep_reasons(
-    node: Node, rules: ScaleDownRules, nodes_to_keep: Collection[str], unpriced_nodes: Collection[str]
+    node: Node,
+    scale_down_rules: ScaleDownRules,
+    nodes_to_keep: Collection[str],
+    unpriced_nodes: Collection[str],
 ) -> Iterator[KeepReason]:
     if node.name in nodes_to_keep:
         yield KeepReason(KeepReasonCode.KEPT_BY_USER, "Excluded by --keep")
-    if any(key in node.metadata.labels for key in CONTROL_PLANE_ROLES):
+    if any(role_label in node.metadata.labels for role_label in CONTROL_PLANE_ROLES):
         yield KeepReason(KeepReasonCode.CONTROL_PLANE, "Control plane node")
     if is_fargate_node(node):
         yield KeepReason(KeepReasonCode.PODS_RETURN, "Fargate would start another node for its pod")
     if node.name in unpriced_nodes:
         yield KeepReason(KeepReasonCode.PRICE, "Unknown price: no node type in the catalog matches")
-    for blocker in rules.permanent_blockers(node):
+    for blocker in scale_down_rules.permanent_blockers(node):
         yield KeepReason(
             _REASON_BY_BLOCKER.get(blocker.code, KeepReasonCode.AUTOSCALER), blocker.message, blocker.pods
         )

@@ -30,18 +30,26 @@ class ScaleUpOutcome(Struct, frozen=True):
     @property
     def is_unknown(self) -> bool:
         """Whether it fails only for pods that an autoscaler may add a node for."""
-        declined = [task.no_scale_up_reasons for task in self.unscheduled if task.no_scale_up_reasons]
-        undecided = (any(reason.code is NoScaleUpCode.UNKNOWN for reason in reasons) for reasons in declined)
-        return not self.succeeds and bool(declined) and all(undecided)
+        no_scale_up_reasons = [
+            tracked_pod.no_scale_up_reasons
+            for tracked_pod in self.unscheduled
+            if tracked_pod.no_scale_up_reasons
+        ]
+        has_unknown_reason = (
+            any(reason.code is NoScaleUpCode.UNKNOWN for reason in reasons) for reasons in no_scale_up_reasons
+        )
+        return not self.succeeds and bool(no_scale_up_reasons) and all(has_unknown_reason)
 
     @classmethod
-    def from_simulation(cls, result: SimulationResult) -> ScaleUpOutcome:
+    def from_simulation(cls, simulation_result: SimulationResult) -> ScaleUpOutcome:
         """Read a settled simulation."""
-        scheduled, unscheduled = (
-            [tracked_pod for tracked_pod in result.tasks if tracked_pod.placed],
-            result.unscheduled,
+        scheduled_pods, unscheduled_pods = (
+            [tracked_pod for tracked_pod in simulation_result.tasks if tracked_pod.placed],
+            simulation_result.unscheduled,
         )
-        return cls(result.api_state.scale_up, scheduled, unscheduled, result.succeeds)
+        return cls(
+            simulation_result.api_state.scale_up, scheduled_pods, unscheduled_pods, simulation_result.succeeds
+        )
 
 
 Rerun = Callable[[AutoscalingSettings], ScaleUpOutcome]

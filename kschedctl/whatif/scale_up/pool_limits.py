@@ -33,28 +33,35 @@ def raise_limits(
     settings: AutoscalingSettings, outcome: ScaleUpOutcome, rerun: Rerun
 ) -> tuple[list[RaisedLimit], ScaleUpOutcome] | None:
     """Lift the limits that pods hit, measure what the pools then use, and verify those amounts as new limits."""
-    lifted: dict[tuple[str, str], RaisedLimit] = {}
+    lifted_limits: dict[tuple[str, str], RaisedLimit] = {}
     unlimited_outcome = outcome
     for _ in range(_MAX_ROUNDS):
-        reached = {(entry.pool, entry.limit.resource): entry for entry in _reached_limits(unlimited_outcome)}
-        if reached.keys() <= lifted.keys():
+        reached_limits = {
+            (raised_limit.pool, raised_limit.limit.resource): raised_limit
+            for raised_limit in _reached_limits(unlimited_outcome)
+        }
+        if reached_limits.keys() <= lifted_limits.keys():
             break
-        lifted = reached | lifted
-        unlimited_outcome = rerun(_with_limits(settings, lifted.values()))
-    raised = [
-        replace(entry, new_value=_round_up_quantity(needed))
-        for entry in lifted.values()
-        if parse_quantity(entry.limit.maximum)
+        lifted_limits = reached_limits | lifted_limits
+        unlimited_outcome = rerun(_with_limits(settings, lifted_limits.values()))
+    raised_limits = [
+        replace(raised_limit, new_value=_round_up_quantity(needed_amount))
+        for raised_limit in lifted_limits.values()
+        if parse_quantity(raised_limit.limit.maximum)
         < (
-            needed := entry.existing_usage
-            + _added_amount(unlimited_outcome, entry.pool, entry.limit.resource)
+            needed_amount := raised_limit.existing_usage
+            + _added_amount(unlimited_outcome, raised_limit.pool, raised_limit.limit.resource)
         )
-        and entry.existing_usage < needed
+        and raised_limit.existing_usage < needed_amount
     ]
-    if not raised:
+    if not raised_limits:
         return None
-    verified = rerun(_with_limits(settings, raised))
-    return (raised, verified) if len(verified.scheduled) > len(outcome.scheduled) else None
+    verified_outcome = rerun(_with_limits(settings, raised_limits))
+    return (
+        (raised_limits, verified_outcome)
+        if len(verified_outcome.scheduled) > len(outcome.scheduled)
+        else None
+    )
 
 
 def _reached_limits(outcome: ScaleUpOutcome) -> Iterator[RaisedLimit]:
@@ -65,13 +72,15 @@ def _reached_limits(outcome: ScaleUpOutcome) -> Iterator[RaisedLimit]:
         if any(parse_quantity(limit.maximum).is_zero for limit in reason.limits):
             continue  # the pool was turned off on purpose
         for limit in (limit for limit in reason.limits if not limit.cluster_wide):
-            existing = parse_quantity(limit.used) - _added_amount(outcome, reason.pool, limit.resource)
-            value = str(existing.value() + MAX_NEW_NODES) if limit.resource == "nodes" else "1P"
-            yield RaisedLimit(reason.autoscaler, reason.pool, limit, existing, value)
+            existing_usage = parse_quantity(limit.used) - _added_amount(outcome, reason.pool, limit.resource)
+            lifted_maximum = (
+                str(existing_usage.value() + MAX_NEW_NODES) if limit.resource == "nodes" else "1P"
+            )
+            yield RaisedLimit(reason.autoscaler, reason.pool, limit, existing_usage, lifted_maximum)
 
 
 def _added_amount(outcome: ScaleUpOutcome, pool: str, resource: str) -> Quantity:
-    nodes = (new.node for new in outcome.scale_up.nodes if new.pool == pool)
+    nodes = (new_node.node for new_node in outcome.scale_up.nodes if new_node.pool == pool)
     return sum(
         (
             parse_quantity(1 if resource == "nodes" else node.status.capacity.get(resource, 0))
@@ -83,16 +92,18 @@ def _added_amount(outcome: ScaleUpOutcome, pool: str, resource: str) -> Quantity
 
 def _round_up_quantity(amount: Quantity) -> str:
     """Round up to a whole number, or to whole GiB if it is a number of bytes."""
-    value = amount.value()
-    return f"{-(-value // _GIB)}Gi" if value >= _GIB else str(value)
+    whole_units = amount.value()
+    return f"{-(-whole_units // _GIB)}Gi" if whole_units >= _GIB else str(whole_units)
 
 
 def _with_limits(settings: AutoscalingSettings, limits: Iterable[RaisedLimit]) -> AutoscalingSettings:
     max_sizes: dict[str, int] = {}
     pool_limits: dict[str, dict[str, str]] = {}
-    for entry in limits:
-        if entry.autoscaler is AutoscalerName.KARPENTER:
-            pool_limits.setdefault(entry.pool, {})[entry.limit.resource] = entry.new_value
+    for raised_limit in limits:
+        if raised_limit.autoscaler is AutoscalerName.KARPENTER:
+            pool_limits.setdefault(raised_limit.pool, {})[raised_limit.limit.resource] = (
+                raised_limit.new_value
+            )
         else:
-            max_sizes[entry.pool] = int(entry.new_value)
+            max_sizes[raised_limit.pool] = int(raised_limit.new_value)
     return replace(settings, max_sizes=max_sizes, pool_limits=pool_limits)

@@ -25,31 +25,31 @@ def scale_up_for_pod(
     autoscaling_session = session.with_scheduler(session.scheduler_for(every_failure=False)).with_autoscaling(
         settings
     )
-    with Simulator.attach(autoscaling_session).fork() as fork:
-        for record in _pending_records(autoscaling_session, pod, new_pods):
-            fork.api_state.enqueue(to_api_pod(record.pod), record)
-        fork.settle()
-        scheduled = [tracked_pod for tracked_pod in fork.tasks if tracked_pod.placed]
-        unscheduled = [tracked_pod for tracked_pod in fork.tasks if not tracked_pod.placed]
-        succeeds = any(tracked_pod.name == pod.full_name for tracked_pod in scheduled)
-        return ScaleUpOutcome(fork.api_state.scale_up, scheduled, unscheduled, succeeds)
+    with Simulator.attach(autoscaling_session).fork() as forked_simulator:
+        for pod_record in _pending_records(autoscaling_session, pod, new_pods):
+            forked_simulator.api_state.enqueue(to_api_pod(pod_record.pod), pod_record)
+        forked_simulator.settle()
+        scheduled_pods = [tracked_pod for tracked_pod in forked_simulator.tasks if tracked_pod.placed]
+        unscheduled_pods = [tracked_pod for tracked_pod in forked_simulator.tasks if not tracked_pod.placed]
+        succeeds = any(tracked_pod.name == pod.full_name for tracked_pod in scheduled_pods)
+        return ScaleUpOutcome(forked_simulator.api_state.scale_up, scheduled_pods, unscheduled_pods, succeeds)
 
 
 def _pending_records(session: Session, pod: Pod | PodRecord, new_pods: Sequence[Pod]) -> list[PodRecord]:
     """Make the pod pending, and return it with the pending members of its group."""
     is_gang = waits_for_group(session, pod)
-    entered: Sequence[object]
+    admission_results: Sequence[object]
     if isinstance(pod, PodRecord):
         if not pod.pod.node_name:
             return pending_members(session, pod) if is_gang else [pod]
         remove_existing_pod(session, pod)
-        entered = NewPods(session).admit([session.cluster.add_pod(as_unbound(pod).pod)])
+        admission_results = NewPods(session).admit([session.cluster.add_pod(as_unbound(pod).pod)])
     else:
-        pods = (pod, *(other for other in new_pods if is_gang and other != pod))
+        pods = (pod, *(gang_member for gang_member in new_pods if is_gang and gang_member != pod))
         for new_pod in pods:
             remove_existing_pod(session, session.find(new_pod.namespace, new_pod.name))
-        entered = NewPods(session).enter(pods)
-    records = [record for record in entered if isinstance(record, PodRecord)]
-    for record in records:
-        GroupMembers.for_cluster(session.cluster).add_queued_pod(record)
-    return pending_members(session, records[0]) if is_gang and records else records
+        admission_results = NewPods(session).enter(pods)
+    pod_records = [pod_record for pod_record in admission_results if isinstance(pod_record, PodRecord)]
+    for pod_record in pod_records:
+        GroupMembers.for_cluster(session.cluster).add_queued_pod(pod_record)
+    return pending_members(session, pod_records[0]) if is_gang and pod_records else pod_records

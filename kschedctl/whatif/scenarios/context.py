@@ -44,50 +44,63 @@ class CheckContext:
     def __init__(
         self,
         expectations: Expectations,
-        result: SimulationResult,
-        release: ManifestSet,
-        basis: ScenarioInputs | None,
+        simulation_result: SimulationResult,
+        manifest_set: ManifestSet,
+        inputs: ScenarioInputs | None,
         observer: Observer,
         workers: Workers,
     ) -> None:
         self.expectations = expectations
-        self.result = result
-        self.release = release
+        self.result = simulation_result
+        self.release = manifest_set
         self.observer = observer
         self.workers = workers
-        self.manifests = list(release.workload_locations)
-        self._basis = basis
+        self.manifests = list(manifest_set.workload_locations)
+        self._inputs = inputs
 
     @cached_property
     def basis(self) -> ScenarioInputs:
         """The inputs for another simulation, scoped to the pods that `schedulable` covers."""
-        assert self._basis is not None
-        return replace(self._basis, must_schedule=self._scope(self.expectations.schedulable))
+        assert self._inputs is not None
+        return replace(self._inputs, must_schedule=self._pod_filter(self.expectations.schedulable))
 
-    def _scope(self, wanted: str | tuple[str, ...]) -> Callable[[TrackedPod], bool] | None:
+    def _pod_filter(self, expectation: str | tuple[str, ...]) -> Callable[[TrackedPod], bool] | None:
         """Return a test for the pods that `schedulable` covers, or None if it covers all."""
-        if not wanted or wanted == ALL:
+        if not expectation or expectation == ALL:
             return None
-        keys = (
+        workload_keys = (
             self.manifests
-            if wanted == MANIFEST_PODS
-            else [self.workload_key(reference) for reference in wanted]
+            if expectation == MANIFEST_PODS
+            else [self.workload_key(reference) for reference in expectation]
         )
-        return lambda task: self.belongs_to_any(task, keys)
+        return lambda tracked_pod: self.belongs_to_any(tracked_pod, workload_keys)
 
     def workload_key(self, reference: str) -> WorkloadKey:
         """Resolve `[NAMESPACE/]KIND/NAME`. A pod resolves to its workload."""
-        known = next((t.workload for t in self.result.tasks if str(t.workload) == reference), None)
-        if known is not None:
-            return known
-        obj = find_object(self.result.api_state, reference)
-        if isinstance(obj, WORKLOAD_TYPES):
-            return workload_key(obj)
-        return self.result.api_state.workload_of(obj) if isinstance(obj, Pod) else workload_key(obj)
+        known_key = next(
+            (
+                tracked_pod.workload
+                for tracked_pod in self.result.tasks
+                if str(tracked_pod.workload) == reference
+            ),
+            None,
+        )
+        if known_key is not None:
+            return known_key
+        api_object = find_object(self.result.api_state, reference)
+        if isinstance(api_object, WORKLOAD_TYPES):
+            return workload_key(api_object)
+        return (
+            self.result.api_state.workload_of(api_object)
+            if isinstance(api_object, Pod)
+            else workload_key(api_object)
+        )
 
     def workload_of_pod(self, pod: str) -> WorkloadKey | None:
         """Return the workload of a simulated pod, given as `namespace/name`."""
-        return next((task.workload for task in self.result.tasks if task.name == pod), None)
+        return next(
+            (tracked_pod.workload for tracked_pod in self.result.tasks if tracked_pod.name == pod), None
+        )
 
     def _owns(self, pod: Pod, key: WorkloadKey) -> bool:
         """Check whether a workload owns a pod, directly or indirectly, or would adopt it."""
@@ -97,47 +110,56 @@ class CheckContext:
         workload = ownership.workload(key)
         return workload is not None and would_adopt(workload, pod)
 
-    def belongs_to_any(self, task: TrackedPod, keys: Iterable[WorkloadKey]) -> bool:
+    def belongs_to_any(self, tracked_pod: TrackedPod, workload_keys: Iterable[WorkloadKey]) -> bool:
         """Check whether a pod belongs to one of the workloads."""
-        return any(task.workload == key or self._owns(task.pod, key) for key in keys)
+        return any(tracked_pod.workload == key or self._owns(tracked_pod.pod, key) for key in workload_keys)
 
     def require_pods(self, key: WorkloadKey) -> list[Violation]:
         """Report a workload without pods, which would otherwise pass every check vacuously."""
         workload = self.result.api_state.ownership.workload(key)
         if workload is not None and replica_count(workload) == 0:
             return []
-        if self.nodes_by_pod(key) or any(self.belongs_to_any(task, (key,)) for task in self.result.tasks):
+        if self.nodes_by_pod(key) or any(
+            self.belongs_to_any(tracked_pod, (key,)) for tracked_pod in self.result.tasks
+        ):
             return []
         return [Violation(f"{key} has no pods", key)]
 
     def require_scheduled_pods(self, key: WorkloadKey) -> list[Violation]:
         """Report a workload without scheduled pods, which would otherwise pass placement checks."""
-        findings = self.require_pods(key)
-        first = next((task for task in self.result.tasks if self.belongs_to_any(task, (key,))), None)
-        if findings or first is None or self.nodes_by_pod(key):
-            return findings
-        return [Violation(f"no pod of {key} is scheduled: {first.cause}", key, task=first)]
+        violations = self.require_pods(key)
+        first_pod = next(
+            (tracked_pod for tracked_pod in self.result.tasks if self.belongs_to_any(tracked_pod, (key,))),
+            None,
+        )
+        if violations or first_pod is None or self.nodes_by_pod(key):
+            return violations
+        return [Violation(f"no pod of {key} is scheduled: {first_pod.cause}", key, task=first_pod)]
 
     def nodes_by_pod(self, key: WorkloadKey) -> dict[str, str]:
         """Map a workload's pods to their final nodes, omitting terminating pods and those on unreachable nodes."""
-        world = self.result.api_state
+        api_state = self.result.api_state
         nodes = (
-            n.name for n in world.nodes if all(taint.key != UNREACHABLE_TAINT for taint in n.spec.taints)
+            node.name
+            for node in api_state.nodes
+            if all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)
         )
         pods = (
-            pod for pod in world.pods_on(nodes) if pod.namespace == key.namespace and not pod.is_terminating
+            pod
+            for pod in api_state.pods_on(nodes)
+            if pod.namespace == key.namespace and not pod.is_terminating
         )
         return {pod.full_name: pod.spec.node_name for pod in pods if self._owns(pod, key)}
 
-    def domains(self, label: str) -> dict[str, str]:
+    def domains(self, label_key: str) -> dict[str, str]:
         """Map the nodes that have a label to its value."""
         return {
-            node.name: node.metadata.labels[label]
+            node.name: node.metadata.labels[label_key]
             for node in self.result.session.cluster.nodes.objects
-            if label in node.metadata.labels
+            if label_key in node.metadata.labels
         }
 
 
-def pod_field(key: WorkloadKey, name: str) -> FieldPath:
+def pod_field(key: WorkloadKey, field_name: str) -> FieldPath:
     """Return the path of a pod spec field in a workload's manifest."""
-    return (*template_path(key.kind), "spec", name)
+    return (*template_path(key.kind), "spec", field_name)

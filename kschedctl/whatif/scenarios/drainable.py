@@ -37,45 +37,47 @@ class _DrainBlocker(Struct):
     def to_finding(self) -> Violation:
         """Convert to a finding that points at the PDB, if there is one."""
         nodes = [node for drain in self.drains for node in drain]
-        text = f"{format_names(nodes, _MAX_NAMES)} cannot be drained: {self.reason}"
-        finding = Violation(
-            text,
+        violation_text = f"{format_names(nodes, _MAX_NAMES)} cannot be drained: {self.reason}"
+        violation = Violation(
+            violation_text,
             self.workload,
             task=self.sample_pod,
             drained=tuple(self.drains[0]),
             other_drains=len(self.drains) > 1,
         )
         if self.pdb is None:
-            return finding
-        rule = "minAvailable" if self.pdb.spec.max_unavailable is None else "maxUnavailable"
-        return replace(finding, about=workload_key(self.pdb), field=("spec", rule))
+            return violation
+        pdb_field = "minAvailable" if self.pdb.spec.max_unavailable is None else "maxUnavailable"
+        return replace(violation, about=workload_key(self.pdb), field=("spec", pdb_field))
 
 
 def check_drainable(
-    expectation: DrainableExpectation, result: SimulationResult, observer: Observer = SILENT
+    expectation: DrainableExpectation, simulation_result: SimulationResult, observer: Observer = SILENT
 ) -> ExpectationResult:
     """Check that nodes can be drained after the simulation, one at a time or together.
 
     Raises:
         UsageError: No node matches.
     """
-    nodes = [node.name for node in find_nodes_to_drain(result.api_state, expectation.nodes)]
+    nodes = [node.name for node in find_nodes_to_drain(simulation_result.api_state, expectation.nodes)]
     node_batches = [nodes] if expectation.together else [[name] for name in nodes]
-    result.api_state.commit_claims()  # once, not in every fork
-    pdbs = {pdb.full_name: pdb for pdb in result.api_state.all(PodDisruptionBudget)}
-    blockers: dict[str, _DrainBlocker] = {}
-    for done_count, batch in enumerate(node_batches):
+    simulation_result.api_state.commit_claims()  # once, not in every fork
+    pdbs = {pdb.full_name: pdb for pdb in simulation_result.api_state.all(PodDisruptionBudget)}
+    blockers_by_reason: dict[str, _DrainBlocker] = {}
+    for done_count, node_batch in enumerate(node_batches):
         observer.progress("drains", done_count, len(node_batches))
-        with result.simulator.fork() as fork:
-            drain_result = DrainSimulation(fork, result.spec, result.session, batch)
+        with simulation_result.simulator.fork() as forked_simulator:
+            drain_result = DrainSimulation(
+                forked_simulator, simulation_result.spec, simulation_result.session, node_batch
+            )
         for blocker in _blockers(drain_result, pdbs):
-            existing_blocker = blockers.setdefault(blocker.reason, blocker)
-            existing_blocker.drains.append(batch)
-    findings = [blocker.to_finding() for blocker in [*blockers.values()][:_MAX_FINDINGS]]
-    if (omitted_count := len(blockers) - _MAX_FINDINGS) > 0:
-        findings.append(Violation(f"{plural(omitted_count, 'more drain blocker')} not shown"))
+            existing_blocker = blockers_by_reason.setdefault(blocker.reason, blocker)
+            existing_blocker.drains.append(node_batch)
+    violations = [blocker.to_finding() for blocker in [*blockers_by_reason.values()][:_MAX_FINDINGS]]
+    if (omitted_count := len(blockers_by_reason) - _MAX_FINDINGS) > 0:
+        violations.append(Violation(f"{plural(omitted_count, 'more drain blocker')} not shown"))
     return ExpectationResult(
-        ExpectationRule.DRAINABLE, _title(expectation, nodes), ("drainable",), tuple(findings)
+        ExpectationRule.DRAINABLE, _title(expectation, nodes), ("drainable",), tuple(violations)
     )
 
 
@@ -97,15 +99,15 @@ def _title(expectation: DrainableExpectation, nodes: Sequence[str]) -> str:
 def _blockers(
     drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBudget]
 ) -> Iterator[_DrainBlocker]:
-    workload_by_pod = {drained.pod.full_name: drained.workload for drained in drain_result.pods}
+    workload_by_pod = {drained_pod.pod.full_name: drained_pod.workload for drained_pod in drain_result.pods}
     if unmanaged_pods := drain_result.unmanaged_pods:
-        names = format_names([drained.pod.full_name for drained in unmanaged_pods], _MAX_NAMES)
-        message = f"no controller manages {names}, so kubectl drain requires --force"
+        names_text = format_names([drained_pod.pod.full_name for drained_pod in unmanaged_pods], _MAX_NAMES)
+        message = f"no controller manages {names_text}, so kubectl drain requires --force"
         yield _DrainBlocker(message, unmanaged_pods[0].workload if len(unmanaged_pods) == 1 else None)
     overlapping_pdbs: dict[tuple[str, ...], list[BlockingPdb]] = {}
     for blocking_pdb in drain_result.blocking_pdbs:
-        owners = {workload_by_pod[name] for name in blocking_pdb.pods}
-        workload = min(owners) if len(owners) == 1 else None
+        owning_workloads = {workload_by_pod[name] for name in blocking_pdb.pods}
+        workload = min(owning_workloads) if len(owning_workloads) == 1 else None
         if blocking_pdb.overlaps_other_pdbs:
             overlapping_pdbs.setdefault(blocking_pdb.pods, []).append(blocking_pdb)
             continue
@@ -114,8 +116,11 @@ def _blockers(
         )
         yield _DrainBlocker(message, workload, pdbs.get(blocking_pdb.pdb_name))
     for pods, covering_pdbs in overlapping_pdbs.items():
-        names = format_names([blocking_pdb.pdb_name for blocking_pdb in covering_pdbs], _MAX_NAMES)
-        message = f"the Eviction API rejects {format_names(pods, _MAX_NAMES)}, selected by more than one PDB ({names})"
+        names_text = format_names([blocking_pdb.pdb_name for blocking_pdb in covering_pdbs], _MAX_NAMES)
+        message = (
+            f"the Eviction API rejects {format_names(pods, _MAX_NAMES)}, "
+            f"selected by more than one PDB ({names_text})"
+        )
         yield _DrainBlocker(message, workload_by_pod[pods[0]], pdbs.get(covering_pdbs[0].pdb_name))
     pending_by_reason: dict[tuple[WorkloadKey, str], list[TrackedPod]] = {}
     for tracked_pod in drain_result.unscheduled:
@@ -131,11 +136,11 @@ def _blockers(
         yield _DrainBlocker(message, tracked_pod.workload)
 
 
-def _parse(data: str | Mapping[str, Any], _: ChangeContext) -> DrainableExpectation:
+def _parse(raw_expectation: str | Mapping[str, Any], _: ChangeContext) -> DrainableExpectation:
     return (
-        DrainableExpectation(data)
-        if isinstance(data, str)
-        else DrainableExpectation(data["nodes"], data.get("together", False))
+        DrainableExpectation(raw_expectation)
+        if isinstance(raw_expectation, str)
+        else DrainableExpectation(raw_expectation["nodes"], raw_expectation.get("together", False))
     )
 
 

@@ -16,7 +16,7 @@ NO_MANIFESTS = ManifestSet()
 
 def check_expectations(
     expectations: Expectations,
-    result: SimulationResult,
+    simulation_result: SimulationResult,
     manifest_set: ManifestSet = NO_MANIFESTS,
     inputs: ScenarioInputs | None = None,
     observer: Observer = SILENT,
@@ -26,7 +26,7 @@ def check_expectations(
 
     Args:
         expectations: The expectations.
-        result: The simulation result.
+        simulation_result: The simulation result.
         manifest_set: The manifests.
         inputs: The simulation's inputs. Required for `maxNewNodes`, `nodesNeeded` and `cost`.
         observer: Receives progress updates.
@@ -35,5 +35,9 @@ def check_expectations(
     Raises:
         UsageError: An expectation refers to an object that does not exist.
     """
-    context = CheckContext(expectations, result, manifest_set, inputs, observer, workers)
-    return [check for expectation in expectation_types().values() for check in expectation.run(context)]
+    context = CheckContext(expectations, simulation_result, manifest_set, inputs, observer, workers)
+    return [
+        check_result
+        for expectation in expectation_types().values()
+        for check_result in expectation.run(context)
+    ]

@@ -18,47 +18,59 @@ from kschedctl.whatif.simulate import SimulationResult
 _Headroom = tuple[Mapping[str, float], tuple[PoolHeadroom, ...]]
 
 
-def check_headroom(expectation: PoolHeadroom, result: SimulationResult) -> ExpectationResult:
+def check_headroom(expectation: PoolHeadroom, simulation_result: SimulationResult) -> ExpectationResult:
     """Check that a share of a resource is free."""
-    resource, api_state = expectation.resource, result.api_state
+    resource, api_state = expectation.resource, simulation_result.api_state
     nodes = (
         find_nodes(api_state, expectation.nodes)
         if expectation.nodes
         else filterfalse(is_tainted_control_plane, api_state.nodes)
     )
-    usage = result.utilization_after.total({node.name for node in nodes}).get(resource)
+    usage = simulation_result.utilization_after.total({node.name for node in nodes}).get(resource)
     selector_text = f" on {expectation.nodes}" if expectation.nodes else ""
-    findings = []
+    violations = []
     if usage is None or not usage.allocatable:
-        findings.append(Violation(f"no schedulable node{selector_text} has any {resource}"))
+        violations.append(Violation(f"no schedulable node{selector_text} has any {resource}"))
     elif (usage.allocatable - usage.requested) * 100 < Fraction(str(expectation.percent)) * usage.allocatable:
         free_percent = (usage.allocatable - usage.requested) * 1000 // usage.allocatable / 10
-        text = (
+        shortfall_message = (
             f"{free_percent:g}% of {resource} is free{selector_text or ' on schedulable nodes'}, "
             f"expected {expectation.percent:g}%"
         )
-        pending_note = ", plus what the pending pods need" if result.pending else ""
-        findings.append(
-            Violation(f"{text} ({usage.shortfall_text(resource, expectation.percent)}{pending_note})")
+        pending_note = ", plus what the pending pods need" if simulation_result.pending else ""
+        violations.append(
+            Violation(
+                f"{shortfall_message} ({usage.shortfall_text(resource, expectation.percent)}{pending_note})"
+            )
         )
     title = f"{expectation.percent:g}% of {resource} stays free{selector_text}"
     return ExpectationResult(
-        ExpectationRule.HEADROOM, title, ("headroom", *expectation.path), tuple(findings)
+        ExpectationRule.HEADROOM, title, ("headroom", *expectation.path), tuple(violations)
     )
 
 
-def _parse(data: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHeadroom]:
-    for index, entry in enumerate(data if isinstance(data, list) else [data]):
-        for resource, share in entry.items():
+def _parse(raw_expectation: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHeadroom]:
+    for index, headroom_entry in enumerate(
+        raw_expectation if isinstance(raw_expectation, list) else [raw_expectation]
+    ):
+        for resource, free_percentage in headroom_entry.items():
             if resource != "nodes":
-                path = (index, resource) if isinstance(data, list) else (resource,)
-                yield PoolHeadroom(entry.get("nodes", ""), resource, float(share.removesuffix("%")), path)
+                field_path = (index, resource) if isinstance(raw_expectation, list) else (resource,)
+                yield PoolHeadroom(
+                    headroom_entry.get("nodes", ""),
+                    resource,
+                    float(free_percentage.removesuffix("%")),
+                    field_path,
+                )
 
 
-def _check(wanted: _Headroom, context: CheckContext) -> list[ExpectationResult]:
-    by_resource, pools = wanted
-    cluster_wide = [PoolHeadroom("", name, share, (name,)) for name, share in by_resource.items()]
-    return [check_headroom(headroom, context.result) for headroom in (*cluster_wide, *pools)]
+def _check(expectation: _Headroom, context: CheckContext) -> list[ExpectationResult]:
+    by_resource, pool_headrooms = expectation
+    cluster_wide = [
+        PoolHeadroom("", resource_name, free_percentage, (resource_name,))
+        for resource_name, free_percentage in by_resource.items()
+    ]
+    return [check_headroom(headroom, context.result) for headroom in (*cluster_wide, *pool_headrooms)]
 
 
 HEADROOM: Final = ExpectationType[_Headroom](

@@ -34,37 +34,39 @@ def check_api_versions_served(manifest_set: ManifestSet) -> ExpectationResult:
 
 def _api_version_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
     for skipped_object in manifest_set.skipped_objects:
-        if (removed := REMOVED_VERSIONS.get((skipped_object.api_version, skipped_object.kind))) is not None:
-            replacement_text = f": use {removed.replacement}" if removed.replacement else ""
-            text = f"was removed in Kubernetes {removed.removed_in}{replacement_text}"
+        if (
+            removed_version := REMOVED_VERSIONS.get((skipped_object.api_version, skipped_object.kind))
+        ) is not None:
+            replacement_text = f": use {removed_version.replacement}" if removed_version.replacement else ""
+            problem_text = f"was removed in Kubernetes {removed_version.removed_in}{replacement_text}"
         elif is_upstream_group(skipped_object.api_version) and (
             kind := kind_of(skipped_object.api_version, skipped_object.kind)
         ):
-            text = f"is not supported: use {join_with_or(kind.api_versions)}"
+            problem_text = f"is not supported: use {join_with_or(kind.api_versions)}"
         else:
             continue
         yield Violation(
-            f"{skipped_object.kind} in version {skipped_object.api_version} {text}",
+            f"{skipped_object.kind} in version {skipped_object.api_version} {problem_text}",
             place=skipped_object.place,
         )
 
 
 def _unknown_field_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
-    for field in manifest_set.unknown_fields:
-        owner = manifest_set.objects[field.index]
-        workload = workload_key(owner) if isinstance(owner, WORKLOAD_TYPES) else None
-        hint = f"; {field.hint}" if field.hint else ""
-        text = f"{workload_key(owner)}: unknown field {field.place.field}{hint}"
-        yield Violation(text, workload, place=field.place.without_field)
+    for unknown_field in manifest_set.unknown_fields:
+        manifest_object = manifest_set.objects[unknown_field.index]
+        workload = workload_key(manifest_object) if isinstance(manifest_object, WORKLOAD_TYPES) else None
+        hint = f"; {unknown_field.hint}" if unknown_field.hint else ""
+        problem_text = f"{workload_key(manifest_object)}: unknown field {unknown_field.place.field}{hint}"
+        yield Violation(problem_text, workload, place=unknown_field.place.without_field)
 
 
 def _check_served_if_failing(_: None, context: CheckContext) -> Iterator[ExpectationResult]:
     """Report only a failure, and only if `noUnread` does not report it already."""
     if (
         not context.expectations.no_unread
-        and not (check := check_api_versions_served(context.release)).passed
+        and not (check_result := check_api_versions_served(context.release)).passed
     ):
-        yield check
+        yield check_result
 
 
 NO_UNREAD: Final = ExpectationType[bool](

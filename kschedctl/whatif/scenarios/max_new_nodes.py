@@ -17,7 +17,7 @@ from kschedctl.whatif.simulate import SimulationResult, simulate
 
 
 def check_new_nodes(
-    max_new_nodes: int, result: SimulationResult, inputs: ScenarioInputs, max_pending: int
+    max_new_nodes: int, simulation_result: SimulationResult, inputs: ScenarioInputs, max_pending: int
 ) -> ExpectationResult:
     """Check that the pods fit with at most this many nodes from autoscalers, even if autoscaling is off.
 
@@ -26,51 +26,61 @@ def check_new_nodes(
     Raises:
         UsageError: Pods are pending, and the input shows no autoscaler.
     """
-    add_assumptions = result.api_state.scale_up.add_assumptions
-    if result.pending and not result.api_state.autoscaling.enabled:
+    add_assumptions = simulation_result.api_state.scale_up.add_assumptions
+    if simulation_result.pending and not simulation_result.api_state.autoscaling.enabled:
         autoscaling_session = inputs.base_session.with_autoscaling(
             replace(inputs.base_session.autoscaling, enabled=True)
         )
-        result = simulate(autoscaling_session, inputs.options, inputs.spec)
-        add_assumptions(result.api_state.scale_up.unmodeled)
-    nodes, findings = result.api_state.scale_up.nodes, []
-    if result.api_state.autoscaling.instance_types is None and any(
-        new_node.autoscaler is AutoscalerName.KARPENTER for new_node in nodes
+        simulation_result = simulate(autoscaling_session, inputs.options, inputs.spec)
+        add_assumptions(simulation_result.api_state.scale_up.unmodeled)
+    new_nodes, violations = simulation_result.api_state.scale_up.nodes, []
+    if simulation_result.api_state.autoscaling.instance_types is None and any(
+        new_node.autoscaler is AutoscalerName.KARPENTER for new_node in new_nodes
     ):
         add_assumptions(
             [
                 "maxNewNodes assumes the instance types of existing nodes; set instanceTypes or --instance-types"
             ]
         )
-    if len(nodes) > max_new_nodes:
-        pools = Counter(pool_title(new_node.autoscaler, new_node.pool) for new_node in nodes)
-        pools_text = format_names([f"{count} in {pool}" for pool, count in pools.items()])
-        findings.append(
+    if len(new_nodes) > max_new_nodes:
+        node_count_by_pool = Counter(pool_title(new_node.autoscaler, new_node.pool) for new_node in new_nodes)
+        pools_text = format_names(
+            [f"{node_count} in {pool}" for pool, node_count in node_count_by_pool.items()]
+        )
+        violations.append(
             Violation(
-                f"autoscaling adds {plural(len(nodes), 'node')}, expected at most {max_new_nodes} ({pools_text})"
+                f"autoscaling adds {plural(len(new_nodes), 'node')}, expected at most {max_new_nodes} ({pools_text})"
             )
         )
-    pending = [
-        *filter(inputs.must_schedule, (*result.pending, *result.not_created, *result.kubelet_rejected))
+    unscheduled_pods = [
+        *filter(
+            inputs.must_schedule,
+            (*simulation_result.pending, *simulation_result.not_created, *simulation_result.kubelet_rejected),
+        )
     ]
-    if len(pending) > max_pending:
-        if pending[0].pending and not result.session.has_autoscaler:
+    if len(unscheduled_pods) > max_pending:
+        if unscheduled_pods[0].pending and not simulation_result.session.has_autoscaler:
             raise UsageError(
                 "maxNewNodes requires a node autoscaler, but the input shows none",
                 hint="Include the NodePools or the cluster-autoscaler-status ConfigMap, or set nodeGroups.",
             )
-        first = min(pending, key=lambda tracked_pod: tracked_pod.was_pending)
-        text = f"with {plural(len(nodes), 'new node')}, {plural(len(pending), 'pod')} cannot be scheduled"
-        findings.append(
+        example_pod = min(unscheduled_pods, key=lambda tracked_pod: tracked_pod.was_pending)
+        summary_text = (
+            f"with {plural(len(new_nodes), 'new node')}, "
+            f"{plural(len(unscheduled_pods), 'pod')} cannot be scheduled"
+        )
+        violations.append(
             Violation(
-                f"{text}. {first.name}: {first.cause}", first.workload, already_pending=first.was_pending
+                f"{summary_text}. {example_pod.name}: {example_pod.cause}",
+                example_pod.workload,
+                already_pending=example_pod.was_pending,
             )
         )
     return ExpectationResult(
         ExpectationRule.MAX_NEW_NODES,
         f"fits with at most {plural(max_new_nodes, 'new node')}",
         ("maxNewNodes",),
-        tuple(findings),
+        tuple(violations),
     )
 
 

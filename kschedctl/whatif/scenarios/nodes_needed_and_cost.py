@@ -31,16 +31,16 @@ __all__ = ["ScenarioInputs", "check_cost", "check_nodes_needed", "with_files_loa
 
 def with_files_loaded(expectations: Expectations) -> Expectations:
     """Read the files that the expectations name, so that another machine can check them."""
-    needed, cost = expectations.nodes_needed, expectations.cost
+    nodes_needed, cost = expectations.nodes_needed, expectations.cost
     return replace(
         expectations,
-        nodes_needed=needed and replace(needed, parsed_node_type=_parse_node_type(needed)),
+        nodes_needed=nodes_needed and replace(nodes_needed, parsed_node_type=_parse_node_type(nodes_needed)),
         cost=cost and replace(cost, parsed_catalog=load_catalog(cost.catalog_path)),
     )
 
 
 def check_nodes_needed(
-    expectation: NodesNeededExpectation, inputs: ScenarioInputs, observer: Observer = SILENT
+    expectation: NodesNeededExpectation, scenario_inputs: ScenarioInputs, observer: Observer = SILENT
 ) -> ExpectationResult:
     """Check that the number of nodes to add is within the limit.
 
@@ -49,31 +49,38 @@ def check_nodes_needed(
         InputError: The node file is invalid.
     """
     node_type = expectation.parsed_node_type or _parse_node_type(expectation)
-    trial, trial_count = simulate(inputs.base_session, inputs.options, inputs.spec), 0
-    unscheduled_pods, total = _unscheduled(trial, inputs)
+    trial_simulation, trial_count = (
+        simulate(scenario_inputs.base_session, scenario_inputs.options, scenario_inputs.spec),
+        0,
+    )
+    unscheduled_pods, unscheduled_count = _unscheduled(trial_simulation, scenario_inputs)
 
     def pods_gained_with(count: int) -> int:
-        nonlocal trial, trial_count
+        nonlocal trial_simulation, trial_count
         observer.progress("clusters filled", trial_count, None)
         spec = replace(
-            inputs.spec, changes=(*inputs.spec.changes, dataclasses.replace(node_type, count=count))
+            scenario_inputs.spec,
+            changes=(*scenario_inputs.spec.changes, dataclasses.replace(node_type, count=count)),
         )
-        trial, trial_count = simulate(inputs.base_session, inputs.options, spec), trial_count + 1
-        return total - _unscheduled(trial, inputs)[1]
+        trial_simulation, trial_count = (
+            simulate(scenario_inputs.base_session, scenario_inputs.options, spec),
+            trial_count + 1,
+        )
+        return unscheduled_count - _unscheduled(trial_simulation, scenario_inputs)[1]
 
     count = (
         f"at most {plural(expectation.max_nodes, 'more node')}" if expectation.max_nodes else "no more nodes"
     )
     title = f"needs {count} like {expectation.node_type.removeprefix('like=')}"
-    finding = None
+    violation = None
     if unscheduled_pods:
-        search_result = fewest_nodes(pods_gained_with, total)
+        search_result = fewest_nodes(pods_gained_with, unscheduled_count)
         if search_result.nodes is None:
             nodes_text, (still_unscheduled, _) = (
                 plural(search_result.max_tried, "more node"),
-                _unscheduled(trial, inputs),
+                _unscheduled(trial_simulation, scenario_inputs),
             )
-            finding = Violation(
+            violation = Violation(
                 (
                     f"adding nodes of this type is not enough: with {nodes_text}, "
                     f"{_describe_unscheduled(still_unscheduled)}"
@@ -81,28 +88,28 @@ def check_nodes_needed(
                 _single_workload(still_unscheduled),
             )
         elif search_result.nodes > expectation.max_nodes:
-            text = (
+            violation_text = (
                 f"needs {plural(search_result.nodes, 'more node')}, expected at most {expectation.max_nodes}"
             )
-            finding = Violation(
-                f"{text}. Without new nodes, {_describe_unscheduled(unscheduled_pods)}",
+            violation = Violation(
+                f"{violation_text}. Without new nodes, {_describe_unscheduled(unscheduled_pods)}",
                 _single_workload(unscheduled_pods),
             )
-    if finding is not None:
-        finding = replace(
-            finding, already_pending=all(tracked_pod.was_pending for tracked_pod in unscheduled_pods)
+    if violation is not None:
+        violation = replace(
+            violation, already_pending=all(tracked_pod.was_pending for tracked_pod in unscheduled_pods)
         )
     return ExpectationResult(
         ExpectationRule.NODES_NEEDED,
         title,
         ("nodesNeeded",),
-        (finding,) if finding else (),
-        with_new_nodes=trial,
+        (violation,) if violation else (),
+        with_new_nodes=trial_simulation,
     )
 
 
 def check_cost(
-    expectation: CostExpectation, inputs: ScenarioInputs, observer: Observer = SILENT
+    expectation: CostExpectation, scenario_inputs: ScenarioInputs, observer: Observer = SILENT
 ) -> ExpectationResult:
     """Check that the cheapest set of new nodes that schedules all pods is within the cost limit.
 
@@ -115,19 +122,23 @@ def check_cost(
         hint = "Set pricePerHour on every entry of shapes, or use the nodesNeeded expectation."
         raise InputError("the catalog has no prices", place=Place(file=expectation.catalog_path), hint=hint)
     # Schedule DaemonSet pods first. One that found a new node full would trigger yet another node.
-    manifests = sorted(inputs.spec.manifests, key=lambda obj: not isinstance(obj, DaemonSet))
+    manifests = sorted(scenario_inputs.spec.manifests, key=lambda obj: not isinstance(obj, DaemonSet))
     requirements = PlanRequirements(
-        replace(inputs.spec, manifests=manifests), catalog.shapes, must_schedule=inputs.must_schedule
+        replace(scenario_inputs.spec, manifests=manifests),
+        catalog.shapes,
+        must_schedule=scenario_inputs.must_schedule,
     )
-    node_plan = find_cheapest_mix(inputs.base_session, inputs.options, requirements, observer=observer)
+    node_plan = find_cheapest_mix(
+        scenario_inputs.base_session, scenario_inputs.options, requirements, observer=observer
+    )
     title = f"new nodes cost at most {expectation.max_cost:.2f} per hour"
-    finding = None
+    violation = None
     if not node_plan.meets_requirements:
-        text = (
+        violation_text = (
             "no combination of node types in the catalog is enough: "
             f"{node_plan.blocker or _describe_unscheduled(node_plan.unscheduled_pods)}"
         )
-        finding = Violation(text, _single_workload(node_plan.unscheduled_pods))
+        violation = Violation(violation_text, _single_workload(node_plan.unscheduled_pods))
     elif node_plan.cost > expectation.max_cost:
         bound_text = (
             "" if node_plan.lower_bound is None else f"; the lower bound is {node_plan.lower_bound:.2f}"
@@ -135,27 +146,30 @@ def check_cost(
         cost_text = (
             f"new nodes cost {node_plan.cost:.2f} per hour ({_describe_added_nodes(node_plan, requirements)})"
         )
-        finding = Violation(f"{cost_text}, expected at most {expectation.max_cost:.2f}{bound_text}")
-    if finding is not None and inputs.base_session.pending():
-        unscheduled = list(
+        violation = Violation(f"{cost_text}, expected at most {expectation.max_cost:.2f}{bound_text}")
+    if violation is not None and scenario_inputs.base_session.pending():
+        unscheduled_pods = list(
             filter(
-                inputs.must_schedule, simulate(inputs.base_session, inputs.options, inputs.spec).unscheduled
+                scenario_inputs.must_schedule,
+                simulate(
+                    scenario_inputs.base_session, scenario_inputs.options, scenario_inputs.spec
+                ).unscheduled,
             )
         )
-        finding = replace(
-            finding, already_pending={tracked_pod.was_pending for tracked_pod in unscheduled} == {True}
+        violation = replace(
+            violation, already_pending={tracked_pod.was_pending for tracked_pod in unscheduled_pods} == {True}
         )
     return ExpectationResult(
         ExpectationRule.COST,
         title,
         ("cost",),
-        (finding,) if finding else (),
+        (violation,) if violation else (),
         with_new_nodes=node_plan.simulation,
     )
 
 
 def _parse_node_type(expectation: NodesNeededExpectation) -> AddNode:
-    changes = parse_change("add-node", expectation.node_type, expectation.context, name="shape")
+    changes = parse_change("add-node", expectation.node_type, expectation.context, option_name="shape")
     node_types = [change for change in changes if isinstance(change, AddNode)]
     if len(node_types) > 1:
         raise UsageError(
@@ -171,27 +185,31 @@ def _single_workload(tracked_pods: Sequence[TrackedPod]) -> WorkloadKey | None:
     return workloads.pop() if len(workloads) == 1 else None
 
 
-def _unscheduled(result: SimulationResult, inputs: ScenarioInputs) -> tuple[list[TrackedPod], int]:
+def _unscheduled(
+    simulation_result: SimulationResult, scenario_inputs: ScenarioInputs
+) -> tuple[list[TrackedPod], int]:
     """Return the unscheduled pods, and their number plus the old pods that their rollouts have yet to replace."""
-    tracked_pods = list(filter(inputs.must_schedule, result.unscheduled))
+    tracked_pods = list(filter(scenario_inputs.must_schedule, simulation_result.unscheduled))
     workloads = {tracked_pod.workload for tracked_pod in tracked_pods}
     return tracked_pods, len(tracked_pods) + sum(
-        rollout.old for rollout in result.stuck_rollouts if rollout.workload in workloads
+        rollout.old for rollout in simulation_result.stuck_rollouts if rollout.workload in workloads
     )
 
 
 def _describe_unscheduled(tracked_pods: Sequence[TrackedPod]) -> str:
-    first = tracked_pods[0]
-    return f"{plural(len(tracked_pods), 'pod')} cannot be scheduled. {first.name}: {first.cause}"
+    first_pod = tracked_pods[0]
+    return f"{plural(len(tracked_pods), 'pod')} cannot be scheduled. {first_pod.name}: {first_pod.cause}"
 
 
 def _describe_added_nodes(node_plan: NodePlanResult, requirements: PlanRequirements) -> str:
-    parts = []
-    for column, count in zip(node_plan.columns, node_plan.mix, strict=True):
-        if count:
+    node_count_phrases = []
+    for column, node_count in zip(node_plan.columns, node_plan.mix, strict=True):
+        if node_count:
             zone_text = f" in {column.zone}" if column.zone else ""
-            parts.append(f"{count} {requirements.node_types[column.node_type_index].name}{zone_text}")
-    return ", ".join(parts)
+            node_count_phrases.append(
+                f"{node_count} {requirements.node_types[column.node_type_index].name}{zone_text}"
+            )
+    return ", ".join(node_count_phrases)
 
 
 NODES_NEEDED: Final = ExpectationType[NodesNeededExpectation](

@@ -13,49 +13,93 @@ from kschedctl.whatif.scenarios.registry import MAX_INT32, ExpectationType, coun
 from kschedctl.whatif.scenarios.values import OnNodesExpectation, SpreadExpectation
 
 
-def _check_on_nodes(index: int, wanted: OnNodesExpectation, context: CheckContext) -> ExpectationResult:
-    key = context.workload_key(wanted.workload)
-    allowed = {node.name for node in find_nodes(context.result.api_state, wanted.nodes)}
-    misplaced = {name: node for name, node in context.nodes_by_pod(key).items() if node not in allowed}
-    findings = context.require_scheduled_pods(key)
-    if misplaced:
-        details = format_names([f"{name} on {node}" for name, node in misplaced.items()])
-        verb = "is" if len(misplaced) == 1 else "are"
-        text = f"{plural(len(misplaced), 'pod')} of {key} {verb} not on {wanted.nodes}: {details}"
-        findings.append(Violation(text, key, field=pod_field(key, "nodeSelector")))
-    title = f"{key} runs only on {wanted.nodes}"
-    return ExpectationResult(ExpectationRule.ON_NODES, title, ("onNodes", index), tuple(findings))
-
-
-def _check_spread(index: int, wanted: SpreadExpectation, context: CheckContext) -> ExpectationResult:
-    key = context.workload_key(wanted.workload)
-    domain = context.domains(wanted.topology_key)
-    on = context.nodes_by_pod(key).values()
-    counts = Counter(dict.fromkeys(sorted(domain.values()), 0))
-    counts.update(domain[node] for node in on if node in domain)
-    details = ", ".join(f"{value} {count}" for value, count in counts.items())
-    empty = context.require_scheduled_pods(key)
-    findings = empty.copy()
-    if outside := [node for node in on if node not in domain]:
-        verb = "is on a node" if len(outside) == 1 else "are on nodes"
-        which = f": {format_names(sorted(set(outside)))}" if domain else ", which no node has"
-        text = f"{plural(len(outside), 'pod')} of {key} {verb} without the label {wanted.topology_key}{which}"
-        findings.append(Violation(text, key, field=pod_field(key, "topologySpreadConstraints")))
-    skew = max(counts.values(), default=0) - min(counts.values(), default=0)
-    if wanted.max_skew is not None and skew > wanted.max_skew:
-        text = f"{key} has a skew of {skew} over {wanted.topology_key}, expected at most {wanted.max_skew} ({details})"
-        findings.append(Violation(text, key, field=pod_field(key, "topologySpreadConstraints")))
-    used = sum(count > 0 for count in counts.values())
-    if domain and not empty and wanted.min_domains is not None and used < wanted.min_domains:
-        text = (
-            f"{key} spans {plural(used, 'domain')} of {wanted.topology_key}, "
-            f"expected {wanted.min_domains} ({details})"
+def _check_on_nodes(
+    expectation_index: int, expectation: OnNodesExpectation, context: CheckContext
+) -> ExpectationResult:
+    workload_key = context.workload_key(expectation.workload)
+    allowed_nodes = {node.name for node in find_nodes(context.result.api_state, expectation.nodes)}
+    misplaced_pods = {
+        pod_name: node
+        for pod_name, node in context.nodes_by_pod(workload_key).items()
+        if node not in allowed_nodes
+    }
+    violations = context.require_scheduled_pods(workload_key)
+    if misplaced_pods:
+        placement_text = format_names([f"{pod_name} on {node}" for pod_name, node in misplaced_pods.items()])
+        verb = "is" if len(misplaced_pods) == 1 else "are"
+        violation_text = (
+            f"{plural(len(misplaced_pods), 'pod')} of {workload_key} {verb} "
+            f"not on {expectation.nodes}: {placement_text}"
         )
-        findings.append(Violation(text, key, field=pod_field(key, "topologySpreadConstraints")))
-    limits = [f"skew at most {wanted.max_skew}"] if wanted.max_skew is not None else []
-    limits += [f"at least {wanted.min_domains} domains"] if wanted.min_domains is not None else []
-    title = f"{key} is spread over {wanted.topology_key}, {', '.join(limits)}"
-    return ExpectationResult(ExpectationRule.SPREAD, title, ("spread", index), tuple(findings))
+        violations.append(
+            Violation(violation_text, workload_key, field=pod_field(workload_key, "nodeSelector"))
+        )
+    title = f"{workload_key} runs only on {expectation.nodes}"
+    return ExpectationResult(
+        ExpectationRule.ON_NODES, title, ("onNodes", expectation_index), tuple(violations)
+    )
+
+
+def _check_spread(
+    expectation_index: int, expectation: SpreadExpectation, context: CheckContext
+) -> ExpectationResult:
+    workload_key = context.workload_key(expectation.workload)
+    domain_by_node = context.domains(expectation.topology_key)
+    pod_nodes = context.nodes_by_pod(workload_key).values()
+    pod_count_by_domain = Counter(dict.fromkeys(sorted(domain_by_node.values()), 0))
+    pod_count_by_domain.update(domain_by_node[node] for node in pod_nodes if node in domain_by_node)
+    placement_text = ", ".join(
+        f"{domain_name} {pod_count}" for domain_name, pod_count in pod_count_by_domain.items()
+    )
+    no_pod_findings = context.require_scheduled_pods(workload_key)
+    violations = no_pod_findings.copy()
+    if unlabeled_nodes := [node for node in pod_nodes if node not in domain_by_node]:
+        verb = "is on a node" if len(unlabeled_nodes) == 1 else "are on nodes"
+        nodes_text = (
+            f": {format_names(sorted(set(unlabeled_nodes)))}" if domain_by_node else ", which no node has"
+        )
+        violation_text = (
+            f"{plural(len(unlabeled_nodes), 'pod')} of {workload_key} {verb} without "
+            f"the label {expectation.topology_key}{nodes_text}"
+        )
+        violations.append(
+            Violation(
+                violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints")
+            )
+        )
+    skew = max(pod_count_by_domain.values(), default=0) - min(pod_count_by_domain.values(), default=0)
+    if expectation.max_skew is not None and skew > expectation.max_skew:
+        violation_text = (
+            f"{workload_key} has a skew of {skew} over {expectation.topology_key}, expected "
+            f"at most {expectation.max_skew} ({placement_text})"
+        )
+        violations.append(
+            Violation(
+                violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints")
+            )
+        )
+    used_domains = sum(pod_count > 0 for pod_count in pod_count_by_domain.values())
+    if (
+        domain_by_node
+        and not no_pod_findings
+        and expectation.min_domains is not None
+        and used_domains < expectation.min_domains
+    ):
+        violation_text = (
+            f"{workload_key} spans {plural(used_domains, 'domain')} of {expectation.topology_key}, "
+            f"expected {expectation.min_domains} ({placement_text})"
+        )
+        violations.append(
+            Violation(
+                violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints")
+            )
+        )
+    limit_phrases = [f"skew at most {expectation.max_skew}"] if expectation.max_skew is not None else []
+    limit_phrases += (
+        [f"at least {expectation.min_domains} domains"] if expectation.min_domains is not None else []
+    )
+    title = f"{workload_key} is spread over {expectation.topology_key}, {', '.join(limit_phrases)}"
+    return ExpectationResult(ExpectationRule.SPREAD, title, ("spread", expectation_index), tuple(violations))
 
 
 ON_NODES: Final = ExpectationType[tuple[OnNodesExpectation, ...]](

@@ -57,21 +57,25 @@ class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
     covers_all_pods: bool = False
     stable_messages: bool = False
 
-    def add_to(self, expectations: Expectations, data: Any, context: ChangeContext) -> Expectations:
+    def add_to(
+        self, expectations: Expectations, raw_expectation: Any, context: ChangeContext
+    ) -> Expectations:
         """Return the expectations with the parsed value of this key."""
-        value: Any = data if self.parse is None else self.parse(data, context)
+        expectation_value: Any = (
+            raw_expectation if self.parse is None else self.parse(raw_expectation, context)
+        )
         if not self.attributes:
-            return replace(expectations, by_key={**expectations.by_key, self.key: value})
-        values = value if len(self.attributes) > 1 else (value,)
-        return replace(expectations, **dict(zip(self.attributes, values, strict=True)))
+            return replace(expectations, by_key={**expectations.by_key, self.key: expectation_value})
+        attribute_values = expectation_value if len(self.attributes) > 1 else (expectation_value,)
+        return replace(expectations, **dict(zip(self.attributes, attribute_values, strict=True)))
 
     def run(self, context: CheckContext) -> Iterable[ExpectationResult]:
         """Run the check, unless the scenario omits its key."""
-        value = self._value(context.expectations)
-        is_omitted = self.key and value == self._value(type(context.expectations)())
-        return () if is_omitted else self.check(value, context)
+        expectation_value = self._expectation_value(context.expectations)
+        is_omitted = self.key and expectation_value == self._expectation_value(type(context.expectations)())
+        return () if is_omitted else self.check(expectation_value, context)
 
-    def _value(self, expectations: Expectations) -> Any:
+    def _expectation_value(self, expectations: Expectations) -> Any:
         if self.attributes:
             return attrgetter(*self.attributes)(expectations)
         return expectations.by_key.get(self.key)
@@ -81,13 +85,18 @@ class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
 def expectation_types() -> Mapping[str, ExpectationType[Any]]:
     """Return the records that the modules of this package define, by rule and in report order."""
     modules = pkgutil.iter_modules(scenarios.__path__, f"{scenarios.__name__}.")
-    values = (value for module in modules for value in vars(import_module(module.name)).values())
-    records = sorted((v for v in values if isinstance(v, ExpectationType)), key=attrgetter("order", "rule"))
-    by_rule: dict[str, ExpectationType[Any]] = {}
-    for record in records:
-        if by_rule.setdefault(record.rule, record) is not record:
-            raise ValueError(f"two expectations have the rule id {record.rule!r}")
-    return MappingProxyType(by_rule)
+    module_members = (
+        module_value for module in modules for module_value in vars(import_module(module.name)).values()
+    )
+    sorted_types = sorted(
+        (module_member for module_member in module_members if isinstance(module_member, ExpectationType)),
+        key=attrgetter("order", "rule"),
+    )
+    types_by_rule: dict[str, ExpectationType[Any]] = {}
+    for expectation_type in sorted_types:
+        if types_by_rule.setdefault(expectation_type.rule, expectation_type) is not expectation_type:
+            raise ValueError(f"two expectations have the rule id {expectation_type.rule!r}")
+    return MappingProxyType(types_by_rule)
 
 
 def count_schema(description: str) -> dict[str, Any]:

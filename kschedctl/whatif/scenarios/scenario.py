@@ -112,18 +112,18 @@ class Scenario(Struct, frozen=True):
             InputError: A file that it names is invalid.
         """
         changes: list[Change] = []
-        for kind, argument in self.changes:
-            if isinstance(argument, str):
-                changes += parse_change(kind, argument, self.context)
+        for change_kind, change_argument in self.changes:
+            if isinstance(change_argument, str):
+                changes += parse_change(change_kind, change_argument, self.context)
             else:
-                changes.append(self.context.patch(argument))
+                changes.append(self.context.patch(change_argument))
         return changes
 
     def change_texts(self) -> list[str]:
         """Describe the changes for a report."""
         return [
-            describe_change_argument(kind, _change_argument_text(argument), self.context)
-            for kind, argument in self.changes
+            describe_change_argument(change_kind, _change_argument_text(change_argument), self.context)
+            for change_kind, change_argument in self.changes
         ]
 
 
@@ -135,21 +135,21 @@ def load_scenarios(paths: Sequence[str], stdin: BinaryIO | None = None) -> list[
         InputErrors: The input has several problems.
     """
     scenarios: list[Scenario] = []
-    problems: list[KschedError] = []
+    input_errors: list[KschedError] = []
     for path in paths:
         try:
             documents = load_documents(path, stdin)
         except KschedError as error:
-            problems.append(error)
+            input_errors.append(error)
             continue
         if not documents:
-            problems.append(InputError("contains no scenarios", place=Place(file=path)))
+            input_errors.append(InputError("contains no scenarios", place=Place(file=path)))
         for document in documents:
             document_errors = list(_schema_errors(document))
-            problems += document_errors
+            input_errors += document_errors
             if not document_errors:
                 scenarios.append(scenario_from_document(document, Path(path).parent))
-    raise_all(problems)
+    raise_all(input_errors)
     return scenarios
 
 
@@ -159,61 +159,63 @@ def scenario_schema() -> dict[str, Any]:
 
 
 def _schema_errors(document: Document) -> list[KschedError]:
-    problems = schema_errors(document, "Scenario", scenario_schema(), _HEADER_HINT)
-    return sorted(problems, key=lambda problem: (problem.place.line or 0) if problem.place else 0)
+    input_errors = schema_errors(document, "Scenario", scenario_schema(), _HEADER_HINT)
+    return sorted(
+        input_errors, key=lambda input_error: (input_error.place.line or 0) if input_error.place else 0
+    )
 
 
 def scenario_from_document(document: Document, directory: Path) -> Scenario:
     """Build a scenario from a validated document, resolving paths against `directory`."""
-    data = document.data
+    raw_scenario = document.data
     context = ChangeContext(
         directory=directory,
-        fail_mode=FailMode(data.get("failMode", FailMode.GONE)),
-        rollout=RolloutMode(data.get("rollout", RolloutMode.ROLLING)),
-        namespace=data.get("namespace"),
+        fail_mode=FailMode(raw_scenario.get("failMode", FailMode.GONE)),
+        rollout=RolloutMode(raw_scenario.get("rollout", RolloutMode.ROLLING)),
+        namespace=raw_scenario.get("namespace"),
     )
-    cluster = data.get("cluster") or []
-    paths = [cluster] if isinstance(cluster, str) else cluster
+    cluster = raw_scenario.get("cluster") or []
+    cluster_paths = [cluster] if isinstance(cluster, str) else cluster
     changes = [
-        *([{"replicas": data["replicas"]}] if "replicas" in data else []),
-        *(data.get("changes") or []),
+        *([{"replicas": raw_scenario["replicas"]}] if "replicas" in raw_scenario else []),
+        *(raw_scenario.get("changes") or []),
     ]
     return Scenario(
-        name=data["metadata"]["name"],
-        description=data.get("description", ""),
-        cluster=tuple(context.resolve_path(path) for path in paths),
-        manifests=tuple(context.resolve_path(path) for path in data.get("manifests") or []),
-        namespace=data.get("namespace"),
+        name=raw_scenario["metadata"]["name"],
+        description=raw_scenario.get("description", ""),
+        cluster=tuple(context.resolve_path(path) for path in cluster_paths),
+        manifests=tuple(context.resolve_path(path) for path in raw_scenario.get("manifests") or []),
+        namespace=raw_scenario.get("namespace"),
         changes=tuple(next(iter(change.items())) for change in changes),
         context=context,
-        preemption=data.get("preemption", True),
-        single_pass=data.get("singlePass", False),
-        effects=EffectsModel(data.get("effects", EffectsModel.IN_FLIGHT)),
-        expectations=_parse_expectations(data.get("expectations") or {}, context),
+        preemption=raw_scenario.get("preemption", True),
+        single_pass=raw_scenario.get("singlePass", False),
+        effects=EffectsModel(raw_scenario.get("effects", EffectsModel.IN_FLIGHT)),
+        expectations=_parse_expectations(raw_scenario.get("expectations") or {}, context),
         document=document,
-        ignore_pending=data.get("ignorePending", False),
-        allow_caveats=tuple(data.get("allowCaveats") or ()),
+        ignore_pending=raw_scenario.get("ignorePending", False),
+        allow_caveats=tuple(raw_scenario.get("allowCaveats") or ()),
         autoscaling=ScenarioAutoscaling(
-            data.get("autoscale"),
+            raw_scenario.get("autoscale"),
             *(
-                context.resolve_path(data[key]) if data.get(key) else None
-                for key in ("instanceTypes", "nodeGroups")
+                context.resolve_path(raw_scenario[field_name]) if raw_scenario.get(field_name) else None
+                for field_name in ("instanceTypes", "nodeGroups")
             ),
         ),
     )
 
 
-def _parse_expectations(data: Mapping[str, Any], context: ChangeContext) -> Expectations:
+def _parse_expectations(raw_expectations: Mapping[str, Any], context: ChangeContext) -> Expectations:
     expectations = Expectations()
     for expectation in expectation_types().values():
-        if expectation.key in data:
-            expectations = expectation.add_to(expectations, data[expectation.key], context)
+        if expectation.key in raw_expectations:
+            expectations = expectation.add_to(expectations, raw_expectations[expectation.key], context)
     return expectations
 
 
-def _change_argument_text(argument: str | Mapping[str, Any]) -> str:
-    if isinstance(argument, str):
-        return argument
-    metadata = argument.get("metadata")
+def _change_argument_text(change_argument: str | Mapping[str, Any]) -> str:
+    if isinstance(change_argument, str):
+        return change_argument
+    metadata = change_argument.get("metadata")
     name = metadata.get("name") if isinstance(metadata, Mapping) else None
-    return f"{argument.get('kind')}/{name}"
+    return f"{change_argument.get('kind')}/{name}"

@@ -18,57 +18,79 @@ from kschedctl.workloads import WorkloadKey
 _MAX_NAMES: Final = 5
 
 
-def _check_schedulable(wanted: str | tuple[str, ...], context: CheckContext) -> ExpectationResult:
-    findings: list[Violation] = []
-    if isinstance(wanted, str):
-        title = "all pods are scheduled" if wanted == ALL else "all pods from the manifests are scheduled"
-        chosen = set(context.manifests) if wanted == MANIFEST_PODS else None
-        if wanted == MANIFEST_PODS and not chosen:
-            findings.append(
+def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext) -> ExpectationResult:
+    violations: list[Violation] = []
+    if isinstance(expectation, str):
+        title = (
+            "all pods are scheduled" if expectation == ALL else "all pods from the manifests are scheduled"
+        )
+        selected_workloads = set(context.manifests) if expectation == MANIFEST_PODS else None
+        if expectation == MANIFEST_PODS and not selected_workloads:
+            violations.append(
                 Violation("the scenario has no manifests with pods; pass a workload or pod with -f")
             )
     else:
-        chosen = {context.workload_key(reference) for reference in wanted}
-        title = f"all pods of {', '.join(wanted)} are scheduled"
-        findings += [finding for key in sorted(chosen) for finding in context.require_pods(key)]
-    stuck = {
-        u.workload: u.stuck for u in context.result.stuck_rollouts if chosen is None or u.workload in chosen
+        selected_workloads = {context.workload_key(reference) for reference in expectation}
+        title = f"all pods of {', '.join(expectation)} are scheduled"
+        violations += [
+            violation
+            for workload_key in sorted(selected_workloads)
+            for violation in context.require_pods(workload_key)
+        ]
+    stuck_rollouts = {
+        rollout.workload: rollout.stuck
+        for rollout in context.result.stuck_rollouts
+        if selected_workloads is None or rollout.workload in selected_workloads
     }
-    for tasks, describe in (
+    for tracked_pods, build_violation in (
         (context.result.pending, _pending_finding),
         (context.result.not_created, _not_created_finding),
         (context.result.kubelet_rejected, _kubelet_rejection_finding),
     ):
-        covered = [t for t in tasks if chosen is None or context.belongs_to_any(t, chosen)]
-        for group in _by_workload_and_reason(covered):
-            finding = describe(group)
+        pods_in_scope = [
+            tracked_pod
+            for tracked_pod in tracked_pods
+            if selected_workloads is None or context.belongs_to_any(tracked_pod, selected_workloads)
+        ]
+        for pod_group_by_cause in _by_workload_and_reason(pods_in_scope):
+            violation = build_violation(pod_group_by_cause)
             # Sweeps and CI annotations show a finding alone, so a stuck rollout shares one with its cause.
-            if group[0].origin is PodOrigin.NEW and stuck.pop(group[0].workload, ""):
-                findings.insert(0, replace(finding, message=f"the rollout is stuck: {finding.message}"))
+            if pod_group_by_cause[0].origin is PodOrigin.NEW and stuck_rollouts.pop(
+                pod_group_by_cause[0].workload, ""
+            ):
+                violations.insert(0, replace(violation, message=f"the rollout is stuck: {violation.message}"))
             else:
-                findings.append(finding)
-    findings += [Violation(f"the rollout of {key} is stuck: {cause}", key) for key, cause in stuck.items()]
-    return ExpectationResult(ExpectationRule.SCHEDULABLE, title, ("schedulable",), tuple(findings))
+                violations.append(violation)
+    violations += [
+        Violation(f"the rollout of {workload_key} is stuck: {cause}", workload_key)
+        for workload_key, cause in stuck_rollouts.items()
+    ]
+    return ExpectationResult(ExpectationRule.SCHEDULABLE, title, ("schedulable",), tuple(violations))
 
 
-def _check_max_pending(maximum: int, context: CheckContext) -> ExpectationResult:
-    refused = context.result.kubelet_rejected
-    pending = [*context.result.pending, *refused]
-    what = "pending or rejected by the kubelet" if refused else "pending"
-    title = f"at most {plural(maximum, 'pending pod')}" if maximum else "no pod stays pending"
-    findings = []
-    if (count := pod_count(pending)) > maximum:
-        verb = "stays" if count == 1 else "stay"
-        text = f"{plural(count, 'pod')} {verb} {what}, expected at most {maximum}: {_pod_names_text(pending)}"
-        new = [task for task in pending if not task.was_pending]
-        first = (new or pending)[0]
-        subject = f"{first.name}: " if count > 1 else ""
-        findings.append(
+def _check_max_pending(max_pending: int, context: CheckContext) -> ExpectationResult:
+    kubelet_rejected = context.result.kubelet_rejected
+    pending_pods = [*context.result.pending, *kubelet_rejected]
+    state_text = "pending or rejected by the kubelet" if kubelet_rejected else "pending"
+    title = f"at most {plural(max_pending, 'pending pod')}" if max_pending else "no pod stays pending"
+    violations = []
+    if (pending_count := pod_count(pending_pods)) > max_pending:
+        verb = "stays" if pending_count == 1 else "stay"
+        violation_text = (
+            f"{plural(pending_count, 'pod')} {verb} {state_text}, expected at most "
+            f"{max_pending}: {_pod_names_text(pending_pods)}"
+        )
+        newly_pending = [tracked_pod for tracked_pod in pending_pods if not tracked_pod.was_pending]
+        example_pod = (newly_pending or pending_pods)[0]
+        pod_name_prefix = f"{example_pod.name}: " if pending_count > 1 else ""
+        violations.append(
             Violation(
-                f"{text} ({subject}{first.cause})", task=first, already_pending=pod_count(new) <= maximum
+                f"{violation_text} ({pod_name_prefix}{example_pod.cause})",
+                task=example_pod,
+                already_pending=pod_count(newly_pending) <= max_pending,
             )
         )
-    return ExpectationResult(ExpectationRule.MAX_PENDING, title, ("maxPending",), tuple(findings))
+    return ExpectationResult(ExpectationRule.MAX_PENDING, title, ("maxPending",), tuple(violations))
 
 
 def _check_no_preemption(context: CheckContext) -> ExpectationResult:
@@ -76,49 +98,60 @@ def _check_no_preemption(context: CheckContext) -> ExpectationResult:
         ExpectationRule.NO_PREEMPTION,
         "no pod is preempted",
         ("noPreemption",),
-        tuple(_preempts(eviction, context) for eviction in context.result.evictions),
+        tuple(_preemption_finding(eviction, context) for eviction in context.result.evictions),
     )
 
 
-def _preempts(eviction: PreemptedPod, context: CheckContext) -> Violation:
-    key = context.workload_of_pod(eviction.preemptor)
-    text = (
+def _preemption_finding(eviction: PreemptedPod, context: CheckContext) -> Violation:
+    workload_key = context.workload_of_pod(eviction.preemptor)
+    violation_text = (
         f"{eviction.preemptor} preempts {eviction.victim} (priority {eviction.priority}) on {eviction.node}"
     )
-    return Violation(text, key, field=() if key is None else pod_field(key, "priorityClassName"))
+    return Violation(
+        violation_text,
+        workload_key,
+        field=() if workload_key is None else pod_field(workload_key, "priorityClassName"),
+    )
 
 
 def _by_workload_and_reason(tracked_pods: Sequence[TrackedPod]) -> list[list[TrackedPod]]:
-    groups: dict[tuple[WorkloadKey, str, bool], list[TrackedPod]] = {}
+    pods_by_cause: dict[tuple[WorkloadKey, str, bool], list[TrackedPod]] = {}
     for tracked_pod in tracked_pods:
-        groups.setdefault((tracked_pod.workload, tracked_pod.cause, tracked_pod.was_pending), []).append(
-            tracked_pod
-        )
-    return list(groups.values())
+        pods_by_cause.setdefault(
+            (tracked_pod.workload, tracked_pod.cause, tracked_pod.was_pending), []
+        ).append(tracked_pod)
+    return list(pods_by_cause.values())
 
 
 def _pending_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
-    first = tracked_pods[0]
+    example_pod = tracked_pods[0]
     verb = "stays" if pod_count(tracked_pods) == 1 else "stay"
-    text = f"{plural(pod_count(tracked_pods), 'pod')} of {first.workload} {verb} pending: {first.cause}"
-    return Violation(text, first.workload, task=first, already_pending=first.was_pending)
+    violation_text = (
+        f"{plural(pod_count(tracked_pods), 'pod')} of {example_pod.workload} "
+        f"{verb} pending: {example_pod.cause}"
+    )
+    return Violation(
+        violation_text, example_pod.workload, task=example_pod, already_pending=example_pod.was_pending
+    )
 
 
 def _not_created_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
-    first = tracked_pods[0]
-    text = (
-        f"{plural(pod_count(tracked_pods), 'pod')} of {first.workload} cannot "
-        f"be created: waiting for {first.waits_for}"
+    example_pod = tracked_pods[0]
+    violation_text = (
+        f"{plural(pod_count(tracked_pods), 'pod')} of {example_pod.workload} cannot "
+        f"be created: waiting for {example_pod.waits_for}"
     )
-    return Violation(text, first.workload)
+    return Violation(violation_text, example_pod.workload)
 
 
 def _kubelet_rejection_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
-    first = tracked_pods[0]
+    example_pod = tracked_pods[0]
     verb = "is" if pod_count(tracked_pods) == 1 else "are"
-    pods = f"{plural(pod_count(tracked_pods), 'pod')} of {first.workload}"
-    text = f"{pods} {verb} rejected by the kubelet on {first.pod.spec.node_name}: {first.cause}"
-    return Violation(text, first.workload, task=first)
+    pods = f"{plural(pod_count(tracked_pods), 'pod')} of {example_pod.workload}"
+    violation_text = (
+        f"{pods} {verb} rejected by the kubelet on {example_pod.pod.spec.node_name}: {example_pod.cause}"
+    )
+    return Violation(violation_text, example_pod.workload, task=example_pod)
 
 
 def _pod_names_text(tracked_pods: Sequence[TrackedPod]) -> str:
@@ -142,7 +175,7 @@ SCHEDULABLE: Final = ExpectationType[str | tuple[str, ...]](
         ],
     },
     parse=lambda value, _: value if isinstance(value, str) else tuple(value),
-    check=lambda wanted, context: [_check_schedulable(wanted, context)],
+    check=lambda pod_scope, context: [_check_schedulable(pod_scope, context)],
     attributes=("schedulable",),
     order=10,
 )
@@ -153,7 +186,7 @@ MAX_PENDING: Final = ExpectationType[int](
     key="maxPending",
     description="The number of pending pods is within the limit.",
     schema=count_schema("The maximum number of pending pods."),
-    check=lambda maximum, context: [_check_max_pending(maximum, context)],
+    check=lambda max_pending, context: [_check_max_pending(max_pending, context)],
     attributes=("max_pending",),
     order=20,
     covers_all_pods=True,

@@ -16,54 +16,65 @@ from kschedctl.whatif.scenarios.check_results import ExpectationResult, Expectat
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
 
-_MAX_LOSSES: Final = 20
+_MAX_FAILURES: Final = 20
 
 
-def _check(wanted: tuple[int, int, FailMode], context: CheckContext) -> Iterator[ExpectationResult]:
-    nodes, zones, mode = wanted
-    if nodes:
-        yield _check_survival(FailureTolerance(nodes=nodes, mode=mode), context)
-    if zones:
-        yield _check_survival(FailureTolerance(zones=zones, mode=mode), context)
+def _check(expectation: tuple[int, int, FailMode], context: CheckContext) -> Iterator[ExpectationResult]:
+    failed_node_count, failed_zone_count, fail_mode = expectation
+    if failed_node_count:
+        yield _check_survival(FailureTolerance(nodes=failed_node_count, mode=fail_mode), context)
+    if failed_zone_count:
+        yield _check_survival(FailureTolerance(zones=failed_zone_count, mode=fail_mode), context)
 
 
-def _check_survival(survival: FailureTolerance, context: CheckContext) -> ExpectationResult:
-    unit, at_once = (
-        FailureUnit.ZONES if survival.zones else FailureUnit.NODES,
-        survival.zones or survival.nodes,
+def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) -> ExpectationResult:
+    failure_unit, simultaneous_failures = (
+        FailureUnit.ZONES if failure_tolerance.zones else FailureUnit.NODES,
+        failure_tolerance.zones or failure_tolerance.nodes,
     )
-    lost = f"any single {unit.singular}" if at_once == 1 else f"any {at_once} {unit}"
-    title = f"survives the loss of {lost} ({survival.mode.assumption})"
-    fatal = survival.fatal_failures(context.result.simulator, context.observer, context.workers)
-    losses = list(islice(fatal, _MAX_LOSSES + 1))
-    explained = (survival.explain_failure(context.result.simulator, loss) for loss in losses[:_MAX_LOSSES])
-    findings = [
-        _failure_finding(replace(loss, pending=tuple(tasks)), unit.singular)
-        for loss in explained
-        for tasks in group_by_reason(loss.pending) or [[]]
+    loss_text = (
+        f"any single {failure_unit.singular}"
+        if simultaneous_failures == 1
+        else f"any {simultaneous_failures} {failure_unit}"
+    )
+    title = f"survives the loss of {loss_text} ({failure_tolerance.mode.assumption})"
+    fatal_failures = failure_tolerance.fatal_failures(
+        context.result.simulator, context.observer, context.workers
+    )
+    failures = list(islice(fatal_failures, _MAX_FAILURES + 1))
+    explained_failures = (
+        failure_tolerance.explain_failure(context.result.simulator, failure)
+        for failure in failures[:_MAX_FAILURES]
+    )
+    violations = [
+        _failure_finding(replace(failure, pending=tuple(tracked_pods)), failure_unit.singular)
+        for failure in explained_failures
+        for tracked_pods in group_by_reason(failure.pending) or [[]]
     ]
-    if len(losses) > _MAX_LOSSES:
-        findings.append(Violation(f"more than {_MAX_LOSSES} failures leave pods unscheduled"))
-    return ExpectationResult(ExpectationRule.SURVIVES, title, ("survives", unit.value), tuple(findings))
+    if len(failures) > _MAX_FAILURES:
+        violations.append(Violation(f"more than {_MAX_FAILURES} failures leave pods unscheduled"))
+    return ExpectationResult(
+        ExpectationRule.SURVIVES, title, ("survives", failure_unit.value), tuple(violations)
+    )
 
 
-def _failure_finding(failure: FatalFailure, unit: str) -> Violation:
+def _failure_finding(failure: FatalFailure, failure_unit: str) -> Violation:
     if failure.skip_reason:
         return Violation(failure.skip_reason)
-    first = failure.pending[0]
+    example_pod = failure.pending[0]
     failure_text = (
-        f"{unit} {failure.failed[0]} fails"
+        f"{failure_unit} {failure.failed[0]} fails"
         if len(failure.failed) == 1
         else f"{' and '.join(failure.failed)} fail"
     )
     workloads = {tracked_pod.workload for tracked_pod in failure.pending}
-    names = format_names([str(workload) for workload in sorted(workloads)])
-    workload = first.workload if len(workloads) == 1 else None
-    text = (
+    workload_names_text = format_names([str(workload) for workload in sorted(workloads)])
+    workload = example_pod.workload if len(workloads) == 1 else None
+    violation_text = (
         f"if {failure_text}, {plural(pod_count(failure.pending), 'pod')} of "
-        f"{names} cannot be rescheduled: {first.cause}"
+        f"{workload_names_text} cannot be rescheduled: {example_pod.cause}"
     )
-    return Violation(text, workload, task=first, failed=failure.failed)
+    return Violation(violation_text, workload, task=example_pod, failed=failure.failed)
 
 
 SURVIVES: Final = ExpectationType[tuple[int, int, FailMode]](

@@ -27,43 +27,54 @@ _COUNT_OR_PERCENT: Final = [
 
 
 def check_upgradable(
-    expectation: UpgradableExpectation, result: SimulationResult, observer: Observer = SILENT
+    expectation: UpgradableExpectation, simulation_result: SimulationResult, observer: Observer = SILENT
 ) -> ExpectationResult:
     """Check that node pools can be upgraded after the simulation.
 
     Raises:
         UsageError: No node matches, or the settings are invalid.
     """
-    settings = UpgradeSettings(expectation.max_surge, expectation.max_unavailable)
-    result.api_state.commit_claims()  # once, not in every fork
-    trials = UpgradeTrials(
-        result.simulator.fork, result.spec, result.session, [expectation.nodes], observer=observer
+    upgrade_settings = UpgradeSettings(expectation.max_surge, expectation.max_unavailable)
+    simulation_result.api_state.commit_claims()  # once, not in every fork
+    upgrade_trials = UpgradeTrials(
+        simulation_result.simulator.fork,
+        simulation_result.spec,
+        simulation_result.session,
+        [expectation.nodes],
+        observer=observer,
     )
-    upgrade, findings, surge = trials.run(settings), [], None
-    if not upgrade.succeeds:
-        blockers = drain_findings(upgrade, [node.name for node in upgrade.steps[-1].nodes])
-        blockers += map(Violation, upgrade.karpenter_blockers)
-        surge = trials.smallest_surge(settings, upgrade)
-        fix = "" if surge is None else f"; the smallest maxSurge that works is {surge}"
-        step = f"at step {len(upgrade.steps)} of {upgrade.step_count}"
-        findings = [replace(b, message=f"{step}, {b.message}{fix}") for b in blockers[:_MAX_FINDINGS]]
+    upgrade_result, violations, smallest_surge = upgrade_trials.run(upgrade_settings), [], None
+    if not upgrade_result.succeeds:
+        blockers = drain_findings(upgrade_result, [node.name for node in upgrade_result.steps[-1].nodes])
+        blockers += map(Violation, upgrade_result.karpenter_blockers)
+        smallest_surge = upgrade_trials.smallest_surge(upgrade_settings, upgrade_result)
+        surge_hint = (
+            "" if smallest_surge is None else f"; the smallest maxSurge that works is {smallest_surge}"
+        )
+        step_text = f"at step {len(upgrade_result.steps)} of {upgrade_result.step_count}"
+        violations = [
+            replace(blocker, message=f"{step_text}, {blocker.message}{surge_hint}")
+            for blocker in blockers[:_MAX_FINDINGS]
+        ]
         if (omitted_count := len(blockers) - _MAX_FINDINGS) > 0:
-            findings.append(Violation(f"{plural(omitted_count, 'more blocker')} not shown"))
+            violations.append(Violation(f"{plural(omitted_count, 'more blocker')} not shown"))
     title = f"{'every node pool' if expectation.nodes == ALL_NODES else expectation.nodes} can be upgraded"
     return ExpectationResult(
         ExpectationRule.UPGRADABLE,
         title,
         ("upgradable",),
-        tuple(findings),
-        upgrade=upgrade,
-        smallest_surge=surge,
+        tuple(violations),
+        upgrade=upgrade_result,
+        smallest_surge=smallest_surge,
     )
 
 
-def _parse(data: str | Mapping[str, Any], _: ChangeContext) -> UpgradableExpectation:
-    if isinstance(data, str):
-        return UpgradableExpectation(data)
-    return UpgradableExpectation(data["nodes"], data.get("maxSurge"), data.get("maxUnavailable"))
+def _parse(raw_expectation: str | Mapping[str, Any], _: ChangeContext) -> UpgradableExpectation:
+    if isinstance(raw_expectation, str):
+        return UpgradableExpectation(raw_expectation)
+    return UpgradableExpectation(
+        raw_expectation["nodes"], raw_expectation.get("maxSurge"), raw_expectation.get("maxUnavailable")
+    )
 
 
 UPGRADABLE: Final = ExpectationType[UpgradableExpectation](

@@ -124,78 +124,87 @@ class SweepFile(Struct, frozen=True):
         """
         api_state = ApiState(objects)
         axes: list[Axis] = []
-        problems: list[KschedError] = []
-        for axis_index, data in enumerate(self.document.data["axes"]):
-            kind = next(kind for kind in AxisKind if kind in data)
+        input_errors: list[KschedError] = []
+        for axis_index, raw_axis in enumerate(self.document.data["axes"]):
+            axis_kind = next(axis_kind for axis_kind in AxisKind if axis_kind in raw_axis)
             try:
-                axis_values = list(self._axis_values(kind, data[kind], api_state))
+                axis_values = list(self._axis_values(axis_kind, raw_axis[axis_kind], api_state))
             except UsageError as error:
-                place = self.document.place("axes", axis_index, kind)
-                problems.append(InputError(error.message, place=place, hint=error.hint))
+                source_location = self.document.place("axes", axis_index, axis_kind)
+                input_errors.append(InputError(error.message, place=source_location, hint=error.hint))
                 continue
-            if data.get("baseline"):
+            if raw_axis.get("baseline"):
                 axis_values.insert(0, AxisValue(BASELINE))
-            name = data.get("name") or _default_axis_name(kind, data[kind])
-            axes.append(Axis(name, kind, tuple(axis_values)))
-            labels = Counter(axis_value.label for axis_value in axis_values)
-            if duplicates := sorted(label for label, count in labels.items() if count > 1):
-                place = self.document.place("axes", axis_index, kind)
-                problems.append(InputError(f"duplicate value {duplicates[0]}", place=place))
-        names = [axis.name for axis in axes]
-        problems += [
+            axis_name = raw_axis.get("name") or _default_axis_name(axis_kind, raw_axis[axis_kind])
+            axes.append(Axis(axis_name, axis_kind, tuple(axis_values)))
+            count_by_label = Counter(axis_value.label for axis_value in axis_values)
+            if duplicate_labels := sorted(label for label, count in count_by_label.items() if count > 1):
+                source_location = self.document.place("axes", axis_index, axis_kind)
+                input_errors.append(
+                    InputError(f"duplicate value {duplicate_labels[0]}", place=source_location)
+                )
+        axis_names = [axis.name for axis in axes]
+        input_errors += [
             InputError(
-                f"duplicate axis name {name!r}",
+                f"duplicate axis name {axis_name!r}",
                 place=self.document.place("axes", axis_index),
                 hint="Set a different name on one of them.",
             )
-            for axis_index, name in enumerate(names)
-            if name in names[:axis_index]
+            for axis_index, axis_name in enumerate(axis_names)
+            if axis_name in axis_names[:axis_index]
         ]
         count = prod(len(axis.values) for axis in axes)
         if count > _MAX_SCENARIOS:
-            text = f"the sweep has {count:,} scenarios; the limit is {_MAX_SCENARIOS:,}"
-            problems.append(InputError(text, place=self.document.place("axes")))
-        raise_all(problems)
+            error_message = f"the sweep has {count:,} scenarios; the limit is {_MAX_SCENARIOS:,}"
+            input_errors.append(InputError(error_message, place=self.document.place("axes")))
+        raise_all(input_errors)
         return axes
 
-    def _axis_values(self, kind: AxisKind, data: Any, api_state: ApiState) -> Iterator[AxisValue]:
+    def _axis_values(self, axis_kind: AxisKind, axis_spec: Any, api_state: ApiState) -> Iterator[AxisValue]:
         context = self.base_scenario.context
-        match kind:
+        match axis_kind:
             case AxisKind.LOSE_NODES:
-                for node in find_nodes(api_state, data):
+                for node in find_nodes(api_state, axis_spec):
                     yield AxisValue(node.name, (("remove-node", node.name),), frozenset([node.name]))
             case AxisKind.LOSE_DOMAINS:
-                for value, nodes in _nodes_by_label_value(api_state, data).items():
-                    yield AxisValue(value, (("fail-domain", f"{data}={value}"),), frozenset(nodes))
-            case AxisKind.ADD_NODES:
-                for count in _expand_range(data["count"]):
-                    added = (("add-node", f"{data['shape']}={count}"),) if count else ()
-                    yield AxisValue(str(count), added)
-            case AxisKind.WEIGHT:
-                for weight in data["values"]:
-                    yield AxisValue(str(weight), weights={data["plugin"]: weight})
-            case AxisKind.SCHEDULERS:
-                for entry in data:
+                for label_value, nodes in _nodes_by_label_value(api_state, axis_spec).items():
                     yield AxisValue(
-                        entry["name"],
-                        scheduler=context.resolve_path(entry["file"]) if "file" in entry else None,
+                        label_value, (("fail-domain", f"{axis_spec}={label_value}"),), frozenset(nodes)
+                    )
+            case AxisKind.ADD_NODES:
+                for added_node_count in _expand_range(axis_spec["count"]):
+                    add_node_changes = (
+                        (("add-node", f"{axis_spec['shape']}={added_node_count}"),)
+                        if added_node_count
+                        else ()
+                    )
+                    yield AxisValue(str(added_node_count), add_node_changes)
+            case AxisKind.WEIGHT:
+                for weight in axis_spec["values"]:
+                    yield AxisValue(str(weight), weights={axis_spec["plugin"]: weight})
+            case AxisKind.SCHEDULERS:
+                for axis_entry in axis_spec:
+                    yield AxisValue(
+                        axis_entry["name"],
+                        scheduler=context.resolve_path(axis_entry["file"]) if "file" in axis_entry else None,
                     )
             case AxisKind.VERSIONS:
-                for version in data:
+                for version in axis_spec:
                     yield AxisValue(version, version=version)
             case AxisKind.SEEDS:
-                for seed in _expand_range(data):
+                for seed in _expand_range(axis_spec):
                     yield AxisValue(str(seed), seed=seed)
             case AxisKind.RELEASES:
-                for entry in data:
+                for axis_entry in axis_spec:
                     yield AxisValue(
-                        entry["name"], manifests=tuple(map(context.resolve_path, entry["manifests"]))
+                        axis_entry["name"],
+                        manifests=tuple(map(context.resolve_path, axis_entry["manifests"])),
                     )
             case AxisKind.CHANGES:
-                for entry in data:
-                    yield AxisValue(entry["name"], raw_changes(entry["changes"]))
+                for axis_entry in axis_spec:
+                    yield AxisValue(axis_entry["name"], raw_changes(axis_entry["changes"]))
             case AxisKind.SCENARIOS:
-                for scenario in load_scenarios([context.resolve_path(path) for path in data]):
+                for scenario in load_scenarios([context.resolve_path(path) for path in axis_spec]):
                     yield AxisValue(scenario.name, scenario=scenario)
 
 
@@ -207,8 +216,12 @@ def load_sweep(path: str, stdin: BinaryIO | None = None) -> SweepFile:
         InputErrors: The input has several problems.
     """
     document = load_document(path, stdin)
-    problems = list(_schema_errors(document))
-    raise_all(sorted(problems, key=lambda problem: (problem.place.line or 0) if problem.place else 0))
+    input_errors = list(_schema_errors(document))
+    raise_all(
+        sorted(
+            input_errors, key=lambda input_error: (input_error.place.line or 0) if input_error.place else 0
+        )
+    )
     return SweepFile(scenario_from_document(document, Path(path).parent), document)
 
 
@@ -217,9 +230,9 @@ def sweep_schema() -> Mapping[str, Any]:
     """Return the JSON Schema of a sweep, including the fields that it shares with a scenario."""
     schema = packaged_schema("kschedctl.whatif.sweeps", "sweep.schema.json")
     scenario = scenario_schema()
-    fields = scenario["properties"]
-    schema["properties"] |= {name: fields[name] for name in _SCENARIO_FIELDS}
-    schema["$defs"] |= scenario["$defs"] | {"changes": fields["changes"]}
+    scenario_properties = scenario["properties"]
+    schema["properties"] |= {field_name: scenario_properties[field_name] for field_name in _SCENARIO_FIELDS}
+    schema["$defs"] |= scenario["$defs"] | {"changes": scenario_properties["changes"]}
     return schema
 
 
@@ -234,23 +247,26 @@ def in_application_order(axes: Sequence[Axis], axis_values: Sequence[AxisValue])
     Failures come last, so that they also affect added nodes. A node that has already failed is skipped.
     A domain never is, because its failure also keeps autoscalers out.
     """
-    pairs = sorted(
+    axis_value_pairs = sorted(
         zip(axes, axis_values, strict=True),
-        key=lambda pair: (pair[0].kind.is_failure, pair[0].kind is AxisKind.LOSE_NODES),
+        key=lambda axis_and_value: (
+            axis_and_value[0].kind.is_failure,
+            axis_and_value[0].kind is AxisKind.LOSE_NODES,
+        ),
     )
-    ordered: list[AxisValue] = []
-    for axis, axis_value in pairs:
+    ordered_values: list[AxisValue] = []
+    for axis, axis_value in axis_value_pairs:
         is_covered = axis_value.failed_nodes and any(
-            axis_value.failed_nodes <= earlier.failed_nodes for earlier in ordered
+            axis_value.failed_nodes <= earlier_value.failed_nodes for earlier_value in ordered_values
         )
-        if not (is_covered and (axis.kind is AxisKind.LOSE_NODES or axis_value in ordered)):
-            ordered.append(axis_value)
-    return ordered
+        if not (is_covered and (axis.kind is AxisKind.LOSE_NODES or axis_value in ordered_values)):
+            ordered_values.append(axis_value)
+    return ordered_values
 
 
-def raw_changes(data: Sequence[Mapping[str, Any]]) -> tuple[RawChange, ...]:
+def raw_changes(change_entries: Sequence[Mapping[str, Any]]) -> tuple[RawChange, ...]:
     """Convert a file's list of changes to pairs of kind and argument."""
-    return tuple(next(iter(change.items())) for change in data)
+    return tuple(next(iter(change.items())) for change in change_entries)
 
 
 def _schema_errors(document: Document) -> Iterator[KschedError]:
@@ -262,42 +278,44 @@ def _schema_errors(document: Document) -> Iterator[KschedError]:
     if errors:
         return
     for axis_index, axis in enumerate(document.data["axes"]):
-        given_kinds = [kind for kind in AxisKind if kind in axis]
+        given_kinds = [axis_kind for axis_kind in AxisKind if axis_kind in axis]
         if len(given_kinds) != 1:
-            got = f', got {" and ".join(given_kinds)}; start each with "- "' if given_kinds else ""
-            text = f"expected one of {join_with_or(list(AxisKind))} per axis{got}"
-            yield InputError(text, place=document.place("axes", axis_index))
+            given_kinds_text = (
+                f', got {" and ".join(given_kinds)}; start each with "- "' if given_kinds else ""
+            )
+            error_message = f"expected one of {join_with_or(list(AxisKind))} per axis{given_kinds_text}"
+            yield InputError(error_message, place=document.place("axes", axis_index))
 
 
-def _default_axis_name(kind: AxisKind, data: Any) -> str:
+def _default_axis_name(axis_kind: AxisKind, axis_spec: Any) -> str:
     """Return the default name of an axis."""
-    match kind:
+    match axis_kind:
         case AxisKind.LOSE_NODES:
             return "lost node"
         case AxisKind.LOSE_DOMAINS:
-            return f"lost {data.rpartition('/')[2]}"
+            return f"lost {axis_spec.rpartition('/')[2]}"
         case AxisKind.ADD_NODES:
-            return f"nodes {data['shape']}"
+            return f"nodes {axis_spec['shape']}"
         case AxisKind.WEIGHT:
-            return f"weight of {data['plugin']}"
+            return f"weight of {axis_spec['plugin']}"
         case _:
-            return kind.value.removesuffix("s")
+            return axis_kind.value.removesuffix("s")
 
 
-def _nodes_by_label_value(api_state: ApiState, key: str) -> Mapping[str, Sequence[str]]:
+def _nodes_by_label_value(api_state: ApiState, label_key: str) -> Mapping[str, Sequence[str]]:
     """Group node names by the value of a label, sorted by value."""
-    domains: dict[str, list[str]] = {}
+    nodes_by_domain: dict[str, list[str]] = {}
     for node in api_state.nodes:
-        if key in node.metadata.labels:
-            domains.setdefault(node.metadata.labels[key], []).append(node.name)
-    if not domains:
-        raise UsageError(f"no node has the label {key}")
-    return dict(sorted(domains.items()))
+        if label_key in node.metadata.labels:
+            nodes_by_domain.setdefault(node.metadata.labels[label_key], []).append(node.name)
+    if not nodes_by_domain:
+        raise UsageError(f"no node has the label {label_key}")
+    return dict(sorted(nodes_by_domain.items()))
 
 
-def _expand_range(data: Sequence[int] | Mapping[str, int]) -> Sequence[int]:
-    if isinstance(data, Mapping):
-        if data["to"] < data["from"]:
-            raise UsageError(f"the range from {data['from']} to {data['to']} is empty")
-        return range(data["from"], data["to"] + 1, data.get("step", 1))
-    return data
+def _expand_range(range_or_list: Sequence[int] | Mapping[str, int]) -> Sequence[int]:
+    if isinstance(range_or_list, Mapping):
+        if range_or_list["to"] < range_or_list["from"]:
+            raise UsageError(f"the range from {range_or_list['from']} to {range_or_list['to']} is empty")
+        return range(range_or_list["from"], range_or_list["to"] + 1, range_or_list.get("step", 1))
+    return range_or_list

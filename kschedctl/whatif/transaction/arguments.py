@@ -25,8 +25,8 @@ def pod_from_manifest(pod: Pod | Mapping[str, Any]) -> Pod:
         typed_pod = msgspec.convert(dict(pod), Pod)
     except msgspec.ValidationError as error:
         raise InputError(f"invalid pod manifest: {error}") from error
-    for path, raw in QuantityCheck().find_invalid(typed_pod):
-        raise InputError(quantity_message(path, raw))
+    for field_path, raw_quantity in QuantityCheck().find_invalid(typed_pod):
+        raise InputError(quantity_message(field_path, raw_quantity))
     return typed_pod
 
 
@@ -36,5 +36,5 @@ def check_quantities(node: Node) -> None:
     Raises:
         UsageError: A quantity is invalid.
     """
-    for path, raw in QuantityCheck().find_invalid(node):
-        raise UsageError(quantity_message(path, raw))
+    for field_path, raw_quantity in QuantityCheck().find_invalid(node):
+        raise UsageError(quantity_message(field_path, raw_quantity))

@@ -39,7 +39,7 @@ class Diagnosis(Struct, frozen=True, dict=True):
     @cached_property
     def by_node(self) -> Mapping[str, tuple[Status, ...]]:
         """The failed filters of each rejected node."""
-        return {node: group.why for group in self.rejected for node in group.nodes}
+        return {node: rejected_group.why for rejected_group in self.rejected for node in rejected_group.nodes}
 
     def why(self, node: str) -> tuple[Status, ...]:
         """Return a node's failed filters. Empty if it is feasible or was skipped."""
@@ -52,31 +52,31 @@ def diagnosis_from_decision(decision: Decision, allowed_rows: Ints | None = None
     Raises:
         StaleDecisionError: The cluster has changed since the decision.
     """
-    names = decision.cluster.nodes.names
-    feasible = [] if decision.feasible is None else decision.feasible.tolist()
-    order = decision.cluster.present.order if allowed_rows is None else allowed_rows
-    groups: dict[object, list[int]] = {}
+    node_names = decision.cluster.nodes.names
+    feasible_row_list = [] if decision.feasible is None else decision.feasible.tolist()
+    node_row_order = decision.cluster.present.order if allowed_rows is None else allowed_rows
+    rows_by_rejection: dict[object, list[int]] = {}
     if decision.evaluation is not None:
-        keys = _rejection_keys(decision)
-        feasible_rows = set(feasible)
-        for row in order.tolist():
+        rejection_keys = _rejection_keys(decision)
+        feasible_rows = set(feasible_row_list)
+        for row in node_row_order.tolist():
             if row not in feasible_rows:
-                groups.setdefault(keys[row], []).append(row)
-    rejected = [
-        NodesAlike(tuple(names[row] for row in rows), decision.row_failures(rows[0]))
-        for rows in groups.values()
+                rows_by_rejection.setdefault(rejection_keys[row], []).append(row)
+    rejected_node_groups = [
+        NodesAlike(tuple(node_names[row] for row in rows), decision.row_failures(rows[0]))
+        for rows in rows_by_rejection.values()
     ]
-    rejected.sort(key=lambda group: -len(group.nodes))
-    feasible_names = tuple(names[row] for row in feasible if row < len(names))
-    return Diagnosis(feasible_names, tuple(rejected))
+    rejected_node_groups.sort(key=lambda rejected_group: -len(rejected_group.nodes))
+    feasible_names = tuple(node_names[row] for row in feasible_row_list if row < len(node_names))
+    return Diagnosis(feasible_names, tuple(rejected_node_groups))
 
 
 def _rejection_keys(decision: Decision) -> list[object]:
     """Return a key for each row, equal for rows that were rejected for the same reasons."""
-    count = decision.cluster.nodes.count
+    node_count = decision.cluster.nodes.count
     if decision.extender_result is not None:
-        return list(range(count))
+        return list(range(node_count))
     if decision.filters is None or decision.examined is None:
-        return [None] * count
+        return [None] * node_count
     keys_and_examined = zip(decision.filters.equivalence_keys(), decision.examined.tolist(), strict=True)
-    return [key if examined else None for key, examined in keys_and_examined]
+    return [equivalence_key if was_examined else None for equivalence_key, was_examined in keys_and_examined]

@@ -35,7 +35,7 @@ class NodeChanges(ABC):
     def nodes(self) -> tuple[str, ...]:
         """The node names, in snapshot order."""
         cluster = self._session.cluster
-        return tuple(cluster.nodes.names[row] for row in cluster.present.order.tolist())
+        return tuple(cluster.nodes.names[node_row] for node_row in cluster.present.order.tolist())
 
     def node(self, name: str) -> Node:
         """Return the current version of a node."""
@@ -50,13 +50,13 @@ class NodeChanges(ABC):
             UsageError: The node was not found, or the result has another name or an invalid quantity.
         """
         self._check_open()
-        changed = default_node(change(self.node(name)))
-        if changed.name != name:
+        updated_node = default_node(change(self.node(name)))
+        if updated_node.name != name:
             raise UsageError(
-                f"cannot rename node {name} to {changed.name}", hint="Remove it and add another."
+                f"cannot rename node {name} to {updated_node.name}", hint="Remove it and add another."
             )
-        check_quantities(changed)
-        self._simulator.api_state.put(changed)
+        check_quantities(updated_node)
+        self._simulator.api_state.put(updated_node)
         self._simulator.informer.sync()
 
     def cordon(self, name: str, cordoned: bool = True) -> None:
@@ -108,14 +108,14 @@ class NodeChanges(ABC):
                 )
 
     def _node_row(self, node: str) -> int:
-        row = self._session.cluster.row_of(node)
-        if row is None:
+        node_row = self._session.cluster.row_of(node)
+        if node_row is None:
             raise UsageError(f"node {node!r} not found")
-        return row
+        return node_row
 
     def _node_rows(self, nodes: Iterable[str] | None) -> Ints | None:
         """Return the rows of some nodes in snapshot order, int64 (n,). None means all nodes."""
         if nodes is None:
             return None
-        order = self._session.cluster.present.order
-        return order[np.isin(order, [self._node_row(name) for name in nodes])]
+        node_row_order = self._session.cluster.present.order
+        return node_row_order[np.isin(node_row_order, [self._node_row(name) for name in nodes])]

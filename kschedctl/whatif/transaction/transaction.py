@@ -54,7 +54,7 @@ class Transaction(NodeChanges):
         if inside is None and session.in_transaction:
             raise UsageError("the cluster already has an open transaction", hint="Fork it, or end it first.")
         self._session = session
-        self._diagnose = diagnose
+        self._should_diagnose = diagnose
         self._open_transactions: list[Transaction] = [] if inside is None else inside._open_transactions
         self._removed_pods: dict[Key, Pod] = {} if inside is None else inside._removed_pods
         self._exit_stack = ExitStack()
@@ -73,7 +73,10 @@ class Transaction(NodeChanges):
         return self
 
     def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+        self,
+        error_type: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
     ) -> None:
         if self in self._open_transactions:
             self.undo()
@@ -81,7 +84,7 @@ class Transaction(NodeChanges):
     def fork(self, *, diagnose: bool | None = None) -> Transaction:
         """Open a nested transaction. Its cost is proportional to what it changes."""
         self._check_open()
-        should_diagnose = self._diagnose if diagnose is None else diagnose
+        should_diagnose = self._should_diagnose if diagnose is None else diagnose
         return Transaction(self._session, diagnose=should_diagnose, inside=self)
 
     def undo(self) -> None:
@@ -125,15 +128,15 @@ class Transaction(NodeChanges):
         }
         simulator.settle()
         simulator.explain()
-        results = [
+        placement_results = [
             _placement_result(tracked_pod)
             for tracked_pod in simulator.tasks
             if nodes_before.get(tracked_pod, "") != tracked_pod.node
         ]
-        with simulator.fork() as without_queue:  # `place` must not compete with a scheduling queue
-            without_queue.informer.sync()
-            without_queue.keep()
-        return results
+        with simulator.fork() as queueless_simulator:  # `place` must not compete with a scheduling queue
+            queueless_simulator.informer.sync()
+            queueless_simulator.keep()
+        return placement_results
 
     # Pods
 
@@ -154,14 +157,16 @@ class Transaction(NodeChanges):
             UsageError: The pod is already bound, or the pod or a node was not found.
         """
         self._check_open()
-        return self._place(self._node_rows(nodes), self._get_or_create_pending(pod), preempt=preempt)
+        return self._place_tracked_pod(
+            self._node_rows(nodes), self._get_or_create_pending(pod), preempt=preempt
+        )
 
     def place_all(
         self, pods: Iterable[PodLike], *, nodes: Iterable[str] | None = None, preempt: bool = False
     ) -> list[PlacementAnswer]:
         """Call `place` for each pod in order."""
-        allowed = None if nodes is None else tuple(nodes)
-        return [self.place(pod, nodes=allowed, preempt=preempt) for pod in pods]
+        allowed_nodes = None if nodes is None else tuple(nodes)
+        return [self.place(pod, nodes=allowed_nodes, preempt=preempt) for pod in pods]
 
     def fill(self, pod: Pod | Mapping[str, Any], most: int, *, nodes: Iterable[str] | None = None) -> Filled:
         """Place up to `most` copies of a pod, named `NAME-1`, `NAME-2` and so on, until one is not scheduled.
@@ -172,16 +177,20 @@ class Transaction(NodeChanges):
         """
         self._check_open()
         allowed_rows, template = self._node_rows(nodes), pod_from_manifest(pod)
-        names = (f"{template.name}-{number}" for number in count(1))
-        unused = (name for name in names if self._find_pod(f"{template.namespace}/{name}") is None)
-        placed, stopped_by = dict[str, str](), None
-        while len(placed) < most and stopped_by is None:
-            copy = replace(template, metadata=replace(template.metadata, name=next(unused), uid=""))
-            if (placement := self._place(allowed_rows, self._get_or_create_pending(copy))).node is None:
+        numbered_names = (f"{template.name}-{copy_number}" for copy_number in count(1))
+        unused_names = (
+            name for name in numbered_names if self._find_pod(f"{template.namespace}/{name}") is None
+        )
+        node_by_placed_pod, stopped_by = dict[str, str](), None
+        while len(node_by_placed_pod) < most and stopped_by is None:
+            pod_copy = replace(template, metadata=replace(template.metadata, name=next(unused_names), uid=""))
+            if (
+                placement := self._place_tracked_pod(allowed_rows, self._get_or_create_pending(pod_copy))
+            ).node is None:
                 stopped_by = placement
             else:
-                placed[placement.pod] = placement.node
-        return Filled(tuple(placed), dict(Counter(placed.values())), stopped_by)
+                node_by_placed_pod[placement.pod] = placement.node
+        return Filled(tuple(node_by_placed_pod), dict(Counter(node_by_placed_pod.values())), stopped_by)
 
     def diagnose(self, pod: PodLike, *, nodes: Iterable[str] | None = None) -> Diagnosis:
         """Return a pod's feasible nodes and the filter failures of the others, without placing it.
@@ -190,9 +199,12 @@ class Transaction(NodeChanges):
             InputError: The manifest is not a valid pod.
             UsageError: As for `place`, or the API server would reject the pod.
         """
-        with self.fork(diagnose=True) as trial:
-            allowed = None if nodes is None else tuple(nodes)
-            return diagnosis_from_decision(trial.decide(pod, nodes=allowed), trial._node_rows(allowed))
+        with self.fork(diagnose=True) as trial_transaction:
+            allowed_nodes = None if nodes is None else tuple(nodes)
+            return diagnosis_from_decision(
+                trial_transaction.decide(pod, nodes=allowed_nodes),
+                trial_transaction._node_rows(allowed_nodes),
+            )
 
     def decide(self, pod: PodLike, *, nodes: Iterable[str] | None = None, preempt: bool = False) -> Decision:
         """Return the scheduler's raw decision without binding the pod. It is valid until the next change.
@@ -213,7 +225,7 @@ class Transaction(NodeChanges):
             raise UsageError(f"the API server would reject {tracked_pod.name}: {tracked_pod.message}")
         if tracked_pod.placed:  # by its spec.nodeName
             self.remove(tracked_pod.name)
-        scheduler = self._session.scheduler_for(every_failure=self._diagnose)
+        scheduler = self._session.scheduler_for(every_failure=self._should_diagnose)
         return decide(scheduler, self._session.cluster, tracked_pod.record, allowed_rows, preempt=preempt)
 
     def remove(self, pod: str | PlacementAnswer) -> Removed:
@@ -227,7 +239,7 @@ class Transaction(NodeChanges):
         stored_pod, node = self._find_pod(name), self.node_of(name)
         if stored_pod is None:
             raise UsageError(f"pod {name} not found")
-        self._delete(stored_pod)
+        self._delete_pod(stored_pod)
         self._simulator.informer.sync()
         return Removed(stored_pod.full_name, node)
 
@@ -244,8 +256,10 @@ class Transaction(NodeChanges):
     def node_of(self, pod: str) -> str | None:
         """Return a pod's node, or None if the pod is pending or does not exist."""
         stored_pod = self._find_pod(pod)
-        bound = stored_pod is not None and pod_key(stored_pod) not in self._simulator.api_state.uncreated_pods
-        return stored_pod.spec.node_name or None if stored_pod and bound else None
+        is_created = (
+            stored_pod is not None and pod_key(stored_pod) not in self._simulator.api_state.uncreated_pods
+        )
+        return stored_pod.spec.node_name or None if stored_pod and is_created else None
 
     def pods_on(self, node: str) -> tuple[str, ...]:
         """Return the pods on a node, in the scheduler's order."""
@@ -282,45 +296,46 @@ class Transaction(NodeChanges):
 
     def objects(self) -> list[TopLevel]:
         """Return all current objects, with pods and claims bound, for use with `Cluster.with_objects`."""
-        finished = (obj for obj in self._session.objects if isinstance(obj, Pod) and obj.is_terminal)
-        return [*self._simulator.objects(), *finished]
+        terminal_pods = (obj for obj in self._session.objects if isinstance(obj, Pod) and obj.is_terminal)
+        return [*self._simulator.objects(), *terminal_pods]
 
     # Internals
 
     def _check_open(self) -> None:
         if not self._open_transactions or self._open_transactions[-1] is not self:
-            ended = self not in self._open_transactions
-            message = "the transaction has ended" if ended else "a nested transaction is still open"
-            raise UsageError(message, hint=None if ended else "Keep or undo it first.")
+            has_ended = self not in self._open_transactions
+            message = "the transaction has ended" if has_ended else "a nested transaction is still open"
+            raise UsageError(message, hint=None if has_ended else "Keep or undo it first.")
 
     def _find_pod(self, name: str) -> Pod | None:
         namespace, name = _parse_pod_key(name)
         return self._simulator.api_state.find(Pod, name, namespace)
 
-    def _delete(self, pod: Pod) -> None:
+    def _delete_pod(self, pod: Pod) -> None:
         self._removed_pods[pod_key(pod)] = pod
         self._simulator.api_state.delete_pod(pod)
 
     def _get_or_create_pending(self, pod: PodLike) -> TrackedPod:
         """Return the task of an unbound pod, creating the pod if it is new or was removed."""
-        api_state, new = (
+        api_state, new_pod = (
             self._simulator.api_state,
             None if isinstance(pod, str | Removed) else pod_from_manifest(pod),
         )
-        name = new.full_name if new else pod.pod if isinstance(pod, Removed) else str(pod)
+        name = new_pod.full_name if new_pod else pod.pod if isinstance(pod, Removed) else str(pod)
         stored_pod = self._find_pod(name)
         if stored_pod is not None and (node := self.node_of(name)) is not None:
             raise UsageError(f"pod {name} is already on node {node}", hint="Remove it first.")
-        if new is not None:
+        if new_pod is not None:
             if stored_pod is not None:
-                self._delete(stored_pod)
-            tracked_pod = api_state.create_pod(new)
+                self._delete_pod(stored_pod)
+            tracked_pod = api_state.create_pod(new_pod)
         elif stored_pod is not None:
             tracked_pod = api_state.tracked_by_key[pod_key(stored_pod)]
-        elif (old := self._removed_pods.get(_parse_pod_key(name))) is not None:
-            status = PodStatus(start_time=old.status.start_time)
+        elif (removed_pod := self._removed_pods.get(_parse_pod_key(name))) is not None:
+            status = PodStatus(start_time=removed_pod.status.start_time)
             tracked_pod = api_state.create_pod(
-                replace(replacement_pod(old), metadata=old.metadata, status=status), admitted=True
+                replace(replacement_pod(removed_pod), metadata=removed_pod.metadata, status=status),
+                is_admitted=True,
             )
         else:
             raise UsageError(f"pod {name} not found")
@@ -328,7 +343,7 @@ class Transaction(NodeChanges):
         self._simulator.informer.pod_creation.release_held()
         return tracked_pod
 
-    def _place(
+    def _place_tracked_pod(
         self, allowed_rows: Ints | None, tracked_pod: TrackedPod, *, preempt: bool = False
     ) -> PlacementAnswer:
         if tracked_pod.record is None or not tracked_pod.pending:
@@ -337,26 +352,29 @@ class Transaction(NodeChanges):
         diagnoses: list[Diagnosis] = []
 
         def diagnose(decision: Decision) -> None:
-            if self._diagnose and decision.evaluation is not None:
+            if self._should_diagnose and decision.evaluation is not None:
                 diagnoses.append(diagnosis_from_decision(decision, allowed_rows))
 
-        mark, scheduler = cluster.mark(), self._session.scheduler_for(every_failure=self._diagnose)
-        result = run_cycle(
+        undo_mark, scheduler = (
+            cluster.mark(),
+            self._session.scheduler_for(every_failure=self._should_diagnose),
+        )
+        cycle_result = run_cycle(
             scheduler, cluster, tracked_pod.record, allowed_rows, preempt=preempt, on_decision=diagnose
         )
-        if result.node is None:
-            tracked_pod.record_failure(result.decision)
-            cluster.undo_to(mark)  # the victims stay if the pod still does not fit
+        if cycle_result.node is None:
+            tracked_pod.record_failure(cycle_result.decision)
+            cluster.undo_to(undo_mark)  # the victims stay if the pod still does not fit
         else:
-            victims = () if result.preempted is None else result.preempted.unique_victims
+            victims = () if cycle_result.preempted is None else cycle_result.preempted.unique_victims
             tracked_pod.victims = [cluster.pods.records[victim].full_name for victim in victims]
             for victim in filter(None, map(self._find_pod, tracked_pod.victims)):
-                self._delete(victim)
-            record_cycle(api_state, tracked_pod, CycleResult(result.decision))
+                self._delete_pod(victim)
+            record_cycle(api_state, tracked_pod, CycleResult(cycle_result.decision))
             self._simulator.informer.sync()
         return _placement_result(tracked_pod, *diagnoses)
 
-    def _write_object(self, obj: TopLevel, write: Callable[[TopLevel], None]) -> None:
+    def _write_object(self, obj: TopLevel, write_object: Callable[[TopLevel], None]) -> None:
         self._check_open()
         kind = type(obj).__name__
         if isinstance(obj, (Pod, Node)):
@@ -364,7 +382,7 @@ class Transaction(NodeChanges):
                 f"`put` and `delete` do not accept a {kind}",
                 hint="Use `place`, `remove`, `add_node`, `change_node` or `remove_node`.",
             )
-        write(obj)
+        write_object(obj)
         self._simulator.informer.sync()
 
 

@@ -30,18 +30,24 @@ def quiet_article(document: ReportDocument) -> Markup:
 def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids: bool) -> Markup:
     """Render a report. If `with_node_ids` is set, its nodes get element IDs."""
     blocks = list(blocks_for_medium(document.blocks, OutputMedium.HTML))
-    end = _summary_end(blocks)
-    parts = [*_header(document), element("div", *_summary(blocks[:end]), class_="summary")]
+    summary_end_index = _summary_end(blocks)
+    article_elements = [
+        *_header(document),
+        element("div", *_summary(blocks[:summary_end_index]), class_="summary"),
+    ]
     if charts:
         figures = [
             render_chart(chart, with_node_ids=with_node_ids, node_suffix=document.node_suffix)
             for chart in charts
         ]
-        parts += [element("h2", "Charts", class_="rule"), element("div", *figures, class_="charts")]
-    if charts and blocks[end:]:
-        parts.append(element("h2", "Details", class_="rule"))
-    parts += map(render_block, blocks[end:])
-    return element("article", *parts, data_node_suffix=document.node_suffix or None)
+        article_elements += [
+            element("h2", "Charts", class_="rule"),
+            element("div", *figures, class_="charts"),
+        ]
+    if charts and blocks[summary_end_index:]:
+        article_elements.append(element("h2", "Details", class_="rule"))
+    article_elements += map(render_block, blocks[summary_end_index:])
+    return element("article", *article_elements, data_node_suffix=document.node_suffix or None)
 
 
 def _summary_end(blocks: Sequence[RenderableBlock]) -> int:
@@ -50,29 +56,34 @@ def _summary_end(blocks: Sequence[RenderableBlock]) -> int:
     Reports are ordered cause, fix, detail, and fixes are facts. So the summary ends with the first fact list,
     counting from the reasons table if there is one.
     """
-    cause = next((index for index, part in enumerate(blocks) if isinstance(part, ReasonsTable)), 0)
-    return 1 + next((i for i in range(cause, len(blocks)) if isinstance(blocks[i], FactList)), cause)
+    reasons_block_index = next(
+        (index for index, report_block in enumerate(blocks) if isinstance(report_block, ReasonsTable)), 0
+    )
+    return 1 + next(
+        (i for i in range(reasons_block_index, len(blocks)) if isinstance(blocks[i], FactList)),
+        reasons_block_index,
+    )
 
 
 def _summary(blocks: Sequence[RenderableBlock]) -> Iterator[Markup]:
     """Let long lists of causes scroll, as tables do, so that they cannot push the fix off the screen."""
-    for part in blocks:
-        is_cause = isinstance(part, FactList) and part is not blocks[-1]
-        yield scrollable(render_block(part), "Summary") if is_cause else render_block(part)
+    for report_block in blocks:
+        is_cause = isinstance(report_block, FactList) and report_block is not blocks[-1]
+        yield scrollable(render_block(report_block), "Summary") if is_cause else render_block(report_block)
 
 
 def _header(document: ReportDocument) -> Iterator[Markup]:
     yield element("h1", render_mark(document.verdict.display_tone), document.verdict.text)
     yield from (element("p", line) for line in document.lead_lines)
     yield from map(render_facts, document.subject_facts)
-    omitted = f"node names omit {document.node_suffix}" if document.node_suffix else ""
-    if head := "; ".join(filter(None, (document.header_line, omitted))):
-        yield element("p", head, class_="head")
+    omitted_suffix_note = f"node names omit {document.node_suffix}" if document.node_suffix else ""
+    if header_text := "; ".join(filter(None, (document.header_line, omitted_suffix_note))):
+        yield element("p", header_text, class_="head")
     if document.changes:
         yield element("p", f"After {'; '.join(document.changes)}", class_="changes")
     if document.key_figures:
         yield element("ul", *map(_key_figure_tile, document.key_figures), class_="key-figures")
 
 
-def _key_figure_tile(key: KeyFigure) -> Markup:
-    return element("li", element("b", key.value, class_=key.tone.value), " ", key.label)
+def _key_figure_tile(key_figure: KeyFigure) -> Markup:
+    return element("li", element("b", key_figure.value, class_=key_figure.tone.value), " ", key_figure.label)

@@ -53,9 +53,9 @@ def render_block(content: RenderableBlock) -> Markup:
     """Render any block."""
     match content:
         case Table():
-            return _table(content)
+            return _render_table(content)
         case ReasonsTable():
-            return _reasons(content)
+            return _render_reasons(content)
         case FactList():
             return render_facts(content)
         case TextLines():
@@ -65,8 +65,10 @@ def render_block(content: RenderableBlock) -> Markup:
         case HeatMap():
             return _heat_map(content)
         case Section():
-            inner = [render_block(child) for child in blocks_for_medium(content.blocks, OutputMedium.HTML)]
-            return element("section", element("h2", content.title), *inner)
+            child_elements = [
+                render_block(child) for child in blocks_for_medium(content.blocks, OutputMedium.HTML)
+            ]
+            return element("section", element("h2", content.title), *child_elements)
 
 
 def render_mark(tone: Tone) -> Markup:
@@ -81,40 +83,44 @@ def scrollable(content: Markup, label: str) -> Markup:
 
 def render_facts(fact_list: FactList) -> Markup:
     """Render facts as a description list."""
-    parts = []
-    for label, same_label in groupby(fact_list.facts, key=lambda fact: fact.label):
-        parts.append(element("dt", sentence_case(label)))
-        parts += [element("dd", *_fact_lines(fact)) for fact in same_label]
+    definition_elements = []
+    for label, facts_with_label in groupby(fact_list.facts, key=lambda fact: fact.label):
+        definition_elements.append(element("dt", sentence_case(label)))
+        definition_elements += [element("dd", *_fact_lines(fact)) for fact in facts_with_label]
     title = [element("h2", sentence_case(fact_list.title))] if fact_list.title else []
-    return Markup("".join([*title, element("dl", *parts)]))
+    return Markup("".join([*title, element("dl", *definition_elements)]))
 
 
 def _fact_lines(fact: Fact) -> Iterator[Markup]:
     yield from (element("div", line) for line in fact.texts)
     if fact.nested_lines:
-        yield _tree(fact.nested_lines)
+        yield _render_nested_list(fact.nested_lines)
 
 
-def _tree(lines: Sequence[tuple[int, str]]) -> Markup:
+def _render_nested_list(lines: Sequence[tuple[int, str]]) -> Markup:
     """Render (depth, text) lines as nested lists."""
     depth = lines[0][0]
-    starts = [index for index, line in enumerate(lines) if line[0] == depth]
-    items = []
-    for start, end in zip(starts, [*starts[1:], len(lines)], strict=True):
-        below = lines[start + 1 : end]
-        items.append(element("li", lines[start][1], *([_tree(below)] if below else [])))
-    return element("ul", *items)
+    branch_start_indexes = [index for index, line in enumerate(lines) if line[0] == depth]
+    list_items = []
+    for start, end in zip(branch_start_indexes, [*branch_start_indexes[1:], len(lines)], strict=True):
+        nested_lines = lines[start + 1 : end]
+        list_items.append(
+            element("li", lines[start][1], *([_render_nested_list(nested_lines)] if nested_lines else []))
+        )
+    return element("ul", *list_items)
 
 
 def _text_lines(text_lines: TextLines) -> Markup:
-    head = [element("p", text_lines.heading)] if text_lines.heading else []
+    heading_elements = [element("p", text_lines.heading)] if text_lines.heading else []
     if text_lines.no_wrap:
-        return Markup("".join([*head, element("pre", "\n".join(text_lines.lines))]))
-    style = "dim" if text_lines.dim else None
-    return Markup("".join([*head, *(element("p", line, class_=style) for line in text_lines.lines)]))
+        return Markup("".join([*heading_elements, element("pre", "\n".join(text_lines.lines))]))
+    css_class = "dim" if text_lines.dim else None
+    return Markup(
+        "".join([*heading_elements, *(element("p", line, class_=css_class) for line in text_lines.lines)])
+    )
 
 
-def _table(table: Table) -> Markup:
+def _render_table(table: Table) -> Markup:
     rows = list(table.rows[: table.limits.get(OutputMedium.HTML)])
     column_indexes = [
         index
@@ -125,13 +131,15 @@ def _table(table: Table) -> Markup:
     bar_columns = {
         index
         for index in column_indexes
-        if any(isinstance(c := row.cells[index], FractionCell) and c.draw_bar for row in rows)
+        if any(
+            isinstance(table_cell := row.cells[index], FractionCell) and table_cell.draw_bar for row in rows
+        )
     }
-    body = [
+    body_rows = [
         element(
             "tr",
             *(
-                _cell(table.columns[index], row.cells[index], has_bars=index in bar_columns)
+                _render_cell(table.columns[index], row.cells[index], has_bars=index in bar_columns)
                 for index in column_indexes
             ),
             class_="chosen" if row.is_highlighted else None,
@@ -141,15 +149,17 @@ def _table(table: Table) -> Markup:
     notes = [element("p", note, class_="dim") for note in table.notes]
     if omitted_count := len(table.rows) - len(rows):
         notes.append(element("p", plural(omitted_count, f"more {table.row_noun}"), class_="dim"))
-    return Markup("".join([_scrollable_table(columns, body), *notes]))
+    return Markup("".join([_scrollable_table(columns, body_rows), *notes]))
 
 
-def _scrollable_table(columns: Sequence[Column], body: Sequence[Markup], *, sortable: bool = True) -> Markup:
-    heads = [_column_header(column, sortable=sortable) for column in columns]
-    table = element("table", element("thead", element("tr", *heads)), element("tbody", *body))
+def _scrollable_table(
+    columns: Sequence[Column], body_rows: Sequence[Markup], *, sortable: bool = True
+) -> Markup:
+    header_cells = [_column_header(column, sortable=sortable) for column in columns]
+    table = element("table", element("thead", element("tr", *header_cells)), element("tbody", *body_rows))
     label = ", ".join(column.name for column in columns if column.name) or "table"
-    style = "scroll big" if len(body) > _LAZY_LAYOUT_ROWS else "scroll"
-    return element("div", table, class_=style, tabindex=0, role="group", aria_label=label)
+    css_class = "scroll big" if len(body_rows) > _LAZY_LAYOUT_ROWS else "scroll"
+    return element("div", table, class_=css_class, tabindex=0, role="group", aria_label=label)
 
 
 def _column_header(column: Column, *, sortable: bool) -> Markup:
@@ -162,71 +172,79 @@ def _column_header(column: Column, *, sortable: bool) -> Markup:
     return element("th", label, scope="col", class_=_CSS_CLASSES.get(column.kind))
 
 
-def _cell(column: Column, cell: Cell, *, has_bars: bool) -> Markup:
+def _render_cell(column: Column, cell: Cell, *, has_bars: bool) -> Markup:
     """Render a cell. `has_bars` is set if any cell in its column has a bar."""
-    style = _CSS_CLASSES.get(column.kind)
+    css_class = _CSS_CLASSES.get(column.kind)
     match cell:
         case FractionCell():
-            value = None if cell.fraction is None else f"{cell.fraction:.4f}"
-            return element("td", fraction_bar(cell, align_with_bars=has_bars), class_=style, data_value=value)
+            sort_value = None if cell.fraction is None else f"{cell.fraction:.4f}"
+            return element(
+                "td", fraction_bar(cell, align_with_bars=has_bars), class_=css_class, data_value=sort_value
+            )
         case NodeNames():
-            return element("td", _node_names([name + suffix for name, suffix in cell.entries]), class_=style)
+            return element(
+                "td", _node_names([name + suffix for name, suffix in cell.entries]), class_=css_class
+            )
         case Tone():
             return element("td", element("span", _MARKS[cell], class_=f"mark {cell.value}"))
         case _:
             is_alarming = column.highlight_nonzero and cell != 0
-            if style is None and len(str(cell)) > _LONG_CELL_LENGTH:
-                style = "long"
-            return element("td", str(cell), class_="number bad" if is_alarming else style)
+            if css_class is None and len(str(cell)) > _LONG_CELL_LENGTH:
+                css_class = "long"
+            return element("td", str(cell), class_="number bad" if is_alarming else css_class)
 
 
 def _heat_map(heat_map: HeatMap) -> Markup:
     """Render a shaded table. Shades are classes because the Content Security Policy forbids inline styles."""
-    head = element(
+    header_row = element(
         "tr",
         element("th", heat_map.row_title, scope="col"),
         *(element("th", name, scope="col", class_="number") for name in heat_map.columns),
     )
-    body = [
+    body_rows = [
         element(
             "tr", element("th", heat_map.rows[index], scope="row"), *map(_heat_cell, heat_map.cells[index])
         )
         for index in heat_map.visible_rows(OutputMedium.HTML)
     ]
     title = f"{heat_map.title} (columns: {heat_map.column_title})"
-    table = element("table", element("thead", head), element("tbody", *body), class_="heat")
-    framed = element("div", table, class_="scroll", tabindex=0, role="region", aria_label=title)
+    table = element("table", element("thead", header_row), element("tbody", *body_rows), class_="heat")
+    scrollable_table = element("div", table, class_="scroll", tabindex=0, role="region", aria_label=title)
     notes = [element("p", note, class_="dim") for note in heat_map.notes]
-    return element("section", element("h2", title), framed, *notes)
+    return element("section", element("h2", title), scrollable_table, *notes)
 
 
 def _heat_cell(cell: HeatCell | None) -> Markup:
     if cell is None:
         return element("td")
-    shade = 0 if cell.heat <= 0 else 1 + min(int(cell.heat * _SHADES), _SHADES - 1)
-    return element("td", cell.text, class_=f"number heat-{shade} {cell.tone.value}")
+    shade_level = 0 if cell.heat <= 0 else 1 + min(int(cell.heat * _SHADES), _SHADES - 1)
+    return element("td", cell.text, class_=f"number heat-{shade_level} {cell.tone.value}")
 
 
-def _node_names(names: Sequence[str], nodes: Sequence[LocatedNode] = ()) -> Markup:
+def _node_names(node_names: Sequence[str], nodes: Sequence[LocatedNode] = ()) -> Markup:
     """List node names. A long list collapses to its pools or zones, or else to its first names."""
-    listed = ", ".join(names)
-    if len(listed) <= _MAX_NAMES_WIDTH or len(names) == 1:
-        return element("span", listed, class_="whole")
-    count = max(1, listed.count(",", 0, _MAX_NAMES_WIDTH - len(" and 10 more")))
-    first = f"{', '.join(names[:count])} and {len(names) - count} more"
-    groups = ", ".join(count_by_pool_or_zone(names, nodes, _MAX_NODE_GROUPS))
-    return element("details", element("summary", groups or first, class_="whole"), listed)
+    joined_names = ", ".join(node_names)
+    if len(joined_names) <= _MAX_NAMES_WIDTH or len(node_names) == 1:
+        return element("span", joined_names, class_="whole")
+    shown_name_count = max(1, joined_names.count(",", 0, _MAX_NAMES_WIDTH - len(" and 10 more")))
+    truncated_names_text = (
+        f"{', '.join(node_names[:shown_name_count])} and {len(node_names) - shown_name_count} more"
+    )
+    group_counts_text = ", ".join(count_by_pool_or_zone(node_names, nodes, _MAX_NODE_GROUPS))
+    return element(
+        "details", element("summary", group_counts_text or truncated_names_text, class_="whole"), joined_names
+    )
 
 
-def _reasons(reasons: ReasonsTable) -> Markup:
+def _render_reasons(reasons: ReasonsTable) -> Markup:
     columns = [Column(reasons.title), Column("count", CellKind.NUMBER), Column("nodes", CellKind.NAMES)]
-    body = []
+    body_rows = []
     for group in reasons.groups:
         if group.pods_text:
-            body.append(element("tr", element("td", _pod_list(group), colspan=3), class_="who"))
+            body_rows.append(element("tr", element("td", _pod_list(group), colspan=3), class_="who"))
         if not group.reasons:
-            body.append(element("tr", element("td", group.message, colspan=3)))
-        body += [
+            body_rows.append(element("tr", element("td", group.message, colspan=3)))
+        body_rows += [
             element(
                 "tr",
                 element("td", reason.text),
@@ -236,7 +254,9 @@ def _reasons(reasons: ReasonsTable) -> Markup:
             for reason in group.reasons
         ]
     # Sorting would separate reasons from the pods that they belong to.
-    return _scrollable_table(columns, body, sortable=not any(group.pods_text for group in reasons.groups))
+    return _scrollable_table(
+        columns, body_rows, sortable=not any(group.pods_text for group in reasons.groups)
+    )
 
 
 def _pod_list(group: ReasonsForPods) -> Markup:
@@ -250,14 +270,14 @@ def _pod_list(group: ReasonsForPods) -> Markup:
 
 def _checklist(checklist: Checklist) -> Markup:
     verdict = checklist.headline
-    items = []
+    list_items = []
     for check in sorted(checklist.checks, key=lambda check: check.passed):
         tone = Tone.YES if check.passed else Tone.NO
         finding_items = [
-            element("li", finding, element("span", f" at {place}", class_="dim"))
-            for finding, place in check.findings
+            element("li", finding, element("span", f" at {source_location}", class_="dim"))
+            for finding, source_location in check.findings
         ]
-        items.append(
+        list_items.append(
             element(
                 "li",
                 render_mark(tone),
@@ -265,11 +285,15 @@ def _checklist(checklist: Checklist) -> Markup:
                 *([element("ul", *finding_items)] if finding_items else []),
             )
         )
-    about = [element("p", checklist.description, class_="dim")] if checklist.description else []
-    checks = element("ul", *items, class_="checks")
+    description_elements = (
+        [element("p", checklist.description, class_="dim")] if checklist.description else []
+    )
+    checks = element("ul", *list_items, class_="checks")
     if verdict.tone is Tone.YES:
-        body = [element("details", element("summary", checklist.outcome), *about, checks)]
+        body_elements = [
+            element("details", element("summary", checklist.outcome), *description_elements, checks)
+        ]
     else:
-        frame = scrollable(checks, "Expectations")
-        body = [*about, element("p", checklist.outcome), frame]
-    return element("section", element("h2", render_mark(verdict.tone), verdict.text), *body)
+        scrollable_checks = scrollable(checks, "Expectations")
+        body_elements = [*description_elements, element("p", checklist.outcome), scrollable_checks]
+    return element("section", element("h2", render_mark(verdict.tone), verdict.text), *body_elements)

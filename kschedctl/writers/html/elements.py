@@ -27,12 +27,15 @@ def element(name: str, /, *content: str, **attributes: str | int | None) -> Mark
         attributes: Write `class_` for class and `_` for a hyphen. None omits the attribute.
     """
     attribute_text = "".join(
-        f' {key.rstrip("_").replace("_", "-")}="{text(str(value))}"'
-        for key, value in attributes.items()
-        if value is not None
+        f' {attribute_name.rstrip("_").replace("_", "-")}="{text(str(attribute_value))}"'
+        for attribute_name, attribute_value in attributes.items()
+        if attribute_value is not None
     )
-    inner = "".join(part if isinstance(part, Markup) else text(part) for part in content)
-    return Markup(f"<{name}{attribute_text}>{inner}</{name}>")
+    inner_html = "".join(
+        child_content if isinstance(child_content, Markup) else text(child_content)
+        for child_content in content
+    )
+    return Markup(f"<{name}{attribute_text}>{inner_html}</{name}>")
 
 
 def void_element(name: str, /, **attributes: str | int | None) -> Markup:

@@ -21,10 +21,10 @@ def report_script(report: ReportObject) -> Markup:
     return json_script("report", msgspec.json.encode(report))
 
 
-def json_script(name: str, content: bytes) -> Markup:
-    """Wrap JSON in an inert script element of class `name`. Escaping `<` keeps input from closing it."""
-    text = safe_json(content.decode()).replace("<", "\\u003c")
-    return Markup(f'<script type="application/json" class="{name}">{text}</script>')
+def json_script(css_class: str, json_bytes: bytes) -> Markup:
+    """Wrap JSON in an inert script element of class `css_class`. Escaping `<` keeps input from closing it."""
+    escaped_json = safe_json(json_bytes.decode()).replace("<", "\\u003c")
+    return Markup(f'<script type="application/json" class="{css_class}">{escaped_json}</script>')
 
 
 def extract_reports(page: Buffer) -> list[Any] | None:

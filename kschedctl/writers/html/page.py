@@ -34,29 +34,29 @@ def html_pieces(
         display: The output options.
         reports: Reports to embed as JSON. The caller appends to it while `documents` is consumed.
     """
-    to_embed = deque[ReportObject]() if reports is None else reports
-    first = with_node_ids = True
+    reports_to_embed = deque[ReportObject]() if reports is None else reports
+    is_first_document = with_node_ids = True
     for document in documents:
-        if first:
+        if is_first_document:
             yield _page_start(document.verdict.text)
-            first = False
+            is_first_document = False
         if display.quiet:
             yield f"{quiet_article(document)}\n"
         else:
-            shortened = with_short_node_names(document, OutputMedium.HTML)
-            charts = shortened.build_charts()
-            yield f"{article(shortened, charts, with_node_ids=with_node_ids)}\n"
+            shortened_document = with_short_node_names(document, OutputMedium.HTML)
+            charts = shortened_document.build_charts()
+            yield f"{article(shortened_document, charts, with_node_ids=with_node_ids)}\n"
             with_node_ids = with_node_ids and not any(isinstance(chart, NodeGrid) for chart in charts)
-        while to_embed:
-            report = to_embed.popleft()
+        while reports_to_embed:
+            report = reports_to_embed.popleft()
             yield f"{report_script(report.brief() if display.quiet else report)}\n"
-    if not first:
+    if not is_first_document:
         yield f"</main>\n<script>{_read_assets(*_SCRIPTS)}</script>\n</body>\n</html>\n"
 
 
 def _page_start(title: str) -> str:
     """Render everything that precedes the first document."""
-    policy = "; ".join(
+    content_security_policy = "; ".join(
         (
             "default-src 'none'",
             f"style-src '{_digest(*_STYLES)}'",
@@ -65,35 +65,47 @@ def _page_start(title: str) -> str:
             "form-action 'none'",
         )
     )
-    head = [
+    head_elements = [
         void_element("meta", charset="utf-8"),
-        void_element("meta", http_equiv="Content-Security-Policy", content=policy),
+        void_element("meta", http_equiv="Content-Security-Policy", content=content_security_policy),
         void_element("meta", name="viewport", content="width=device-width, initial-scale=1"),
         void_element("meta", name="referrer", content="no-referrer"),
         element("title", title),
         Markup(f"<style>{_read_assets(*_STYLES)}</style>"),
     ]
-    filter_ = void_element(
+    filter_input = void_element(
         "input",
         id="filter",
         type="search",
         placeholder="Filter by node, reason or workload",
         aria_label="Filter rows and nodes by keyword",
     )
-    save = element("button", "Save JSON", type="button", id="save", title="Download this report as JSON")
-    tools = element("div", filter_, save, class_="tools", role="search", hidden="")
+    save_button = element(
+        "button", "Save JSON", type="button", id="save", title="Download this report as JSON"
+    )
+    toolbar = element("div", filter_input, save_button, class_="tools", role="search", hidden="")
     return "\n".join(
-        ("<!doctype html>", '<html lang="en">', element("head", *head), "<body>", tools, "<main>", "")
+        (
+            "<!doctype html>",
+            '<html lang="en">',
+            element("head", *head_elements),
+            "<body>",
+            toolbar,
+            "<main>",
+            "",
+        )
     )
 
 
 @cache
-def _read_assets(*names: str) -> str:
+def _read_assets(*asset_names: str) -> str:
     """Concatenate files from this package."""
-    return "".join((files("kschedctl.writers.html") / name).read_text("utf-8") for name in names)
+    return "".join(
+        (files("kschedctl.writers.html") / asset_name).read_text("utf-8") for asset_name in asset_names
+    )
 
 
 @cache
-def _digest(*names: str) -> str:
+def _digest(*asset_names: str) -> str:
     """Return the Content Security Policy hash of the concatenated files."""
-    return "sha256-" + base64.b64encode(hashlib.sha256(_read_assets(*names).encode()).digest()).decode()
+    return "sha256-" + base64.b64encode(hashlib.sha256(_read_assets(*asset_names).encode()).digest()).decode()

@@ -42,29 +42,29 @@ class TextColumn(Struct, frozen=True):
 
 def render_columns(columns: Sequence[TextColumn], styles: Sequence[str] = ()) -> Text:
     """Join columns of equal length under their titles. `styles` optionally styles whole rows."""
-    titles = [wrap_text(text_column.title, text_column.width) for text_column in columns]
-    cells = [_cells(text_column) for text_column in columns]
-    widths = [
+    wrapped_titles = [wrap_text(text_column.title, text_column.width) for text_column in columns]
+    wrapped_cells = [_wrap_cells(text_column) for text_column in columns]
+    column_widths = [
         max(text_column.min_width, *map(cell_len, [*title, *(line for cell in column for line in cell)]))
-        for text_column, title, column in zip(columns, titles, cells, strict=True)
+        for text_column, title, column in zip(columns, wrapped_titles, wrapped_cells, strict=True)
     ]
-    output = Text(no_wrap=True, overflow="ignore")
+    table_text = Text(no_wrap=True, overflow="ignore")
     header = Text(style="dim")
-    _append_row(header, columns, widths, titles, None)
-    output.append_text(header)
-    for row_index, row in enumerate(zip(*cells, strict=True)):
-        output.append("\n")
+    _append_row(header, columns, column_widths, wrapped_titles, None)
+    table_text.append_text(header)
+    for row_index, row in enumerate(zip(*wrapped_cells, strict=True)):
+        table_text.append("\n")
         style = styles[row_index] if styles else ""
         if not style:
-            _append_row(output, columns, widths, row, row_index)
+            _append_row(table_text, columns, column_widths, row, row_index)
             continue
         styled_row = Text(style=style)
-        _append_row(styled_row, columns, widths, row, row_index)
-        output.append_text(styled_row)
-    return output
+        _append_row(styled_row, columns, column_widths, row, row_index)
+        table_text.append_text(styled_row)
+    return table_text
 
 
-def _cells(text_column: TextColumn) -> list[list[str]]:
+def _wrap_cells(text_column: TextColumn) -> list[list[str]]:
     """Wrap each cell into lines."""
     return [
         [
@@ -79,9 +79,9 @@ def _cells(text_column: TextColumn) -> list[list[str]]:
 
 
 def _append_row(
-    output: Text,
+    table_text: Text,
     columns: Sequence[TextColumn],
-    widths: Sequence[int],
+    column_widths: Sequence[int],
     row: Sequence[Sequence[str]],
     row_index: int | None,
 ) -> None:
@@ -90,20 +90,20 @@ def _append_row(
         text_column.styles[row_index] if text_column.styles and row_index is not None else ""
         for text_column in columns
     ]
-    for number, line in enumerate(zip_longest(*row, fillvalue="")):
-        if number:
-            output.append("\n")
-        padded = [
-            _padded(text, width, right=text_column.align_right)
-            for text_column, width, text in zip(columns, widths, line, strict=True)
+    for line_index, line in enumerate(zip_longest(*row, fillvalue="")):
+        if line_index:
+            table_text.append("\n")
+        padded_texts = [
+            _padded(text, width, align_right=text_column.align_right)
+            for text_column, width, text in zip(columns, column_widths, line, strict=True)
         ]
         if not any(styles):
-            output.append((" " * GAP).join(padded))
+            table_text.append((" " * GAP).join(padded_texts))
             continue
-        for column, (text, style) in enumerate(zip(padded, styles, strict=True)):
-            output.append(" " * GAP if column else "").append(text, style)
+        for column, (text, style) in enumerate(zip(padded_texts, styles, strict=True)):
+            table_text.append(" " * GAP if column else "").append(text, style)
 
 
-def _padded(text: str, width: int, *, right: bool) -> str:
+def _padded(text: str, width: int, *, align_right: bool) -> str:
     spaces = " " * (width - cell_len(text))
-    return spaces + text if right else text + spaces
+    return spaces + text if align_right else text + spaces

@@ -66,23 +66,30 @@ def _render_documents(
     documents: Iterable[ReportDocument], display: DisplayOptions, medium: OutputMedium
 ) -> Iterator[str]:
     """Render documents in order, without repeating the header or caveats."""
-    head, first = "", True
-    caveats: set[str] = set()
+    previous_header_line, is_first_document = "", True
+    seen_caveats: set[str] = set()
     for document in documents:
         if display.quiet:
             if not document.is_summary:
                 yield f"{escape_workflow_commands(render_to_string([_verdict(document, quiet=True)], display))}\n"
             continue
         width = max(display.width, document.min_width) if medium is OutputMedium.WIDE else display.width
-        shown = with_short_node_names(document, medium)
-        shown, head = (
-            replace(shown, header_line="" if shown.header_line == head else shown.header_line),
-            shown.header_line or head,
+        shortened_document = with_short_node_names(document, medium)
+        shortened_document, previous_header_line = (
+            replace(
+                shortened_document,
+                header_line=""
+                if shortened_document.header_line == previous_header_line
+                else shortened_document.header_line,
+            ),
+            shortened_document.header_line or previous_header_line,
         )
-        parts = _document_parts(shown, replace(display, width=width), medium, caveats)
-        text = render_to_string([*([] if first else [Text("")]), *parts], replace(display, width=width))
+        renderables = _document_parts(shortened_document, replace(display, width=width), medium, seen_caveats)
+        text = render_to_string(
+            [*([] if is_first_document else [Text("")]), *renderables], replace(display, width=width)
+        )
         yield f"{escape_workflow_commands(text)}\n"
-        first = False
+        is_first_document = False
 
 
 def _verdict(document: ReportDocument, *, quiet: bool = False) -> Text:
@@ -100,8 +107,8 @@ def _document_parts(
     for line in document.lead_lines:
         yield _indented(WrappedText(safe_text(line)))
     for facts in document.subject_facts:
-        if part := _facts(facts.facts, medium, display.width - _INDENT):
-            yield _indented(part)
+        if renderable := _render_facts(facts.facts, medium, display.width - _INDENT):
+            yield _indented(renderable)
     if document.header_line:
         yield _indented(WrappedText(safe_text(document.header_line), "dim"))
     if document.node_suffix and document.header_line:
@@ -109,11 +116,11 @@ def _document_parts(
     if document.changes:
         yield _indented(WrappedText(safe_text(f"After {'; '.join(document.changes)}"), "dim"))
     for block in blocks_for_medium(document.blocks, medium):
-        if part := _render_block(
+        if renderable := _render_block(
             block, replace(display, width=display.width - _INDENT), medium, seen_caveats
         ):
             yield Text("")
-            yield _indented(part)
+            yield _indented(renderable)
 
 
 def _render_block(
@@ -126,26 +133,32 @@ def _render_block(
         case ReasonsTable():
             return render_reasons(block, display, medium)
         case TextLines():
-            lines = _lines(block, medium)
+            lines = _styled_lines(block, medium)
             if not block.no_wrap:
                 return Group(*(WrappedText(text, style) for text, style in lines))
             return Group(*(Text(text, style, overflow="ignore", no_wrap=True) for text, style in lines))
         case Section():
-            inner = replace(display, width=display.width - _INDENT)
-            parts = [
-                _render_block(item, inner, medium, seen_caveats)
-                for item in blocks_for_medium(block.blocks, medium)
+            indented_display = replace(display, width=display.width - _INDENT)
+            renderables = [
+                _render_block(block_element, indented_display, medium, seen_caveats)
+                for block_element in blocks_for_medium(block.blocks, medium)
             ]
-            return Group(WrappedText(safe_text(block.title)), *(_indented(part) for part in parts if part))
+            return Group(
+                WrappedText(safe_text(block.title)),
+                *(_indented(renderable) for renderable in renderables if renderable),
+            )
         case Checklist():
             return Group(*_checklist(block))
         case HeatMap():
             return render_heat_map(block, display, medium)
         case FactList():
-            facts = _facts(
+            facts = _render_facts(
                 [
                     fact
-                    for fact in (_without_repeated_caveats(item, seen_caveats) for item in block.facts)
+                    for fact in (
+                        _without_repeated_caveats(block_element, seen_caveats)
+                        for block_element in block.facts
+                    )
                     if fact
                 ],
                 medium,
@@ -158,16 +171,18 @@ def _render_block(
             )
 
 
-def _lines(block: TextLines, medium: OutputMedium) -> Iterator[tuple[str, str]]:
+def _styled_lines(block: TextLines, medium: OutputMedium) -> Iterator[tuple[str, str]]:
     """Yield lines and styles. One extra line is printed, since a note about it would be as long."""
     style = "dim" if block.dim else ""
     if block.heading:
         yield safe_text(block.heading), style
     max_lines = block.limits.get(medium)
-    shown = block.lines if max_lines is None or len(block.lines) <= max_lines + 1 else block.lines[:max_lines]
-    for line in shown:
+    shown_lines = (
+        block.lines if max_lines is None or len(block.lines) <= max_lines + 1 else block.lines[:max_lines]
+    )
+    for line in shown_lines:
         yield safe_text(line), style
-    if omitted_count := len(block.lines) - len(shown):
+    if omitted_count := len(block.lines) - len(shown_lines):
         yield f"{omitted_count} more notes, see -o wide", style
 
 
@@ -181,9 +196,9 @@ def _checklist(block: Checklist) -> Iterator[RenderableType]:
     for check in block.checks:
         mark = _MARKS[Tone.YES if check.passed else Tone.NO]
         yield _indented(Text.assemble(mark, " ", safe_text(check.text)))
-        for finding, place in check.findings:
+        for finding, source_location in check.findings:
             yield _indented(WrappedText(safe_text(finding)), 3 * _INDENT)
-            yield _indented(Text(safe_text(f"at {place}"), "dim"), 3 * _INDENT)
+            yield _indented(Text(safe_text(f"at {source_location}"), "dim"), 3 * _INDENT)
     for caveat in block.caveats:
         yield _indented(WrappedText(safe_text(f"{sentence_case(CAVEAT_LABEL)}: {caveat}"), "yellow"))
 
@@ -197,65 +212,74 @@ def _without_repeated_caveats(fact: Fact, seen_caveats: set[str]) -> Fact | None
     return replace(fact, texts=texts) if texts else None
 
 
-def _facts(facts: Sequence[Fact], medium: OutputMedium, width: int) -> RenderableType | None:
+def _render_facts(facts: Sequence[Fact], medium: OutputMedium, width: int) -> RenderableType | None:
     """Render labels and wrapped text. Consecutive facts with the same label share it."""
     rows: list[tuple[str, WrappedText]] = []
     for label, group in groupby(facts, key=lambda fact: fact.label):
         texts = [safe_text(text) for fact in group for text in _fact_lines(fact, medium)]
         title = f"{safe_text(sentence_case(label))}:" if label else ""
         # A hanging indent shows where each of several entries starts.
-        hanging = _INDENT if len(texts) > 1 else 0
-        rows += [("" if i else title, WrappedText(text, hanging=hanging)) for i, text in enumerate(texts)]
+        hanging_indent = _INDENT if len(texts) > 1 else 0
+        rows += [
+            ("" if i else title, WrappedText(text, hanging=hanging_indent)) for i, text in enumerate(texts)
+        ]
     if not rows:
         return None
     text_width = width - GAP - max(len(title) for title, _ in rows)
     if text_width < 1 or any(
-        text_width < len(word) <= width - _INDENT for _, entry in rows for word in entry.text.split()
+        text_width < len(word) <= width - _INDENT
+        for _, wrapped_text in rows
+        for word in wrapped_text.text.split()
     ):
         # Labels get their own lines if that keeps a long name whole.
         return Group(
-            *(part for title, entry in rows for part in (Text(title, "dim"), _indented(entry)) if part)
+            *(
+                renderable
+                for title, wrapped_text in rows
+                for renderable in (Text(title, "dim"), _indented(wrapped_text))
+                if renderable
+            )
         )
-    columns = GAP + max(cell_len(title) for title, _ in rows)
-    return Group(*(_Indented(entry, columns, title) for title, entry in rows))
+    indent_width = GAP + max(cell_len(title) for title, _ in rows)
+    return Group(*(_Indented(wrapped_text, indent_width, title) for title, wrapped_text in rows))
 
 
 def _fact_lines(fact: Fact, medium: OutputMedium) -> Iterator[str]:
     yield from fact.texts
-    below = fact.nested_lines[: fact.limits.get(medium)]
-    yield from ("  " * depth + text for depth, text in below)
-    if omitted_count := len(fact.nested_lines) - len(below):
+    shown_nested_lines = fact.nested_lines[: fact.limits.get(medium)]
+    yield from ("  " * depth + text for depth, text in shown_nested_lines)
+    if omitted_count := len(fact.nested_lines) - len(shown_nested_lines):
         yield omitted_note(omitted_count, "line", medium)
 
 
 class _Indented:
     """Indents a part, with an optional label in the margin. Unlike rich's Padding, it does not crop long lines."""
 
-    def __init__(self, part: RenderableType, columns: int, label: str = "") -> None:
-        self._part, self._columns, self._label = part, columns, label
+    def __init__(self, renderable: RenderableType, indent_width: int, label: str = "") -> None:
+        self._renderable, self._indent_width, self._label = renderable, indent_width, label
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
-        inner = options.update(width=max(1, options.max_width - self._columns))
+        narrowed_options = options.update(width=max(1, options.max_width - self._indent_width))
         label = self._label
-        for line in Segment.split_lines(console.render(self._part, inner)):
-            yield Segment(set_cell_size(label, self._columns), Style(dim=True) if label else None)
+        for line in Segment.split_lines(console.render(self._renderable, narrowed_options)):
+            yield Segment(set_cell_size(label, self._indent_width), Style(dim=True) if label else None)
             label = ""
             yield from line
             yield Segment.line()
 
 
-def _indented(part: RenderableType, columns: int = _INDENT) -> RenderableType:
-    return _Indented(part, columns)
+def _indented(renderable: RenderableType, indent_width: int = _INDENT) -> RenderableType:
+    return _Indented(renderable, indent_width)
 
 
-def render_to_string(parts: Iterable[RenderableType], display: DisplayOptions) -> str:
+def render_to_string(renderables: Iterable[RenderableType], display: DisplayOptions) -> str:
     """Render parts to a string without trailing spaces.
 
     A line with an overlong word, such as a path, is left for the terminal to wrap so that it can be copied.
     """
-    out = StringIO()
+    output_buffer = StringIO()
     console = Console(
-        file=out,
+        file=output_buffer,
         width=display.width,
         force_terminal=display.color,
         no_color=not display.color,
@@ -265,11 +289,11 @@ def render_to_string(parts: Iterable[RenderableType], display: DisplayOptions) -
         emoji=False,
         legacy_windows=False,
     )
-    for part in parts:
-        console.print(part, soft_wrap=_has_long_word(part, display.width), crop=False)
-    text = "\n".join(line.rstrip() for line in out.getvalue().splitlines())
+    for renderable in renderables:
+        console.print(renderable, soft_wrap=_has_long_word(renderable, display.width), crop=False)
+    text = "\n".join(line.rstrip() for line in output_buffer.getvalue().splitlines())
     return text if display.unicode else "".join(_ASCII.get(char, char) for char in text)
 
 
-def _has_long_word(part: RenderableType, width: int) -> bool:
-    return isinstance(part, Text) and any(len(word) > width for word in part.plain.split())
+def _has_long_word(renderable: RenderableType, width: int) -> bool:
+    return isinstance(renderable, Text) and any(len(word) > width for word in renderable.plain.split())

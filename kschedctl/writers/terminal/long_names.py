@@ -27,9 +27,11 @@ def node_cells(
     suffix_width = max(
         (len(suffix) + len(_overflow_suffix(cell, wide)) for cell in cells for _, suffix in cell), default=0
     )
-    short = short_names({name for cell in cells for name, _ in cell}, max_width - suffix_width, display)
-    shown = [[short[name] + suffix for name, suffix in cell] for cell in cells]
-    return [", ".join(names) if wide else fit_names(names, max_width) for names in shown]
+    short_name_by_name = short_names(
+        {name for cell in cells for name, _ in cell}, max_width - suffix_width, display
+    )
+    shown_names_by_cell = [[short_name_by_name[name] + suffix for name, suffix in cell] for cell in cells]
+    return [", ".join(names) if wide else fit_names(names, max_width) for names in shown_names_by_cell]
 
 
 def first_node_width(cell: Cell) -> int:
@@ -42,16 +44,16 @@ def fit_names(names: Sequence[str], width: int) -> str:
     line = ", ".join(names)
     if len(line) <= width:
         return line
-    taken, used = 0, 0
+    shown_count, used_width = 0, 0
     for name in names:
-        rest = len(names) - taken - 1
-        tail = len(f" +{rest}") if rest else 0
-        if used + len(name) + tail > width and taken:
+        remaining_count = len(names) - shown_count - 1
+        overflow_suffix_width = len(f" +{remaining_count}") if remaining_count else 0
+        if used_width + len(name) + overflow_suffix_width > width and shown_count:
             break
-        used += len(name) + len(", ")
-        taken += 1
-    omitted_count = len(names) - taken
-    return ", ".join(names[:taken]) + (f" +{omitted_count}" if omitted_count else "")
+        used_width += len(name) + len(", ")
+        shown_count += 1
+    omitted_count = len(names) - shown_count
+    return ", ".join(names[:shown_count]) + (f" +{omitted_count}" if omitted_count else "")
 
 
 def short_names(names: Collection[str], width: int, display: DisplayOptions) -> dict[str, str]:
@@ -61,36 +63,44 @@ def short_names(names: Collection[str], width: int, display: DisplayOptions) -> 
     """
     width = max(width, _MIN_WIDTH)
     ellipsis = "…" if display.unicode else ".."
-    shown = {name: name for name in names if len(name) <= width}
-    for family in _group_by_pattern(name for name in names if len(name) > width):
-        shown |= _truncate_family(family, width - len(ellipsis), ellipsis, set(shown.values()))
-    return shown
+    short_name_by_name = {name: name for name in names if len(name) <= width}
+    for similar_names in _group_by_pattern(name for name in names if len(name) > width):
+        short_name_by_name |= _truncate_family(
+            similar_names, width - len(ellipsis), ellipsis, set(short_name_by_name.values())
+        )
+    return short_name_by_name
 
 
 def _group_by_pattern(names: Iterable[str]) -> list[list[str]]:
     """Group names by word count and first word."""
-    families: dict[tuple[int, str], list[str]] = {}
+    names_by_pattern: dict[tuple[int, str], list[str]] = {}
     for name in sorted(names):
         words = _WORDS.split(name)
-        families.setdefault((len(words), words[0]), []).append(name)
-    return list(families.values())
+        names_by_pattern.setdefault((len(words), words[0]), []).append(name)
+    return list(names_by_pattern.values())
 
 
-def _truncate_family(family: list[str], max_width: int, ellipsis: str, taken: Set[str]) -> dict[str, str]:
-    for cut in (
+def _truncate_family(
+    similar_names: list[str], max_width: int, ellipsis: str, used_short_names: Set[str]
+) -> dict[str, str]:
+    for truncate_name in (
         _drop_domain,
         _keep_outer_words,
         _keep_last_words,
-        _keep_differing_words(family),
+        _keep_differing_words(similar_names),
         _cut_middle,
         _keep_end,
         _keep_start,
     ):
-        texts = {name: cut(name, max_width, ellipsis) for name in family}
-        short_forms = set(texts.values())
-        if "" not in short_forms and len(short_forms) == len(family) and short_forms.isdisjoint(taken):
-            return texts
-    return {name: name for name in family}
+        short_name_by_name = {name: truncate_name(name, max_width, ellipsis) for name in similar_names}
+        short_forms = set(short_name_by_name.values())
+        if (
+            "" not in short_forms
+            and len(short_forms) == len(similar_names)
+            and short_forms.isdisjoint(used_short_names)
+        ):
+            return short_name_by_name
+    return {name: name for name in similar_names}
 
 
 def _overflow_suffix(cell: Cell, wide: bool) -> str:
@@ -108,36 +118,42 @@ def _drop_domain(name: str, max_width: int, ellipsis: str) -> str:
 def _keep_outer_words(name: str, max_width: int, ellipsis: str) -> str:
     """Keep whole words from both ends, favoring the end, where a pool's nodes differ."""
     words = _WORDS.split(name)
-    tail = _longest_join(words[::-1], max_width * 2 // 3, lambda taken: "".join(reversed(taken)))
-    head = _longest_join(words, max_width - len(tail), lambda taken: "".join(taken).rstrip(_SEPARATORS))
-    return f"{head}{ellipsis}{tail}" if head and tail else ""
+    kept_suffix = _longest_join(
+        words[::-1], max_width * 2 // 3, lambda kept_words: "".join(reversed(kept_words))
+    )
+    kept_prefix = _longest_join(
+        words, max_width - len(kept_suffix), lambda kept_words: "".join(kept_words).rstrip(_SEPARATORS)
+    )
+    return f"{kept_prefix}{ellipsis}{kept_suffix}" if kept_prefix and kept_suffix else ""
 
 
-def _longest_join(words: Sequence[str], max_width: int, joined: Callable[[Sequence[str]], str]) -> str:
-    texts = [joined(words[:count]) for count in range(len(words))]
-    return max((text for text in texts if len(text) <= max_width), key=len, default="")
+def _longest_join(words: Sequence[str], max_width: int, join_words: Callable[[Sequence[str]], str]) -> str:
+    candidate_texts = [join_words(words[:count]) for count in range(len(words))]
+    return max((text for text in candidate_texts if len(text) <= max_width), key=len, default="")
 
 
 def _keep_last_words(name: str, max_width: int, ellipsis: str) -> str:
-    tail = _longest_join(_WORDS.split(name)[::-1], max_width, lambda taken: "".join(reversed(taken)))
-    return ellipsis + tail if tail else ""
+    kept_suffix = _longest_join(
+        _WORDS.split(name)[::-1], max_width, lambda kept_words: "".join(reversed(kept_words))
+    )
+    return ellipsis + kept_suffix if kept_suffix else ""
 
 
-def _keep_differing_words(family: Sequence[str]) -> Truncator:
+def _keep_differing_words(similar_names: Sequence[str]) -> Truncator:
     """Keep only the words that differ: `…a…x7k2`."""
-    columns = zip(*(_WORDS.split(name) for name in family), strict=True)
-    differing = [len(set(column)) > 1 for column in columns]
+    words_by_position = zip(*(_WORDS.split(name) for name in similar_names), strict=True)
+    word_differs_flags = [len(set(column)) > 1 for column in words_by_position]
 
-    def cut(name: str, max_width: int, ellipsis: str) -> str:
+    def truncate_name(name: str, max_width: int, ellipsis: str) -> str:
         text = ""
-        for word, differs in zip(_WORDS.split(name), differing, strict=True):
+        for word, differs in zip(_WORDS.split(name), word_differs_flags, strict=True):
             if differs:
                 text += word
             elif not text.endswith(ellipsis):
                 text = text.rstrip(_SEPARATORS) + ellipsis
         return text if ellipsis != text and len(text) <= max_width + len(ellipsis) else ""
 
-    return cut
+    return truncate_name
 
 
 def _cut_middle(name: str, max_width: int, ellipsis: str) -> str:
@@ -152,5 +168,9 @@ def _keep_start(name: str, max_width: int, ellipsis: str) -> str:
     return _keep_both_ends(name, max_width - 1, 1, ellipsis)
 
 
-def _keep_both_ends(name: str, head: int, tail: int, ellipsis: str) -> str:
-    return f"{name[:head]}{ellipsis}{name[-tail:]}" if head > 0 and tail > 0 else ""
+def _keep_both_ends(name: str, prefix_length: int, suffix_length: int, ellipsis: str) -> str:
+    return (
+        f"{name[:prefix_length]}{ellipsis}{name[-suffix_length:]}"
+        if prefix_length > 0 and suffix_length > 0
+        else ""
+    )

@@ -32,18 +32,18 @@ _ALL: Final = "all"
 
 def render_reasons(reasons: ReasonsTable, display: DisplayOptions, medium: OutputMedium) -> RenderableType:
     """Render the most common reasons, or all of them with `-o wide`."""
-    wide = medium is OutputMedium.WIDE
-    shown = reasons.groups if wide else reasons.groups[:_MAX_GROUPS]
-    rows_by_group = [_group_rows(group, wide=wide) for group in shown]
+    is_wide = medium is OutputMedium.WIDE
+    shown_groups = reasons.groups if is_wide else reasons.groups[:_MAX_GROUPS]
+    rows_by_group = [_group_rows(group, is_wide=is_wide) for group in shown_groups]
     widths = _Widths.measure([row for rows in rows_by_group for row in rows], display, reasons)
     rows: list[_Row] = []
-    for group, group_rows in zip(shown, rows_by_group, strict=True):
+    for group, group_rows in zip(shown_groups, rows_by_group, strict=True):
         if group.pods_text:
-            fits = wide or len(group.pods_text) <= widths.reason
-            rows.append(_Row(safe_text(group.pods_text if fits else group.short_pods_text), "bold"))
+            pods_text_fits = is_wide or len(group.pods_text) <= widths.reason
+            rows.append(_Row(safe_text(group.pods_text if pods_text_fits else group.short_pods_text), "bold"))
         rows += group_rows
-    table = widths.table(reasons, rows, display, wide=wide)
-    omitted_count = len(reasons.groups) - len(shown)
+    table = widths.table(reasons, rows, display, is_wide=is_wide)
+    omitted_count = len(reasons.groups) - len(shown_groups)
     return Group(table, *([Text(omitted_note(omitted_count, "group"), "dim")] if omitted_count else []))
 
 
@@ -56,11 +56,16 @@ class _Row(Struct, frozen=True):
     nodes: Sequence[str] = ()
 
 
-def _group_rows(group: ReasonsForPods, *, wide: bool) -> list[_Row]:
+def _group_rows(group: ReasonsForPods, *, is_wide: bool) -> list[_Row]:
     indent, max_reasons = (_INDENT, _MAX_REASONS_PER_GROUP) if group.pods_text else (0, _MAX_REASONS)
-    shown = group.reasons if wide or len(group.reasons) == max_reasons + 1 else group.reasons[:max_reasons]
-    rows = [_Row(safe_text(reason.text), "", indent, list(map(safe_text, reason.nodes))) for reason in shown]
-    if omitted_count := len(group.reasons) - len(shown):
+    shown_reasons = (
+        group.reasons if is_wide or len(group.reasons) == max_reasons + 1 else group.reasons[:max_reasons]
+    )
+    rows = [
+        _Row(safe_text(reason.text), "", indent, list(map(safe_text, reason.nodes)))
+        for reason in shown_reasons
+    ]
+    if omitted_count := len(group.reasons) - len(shown_reasons):
         rows.append(_Row(omitted_note(omitted_count, "reason"), "dim", indent))
     return rows or [_Row(safe_text(group.message), indent=indent)]
 
@@ -81,29 +86,36 @@ class _Widths(Struct, frozen=True):
 
     @classmethod
     def measure(cls, rows: Sequence[_Row], display: DisplayOptions, reasons: ReasonsTable) -> _Widths:
-        count = len(_COUNT)
-        combined = display.width - count - 2 * GAP
-        longest = max(_nodes_width(row.nodes, reasons, combined // 3) for row in rows)
-        names = max(min(longest, max(combined // 3, _MIN_NAMES_WIDTH)), len(_NODES))
+        count_width = len(_COUNT)
+        combined_width = display.width - count_width - 2 * GAP
+        longest_nodes_width = max(_nodes_width(row.nodes, reasons, combined_width // 3) for row in rows)
+        names_width = max(min(longest_nodes_width, max(combined_width // 3, _MIN_NAMES_WIDTH)), len(_NODES))
         word = max((row.indent + len(word) for row in rows for word in row.text.split()), default=0)
-        return cls(max(combined - names, min(word, combined - _MIN_NAMES_WIDTH)), count, combined)
+        return cls(
+            max(combined_width - names_width, min(word, combined_width - _MIN_NAMES_WIDTH)),
+            count_width,
+            combined_width,
+        )
 
     def table(
-        self, reasons: ReasonsTable, rows: Sequence[_Row], display: DisplayOptions, *, wide: bool
+        self, reasons: ReasonsTable, rows: Sequence[_Row], display: DisplayOptions, *, is_wide: bool
     ) -> RenderableType:
         """Render the rows."""
         title = upper_case(reasons.title)
         width = min(max(len(title), *(row.indent + len(row.text) for row in rows)), self.reason)
         nodes_width = self.combined - width
-        summaries = [
-            () if len(", ".join(row.nodes)) <= nodes_width else _summary(row.nodes, reasons) for row in rows
+        node_summaries = [
+            () if len(", ".join(row.nodes)) <= nodes_width else _summarize_nodes(row.nodes, reasons)
+            for row in rows
         ]
-        named = [() if summary else row.nodes for row, summary in zip(rows, summaries, strict=True)]
+        nodes_to_name = [
+            () if summary else row.nodes for row, summary in zip(rows, node_summaries, strict=True)
+        ]
         cells = node_cells(
-            [[(name, "") for name in nodes] for nodes in named], nodes_width, display, wide=wide
+            [[(name, "") for name in nodes] for nodes in nodes_to_name], nodes_width, display, wide=is_wide
         )
-        counts = [str(len(row.nodes)) if row.nodes else "" for row in rows]
-        names = [summary or cell for summary, cell in zip(summaries, cells, strict=True)]
+        node_count_texts = [str(len(row.nodes)) if row.nodes else "" for row in rows]
+        node_column_texts = [summary or cell for summary, cell in zip(node_summaries, cells, strict=True)]
         return render_columns(
             [
                 TextColumn(
@@ -115,24 +127,26 @@ class _Widths(Struct, frozen=True):
                     min_width=width,
                     hanging_indent=_INDENT,
                 ),
-                TextColumn(_COUNT, self.count, counts, align_right=True),
-                TextColumn(_NODES, nodes_width, names),
+                TextColumn(_COUNT, self.count, node_count_texts, align_right=True),
+                TextColumn(_NODES, nodes_width, node_column_texts),
             ]
         )
 
 
-def _nodes_width(names: Sequence[str], reasons: ReasonsTable, limit: int) -> int:
-    """Return the width of the names, or of their summary if they exceed `limit`."""
-    width = len(", ".join(names))
-    return width if width <= limit else max(map(len, _summary(names, reasons)), default=width)
+def _nodes_width(node_names: Sequence[str], reasons: ReasonsTable, max_width: int) -> int:
+    """Return the width of the names, or of their summary if they exceed `max_width`."""
+    width = len(", ".join(node_names))
+    return (
+        width if width <= max_width else max(map(len, _summarize_nodes(node_names, reasons)), default=width)
+    )
 
 
-def _summary(names: Sequence[str], reasons: ReasonsTable) -> tuple[str, ...]:
+def _summarize_nodes(node_names: Sequence[str], reasons: ReasonsTable) -> tuple[str, ...]:
     """Describe nodes that are too many to name. Return no lines if naming some says more."""
-    if len(names) == reasons.total_nodes and len(names) > 1:
+    if len(node_names) == reasons.total_nodes and len(node_names) > 1:
         return (_ALL,)
     return (
-        tuple(map(safe_text, count_by_pool_or_zone(names, reasons.nodes, _MAX_NODE_LINES)))
-        if len(names) > 1
+        tuple(map(safe_text, count_by_pool_or_zone(node_names, reasons.nodes, _MAX_NODE_LINES)))
+        if len(node_names) > 1
         else ()
     )

@@ -34,21 +34,23 @@ _WEIGHTS: Final = {CellKind.TEXT: 2, CellKind.NAME_CUT: 2, CellKind.NAMES: 1}
 def render_table(table: Table, display: DisplayOptions, medium: OutputMedium) -> RenderableType:
     """Render a table, or a list if the columns cannot fit without breaking names."""
     rows = list(table.rows[: table.limits.get(medium)])
-    columns, dropped = _select_columns(
+    columns, dropped_columns = _select_columns(
         _to_columns(table.columns, rows), display.width, wide=medium is OutputMedium.WIDE
     )
-    omitted = [] if medium is OutputMedium.WIDE else _details_to_omit(columns, display.width)
-    columns = [column for column in columns if column not in omitted]
-    widths = _widths(columns, display.width)
+    omitted_columns = [] if medium is OutputMedium.WIDE else _details_to_omit(columns, display.width)
+    columns = [column for column in columns if column not in omitted_columns]
+    widths = _fit_column_widths(columns, display.width)
     if widths is None:
         body = _render_as_list(columns, rows, display)
     else:
         body = _render_as_columns(columns, widths, rows, display, wide=medium is OutputMedium.WIDE)
     constant_values = ", ".join(
-        f"{data.column.name} {data.texts[0]}" for data in dropped if not data.is_all_zero
+        f"{column_data.column.name} {column_data.texts[0]}"
+        for column_data in dropped_columns
+        if not column_data.is_all_zero
     )
     footer = [*([f"Same in all rows: {constant_values}"] if constant_values else []), *table.notes]
-    footer += [f"For the {column.title} column, see -o wide" for column in omitted]
+    footer += [f"For the {column.title} column, see -o wide" for column in omitted_columns]
     if omitted_count := len(table.rows) - len(rows):
         footer.append(omitted_note(omitted_count, table.row_noun, medium))
     return Group(body, *(Text(safe_text(line), "dim") for line in footer))
@@ -61,16 +63,16 @@ def omitted_note(count: int, noun: str, medium: OutputMedium = OutputMedium.TABL
 
 def bar(share: FractionCell, display: DisplayOptions) -> str:
     """Draw a ten-cell bar. Only 0% looks empty and only 100% looks full."""
-    full, empty = ("▇", "▁") if display.unicode else ("#", ".")
+    filled_glyph, empty_glyph = ("▇", "▁") if display.unicode else ("#", ".")
     if share.fraction is None or not share.draw_bar:
         return ""
-    filled = round(share.fraction * _BAR_WIDTH)
+    filled_length = round(share.fraction * _BAR_WIDTH)
     if share.fraction > 0:
-        filled = max(filled, 1)
+        filled_length = max(filled_length, 1)
     if share.fraction < 1:
-        filled = min(filled, _BAR_WIDTH - 1)
-    filled = min(max(filled, 0), _BAR_WIDTH)
-    return full * filled + empty * (_BAR_WIDTH - filled)
+        filled_length = min(filled_length, _BAR_WIDTH - 1)
+    filled_length = min(max(filled_length, 0), _BAR_WIDTH)
+    return filled_glyph * filled_length + empty_glyph * (_BAR_WIDTH - filled_length)
 
 
 class _ColumnData(Struct, frozen=True):
@@ -105,15 +107,17 @@ class _ColumnData(Struct, frozen=True):
     @property
     def natural_width(self) -> int:
         """The width without wrapping or truncation."""
-        picture = _BAR_WIDTH + GAP if self.has_bars else 0
-        return max(len(self.title), picture + max(map(len, self.texts), default=0))
+        bar_width = _BAR_WIDTH + GAP if self.has_bars else 0
+        return max(len(self.title), bar_width + max(map(len, self.texts), default=0))
 
     @property
     def untruncated_width(self) -> int:
         """The minimum width at which no name is truncated. Text may wrap, and a list may name only one node."""
         if self.column.kind is CellKind.NAMES:
-            first = (first_node_width(_entries(cell)) or len(_NONE) for cell in self.cells)
-            return min(self.natural_width, max([len(self.title), *first]))
+            first_node_widths = (
+                first_node_width(_node_name_entries(cell)) or len(_NONE) for cell in self.cells
+            )
+            return min(self.natural_width, max([len(self.title), *first_node_widths]))
         if self.column.kind is CellKind.TEXT:
             return min(self.natural_width, max(self.min_width(break_words=False), _READABLE_TEXT))
         return self.natural_width
@@ -122,10 +126,10 @@ class _ColumnData(Struct, frozen=True):
         """Return the minimum width. `break_words` allows words to break at separators."""
         if self.column.kind not in _WEIGHTS:
             return self.natural_width
-        floor = _MIN_WIDTH
+        width_floor = _MIN_WIDTH
         if self.column.kind is CellKind.TEXT:
             words = (word for text in (self.title, *self.texts) for word in text.split())
-            floor = max(
+            width_floor = max(
                 map(
                     len,
                     (piece for word in words for piece in split_at_separators(word))
@@ -134,61 +138,80 @@ class _ColumnData(Struct, frozen=True):
                 ),
                 default=0,
             )
-        return min(self.natural_width, max(floor, _MIN_WIDTH))
+        return min(self.natural_width, max(width_floor, _MIN_WIDTH))
 
 
 def _to_columns(columns: Sequence[Column], rows: Sequence[Row]) -> list[_ColumnData]:
     """Transpose rows into columns."""
-    filled: list[_ColumnData] = []
+    filled_columns: list[_ColumnData] = []
     for index, column in enumerate(columns):
         cells = [row.cells[index] for row in rows]
-        texts = [safe_text(str(cell)) for cell in cells]
+        cell_texts = [safe_text(str(cell)) for cell in cells]
         if column.kind is CellKind.NAMES:
-            texts = [text or _NONE for text in texts]
+            cell_texts = [text or _NONE for text in cell_texts]
         if index == 0:
-            texts = [
-                f"{text} *" if row.is_highlighted else text for row, text in zip(rows, texts, strict=True)
+            cell_texts = [
+                f"{text} *" if row.is_highlighted else text
+                for row, text in zip(rows, cell_texts, strict=True)
             ]
-        filled.append(_ColumnData(column, cells, texts))
+        filled_columns.append(_ColumnData(column, cells, cell_texts))
     return [
-        _blank_repeats(filled[: index + 1]) if data.column.merge_repeats else data
-        for index, data in enumerate(filled)
+        _blank_repeats(filled_columns[: index + 1]) if column_data.column.merge_repeats else column_data
+        for index, column_data in enumerate(filled_columns)
     ]
 
 
 def _blank_repeats(columns: Sequence[_ColumnData]) -> _ColumnData:
     """Return the last column with repeated cells blanked."""
-    last, keys = columns[-1], list(zip(*(data.texts for data in columns), strict=True))
-    repeated = [False, *(above == below for above, below in pairwise(keys))]
-    texts = ["" if is_repeated else text for is_repeated, text in zip(repeated, last.texts, strict=True)]
-    return _ColumnData(last.column, last.cells, texts)
+    last_column, row_keys = (
+        columns[-1],
+        list(zip(*(column_data.texts for column_data in columns), strict=True)),
+    )
+    repeat_flags = [
+        False,
+        *(previous_row_key == current_row_key for previous_row_key, current_row_key in pairwise(row_keys)),
+    ]
+    cell_texts = [
+        "" if is_repeated else text for is_repeated, text in zip(repeat_flags, last_column.texts, strict=True)
+    ]
+    return _ColumnData(last_column.column, last_column.cells, cell_texts)
 
 
 def _select_columns(
     columns: Sequence[_ColumnData], width: int, *, wide: bool
 ) -> tuple[list[_ColumnData], list[_ColumnData]]:
     """Split columns into shown and dropped. Optional ones drop if zero, or if constant and too wide."""
-    shown, dropped = list(columns), list[_ColumnData]()
-    rules: list[tuple[Callable[[_ColumnData], bool], bool]] = [
-        (lambda data: data.is_all_zero, not wide),
-        (lambda data: data.is_constant, False),
+    shown_columns, dropped_columns = list(columns), list[_ColumnData]()
+    drop_rules: list[tuple[Callable[[_ColumnData], bool], bool]] = [
+        (lambda column_data: column_data.is_all_zero, not wide),
+        (lambda column_data: column_data.is_constant, False),
     ]
-    for is_droppable, always in rules:
-        if always or _total_width([data.natural_width for data in shown]) > width:
-            dropped += [data for data in shown if data.column.optional and is_droppable(data)]
-            shown = [data for data in shown if not (data.column.optional and is_droppable(data))]
-    return shown, dropped
+    for is_droppable, always_drop in drop_rules:
+        if always_drop or _total_width([column_data.natural_width for column_data in shown_columns]) > width:
+            dropped_columns += [
+                column_data
+                for column_data in shown_columns
+                if column_data.column.optional and is_droppable(column_data)
+            ]
+            shown_columns = [
+                column_data
+                for column_data in shown_columns
+                if not (column_data.column.optional and is_droppable(column_data))
+            ]
+    return shown_columns, dropped_columns
 
 
 def _details_to_omit(columns: Sequence[_ColumnData], width: int) -> list[_ColumnData]:
-    readable = [
+    readable_widths = [
         min(column.untruncated_width, _READABLE_NODE)
         if column.column.kind is CellKind.NAMES
         else column.untruncated_width
         for column in columns
     ]
     return (
-        [] if _total_width(readable) <= width else [column for column in columns if column.column.is_detail]
+        []
+        if _total_width(readable_widths) <= width
+        else [column for column in columns if column.column.is_detail]
     )
 
 
@@ -196,38 +219,48 @@ def _total_width(widths: Sequence[int]) -> int:
     return sum(widths) + GAP * (len(widths) - 1)
 
 
-def _widths(columns: Sequence[_ColumnData], width: int) -> list[int] | None:
+def _fit_column_widths(columns: Sequence[_ColumnData], width: int) -> list[int] | None:
     """Return the column widths, or None if the table cannot fit."""
-    natural = [data.natural_width for data in columns]
-    if _total_width(natural) <= width:
-        return natural
-    weights = [_WEIGHTS.get(data.column.kind, 0) for data in columns]
-    for floors in (
+    natural_widths = [column_data.natural_width for column_data in columns]
+    if _total_width(natural_widths) <= width:
+        return natural_widths
+    column_weights = [_WEIGHTS.get(column_data.column.kind, 0) for column_data in columns]
+    for minimum_widths in (
         [column.untruncated_width for column in columns],
         [column.min_width(break_words=False) for column in columns],
         [column.min_width(break_words=True) for column in columns],
     ):
-        if _total_width(floors) <= width:
-            return _distribute_width(natural, floors, weights, width - GAP * (len(columns) - 1))
+        if _total_width(minimum_widths) <= width:
+            return _distribute_width(
+                natural_widths, minimum_widths, column_weights, width - GAP * (len(columns) - 1)
+            )
     return None
 
 
 def _distribute_width(
-    natural: Sequence[int], floors: Sequence[int], weights: Sequence[int], max_width: int
+    natural_widths: Sequence[int],
+    minimum_widths: Sequence[int],
+    column_weights: Sequence[int],
+    max_width: int,
 ) -> list[int]:
     """Give each column its minimum, then share the rest by weight up to its natural width."""
-    widths = list(floors)
-    while spare := max_width - sum(widths):
-        growable = [
-            index for index, weight in enumerate(weights) if weight and widths[index] < natural[index]
+    widths = list(minimum_widths)
+    while spare_width := max_width - sum(widths):
+        growable_indexes = [
+            index
+            for index, weight in enumerate(column_weights)
+            if weight and widths[index] < natural_widths[index]
         ]
-        total = sum(weights[index] for index in growable)
-        extra = {
-            index: min(spare * weights[index] // total, natural[index] - widths[index]) for index in growable
+        total_weight = sum(column_weights[index] for index in growable_indexes)
+        extra_width_by_column = {
+            index: min(
+                spare_width * column_weights[index] // total_weight, natural_widths[index] - widths[index]
+            )
+            for index in growable_indexes
         }
-        if not any(extra.values()):
+        if not any(extra_width_by_column.values()):
             break
-        for index, width in extra.items():
+        for index, width in extra_width_by_column.items():
             widths[index] += width
     return widths
 
@@ -241,21 +274,23 @@ def _render_as_columns(
     wide: bool,
 ) -> RenderableType:
     text_columns: list[TextColumn] = []
-    texts = _fit_cell_texts(columns, widths, rows, display, wide=wide)
-    for data, width, column in zip(columns, widths, texts, strict=True):
-        title = data.title
-        if data.has_bars:
+    cell_texts = _fit_cell_texts(columns, widths, rows, display, wide=wide)
+    for column_data, width, column in zip(columns, widths, cell_texts, strict=True):
+        title = column_data.title
+        if column_data.has_bars:
             bars = [
                 bar(cell, display) if text and isinstance(cell, FractionCell) else ""
-                for cell, text in zip(data.cells, column, strict=True)
+                for cell, text in zip(column_data.cells, column, strict=True)
             ]
             text_columns.append(TextColumn(title, max(_BAR_WIDTH, len(title)), bars))
             title = ""
         cell_styles = (
-            ["red" if cell != 0 else "" for cell in data.cells] if data.column.highlight_nonzero else []
+            ["red" if cell != 0 else "" for cell in column_data.cells]
+            if column_data.column.highlight_nonzero
+            else []
         )
         text_columns.append(
-            TextColumn(title, width, column, data.column.kind is CellKind.NUMBER, cell_styles)
+            TextColumn(title, width, column, column_data.column.kind is CellKind.NUMBER, cell_styles)
         )
     return render_columns(text_columns, ["bold" if row.is_highlighted else "" for row in rows])
 
@@ -269,42 +304,48 @@ def _fit_cell_texts(
     wide: bool,
 ) -> list[Sequence[str]]:
     """Shorten names to fit, using the same form for a node in all node lists."""
-    lists = [(c, width) for c, width in zip(columns, widths, strict=True) if c.column.kind is CellKind.NAMES]
-    names = iter(_node_lists(lists, display, wide=wide))
-    texts: list[Sequence[str]] = []
-    for data, width in zip(columns, widths, strict=True):
-        match data.column.kind:
+    node_list_columns = [
+        (column_data, width)
+        for column_data, width in zip(columns, widths, strict=True)
+        if column_data.column.kind is CellKind.NAMES
+    ]
+    names = iter(_node_lists(node_list_columns, display, wide=wide))
+    cell_texts: list[Sequence[str]] = []
+    for column_data, width in zip(columns, widths, strict=True):
+        match column_data.column.kind:
             case CellKind.NAMES:
-                texts.append([next(names) or _NONE for _ in rows])
+                cell_texts.append([next(names) or _NONE for _ in rows])
             case CellKind.NAME_CUT:
-                texts.append(_truncate_names(data.texts, width, display))
+                cell_texts.append(_truncate_names(column_data.texts, width, display))
             case _:
-                texts.append(data.texts)
-    return texts
+                cell_texts.append(column_data.texts)
+    return cell_texts
 
 
 def _node_lists(
     columns: Sequence[tuple[_ColumnData, int]], display: DisplayOptions, *, wide: bool
 ) -> list[str]:
     """Format the cells of the node columns, one column after the other."""
-    cells = [(_entries(cell), width) for column, width in columns for cell in column.cells]
+    cells = [(_node_name_entries(cell), width) for column, width in columns for cell in column.cells]
     if not wide and all(width >= column.untruncated_width for column, width in columns):
         return [fit_names(list(map("".join, entries)), width) for entries, width in cells]
     # Only columns that had to shrink limit the names. A column may also be narrow because its content is short.
-    limit = min((width for column, width in columns if width < column.natural_width), default=display.width)
-    return node_cells([entries for entries, _ in cells], limit, display, wide=wide)
+    max_width = min(
+        (width for column, width in columns if width < column.natural_width), default=display.width
+    )
+    return node_cells([entries for entries, _ in cells], max_width, display, wide=wide)
 
 
-def _entries(cell: Cell) -> Sequence[tuple[str, str]]:
+def _node_name_entries(cell: Cell) -> Sequence[tuple[str, str]]:
     return [(safe_text(name), suffix) for name, suffix in cell.entries] if isinstance(cell, NodeNames) else []
 
 
-def _truncate_names(texts: Sequence[str], width: int, display: DisplayOptions) -> Sequence[str]:
+def _truncate_names(cell_texts: Sequence[str], width: int, display: DisplayOptions) -> Sequence[str]:
     """Truncate names, keeping the chosen row's asterisk."""
-    marks = [" *" if text.endswith(" *") else "" for text in texts]
-    names = [text.removesuffix(" *") for text in texts]
-    short = short_names(set(names), width - max(map(len, marks), default=0), display)
-    return [short[name] + mark for name, mark in zip(names, marks, strict=True)]
+    highlight_marks = [" *" if text.endswith(" *") else "" for text in cell_texts]
+    names = [text.removesuffix(" *") for text in cell_texts]
+    short_name_by_name = short_names(set(names), width - max(map(len, highlight_marks), default=0), display)
+    return [short_name_by_name[name] + mark for name, mark in zip(names, highlight_marks, strict=True)]
 
 
 def _render_as_list(
@@ -317,12 +358,14 @@ def _render_as_list(
     for index, row in enumerate(rows):
         lines.append(Text(columns[0].texts[index], "bold" if row.is_highlighted else ""))
         facts = []
-        for data in columns[1:]:
-            names = [name + suffix for name, suffix in _entries(data.cells[index])]
-            text = fit_names(names, display.width - 4 * GAP) if names else data.texts[index]
+        for column_data in columns[1:]:
+            names = [name + suffix for name, suffix in _node_name_entries(column_data.cells[index])]
+            text = fit_names(names, display.width - 4 * GAP) if names else column_data.texts[index]
             if text:
                 facts.append(
-                    text if data.column.omit_title_in_list else f"{safe_text(data.column.heading)} {text}"
+                    text
+                    if column_data.column.omit_title_in_list
+                    else f"{safe_text(column_data.column.heading)} {text}"
                 )
         if facts:
             lines.append(Padding(Text(", ".join(facts)), (0, 0, 0, 2 * GAP)))

@@ -20,19 +20,26 @@ class WrappedText:
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         lines = []
         for line in self.text.split("\n"):
-            words = line.lstrip(" ")
-            indent = len(line) - len(words)
+            unindented_line = line.lstrip(" ")
+            indent = len(line) - len(unindented_line)
             width = max(options.max_width - indent, 1)
-            first, *rest = wrap_text(words, width)
-            hanging = self.hanging if all(len(word) + self.hanging <= width for word in words.split()) else 0
-            if rest and hanging:
-                rest = wrap_text(words.lstrip()[len(first) :], width - hanging)
-            lines += [" " * indent + first, *(" " * (indent + hanging) + part for part in rest)]
+            first_line, *continuation_lines = wrap_text(unindented_line, width)
+            hanging = (
+                self.hanging
+                if all(len(word) + self.hanging <= width for word in unindented_line.split())
+                else 0
+            )
+            if continuation_lines and hanging:
+                continuation_lines = wrap_text(unindented_line.lstrip()[len(first_line) :], width - hanging)
+            lines += [
+                " " * indent + first_line,
+                *(" " * (indent + hanging) + continuation_line for continuation_line in continuation_lines),
+            ]
         yield Text("\n".join(lines), self.style, overflow="fold")
 
     def __rich_measure__(self, console: Console, options: ConsoleOptions) -> Measurement:
-        longest = max(map(len, self.text.split("\n")))
-        shortest = max(
+        longest_line_width = max(map(len, self.text.split("\n")))
+        longest_piece_width = max(
             (len(piece) for word in self.text.split() for piece in split_at_separators(word)), default=1
         )
-        return Measurement(shortest, longest).with_maximum(options.max_width)
+        return Measurement(longest_piece_width, longest_line_width).with_maximum(options.max_width)

@@ -22,42 +22,42 @@ def wrap_text(text: str, width: int, hanging: int = 0) -> list[str]:
     Lines after the first are indented by `hanging`, unless that would break a word.
     """
     if hanging and len(text) > width and max(map(len, text.split())) <= width - hanging:
-        first = wrap_text(text, width)[0]
+        first_line = wrap_text(text, width)[0]
         return [
-            first,
-            *(" " * hanging + line for line in wrap_text(text.lstrip()[len(first) :], width - hanging)),
+            first_line,
+            *(" " * hanging + line for line in wrap_text(text.lstrip()[len(first_line) :], width - hanging)),
         ]
-    lines = [""]
+    wrapped_lines = [""]
     for word in _WORD.findall(text):
         if len(word.rstrip()) <= width:
-            _append_word(lines, word, width)
+            _append_word(wrapped_lines, word, width)
             continue
-        if lines[-1]:
-            lines.append("")
+        if wrapped_lines[-1]:
+            wrapped_lines.append("")
         bare_word = word.rstrip().rstrip(",;")
         bare_word = bare_word.rstrip(")") if "(" not in bare_word[1:] else bare_word
         if len(bare_word) <= width:  # keep the name whole and wrap its punctuation
-            _append_word(lines, bare_word, width)
-            _append_word(lines, word[len(bare_word) :], width)
+            _append_word(wrapped_lines, bare_word, width)
+            _append_word(wrapped_lines, word[len(bare_word) :], width)
             continue
-        for piece in split_at_separators(word):
-            for chunk in _chunks(piece, max(width, 1)):
-                _append_word(lines, chunk, width)
-    return [line.rstrip() for line in lines]
+        for word_piece in split_at_separators(word):
+            for chunk in _chunks(word_piece, max(width, 1)):
+                _append_word(wrapped_lines, chunk, width)
+    return [line.rstrip() for line in wrapped_lines]
 
 
-def _chunks(piece: str, width: int) -> Iterator[str]:
+def _chunks(word_piece: str, width: int) -> Iterator[str]:
     """Split by length. Avoid a leading colon, which CI systems may read as a command."""
-    while piece:
-        end = width
-        while end > 1 and piece[end : end + 1] == ":":
-            end -= 1
-        yield piece[:end]
-        piece = piece[end:]
+    while word_piece:
+        chunk_end = width
+        while chunk_end > 1 and word_piece[chunk_end : chunk_end + 1] == ":":
+            chunk_end -= 1
+        yield word_piece[:chunk_end]
+        word_piece = word_piece[chunk_end:]
 
 
-def _append_word(lines: list[str], part: str, width: int) -> None:
+def _append_word(wrapped_lines: list[str], word_part: str, width: int) -> None:
     """Append to the last line, or start a new one if it is full."""
-    if lines[-1] and len(lines[-1]) + len(part.rstrip()) > width:
-        lines.append("")
-    lines[-1] += part
+    if wrapped_lines[-1] and len(wrapped_lines[-1]) + len(word_part.rstrip()) > width:
+        wrapped_lines.append("")
+    wrapped_lines[-1] += word_part

@@ -99,7 +99,7 @@ def columns(session: Session) -> Summary:
     return {
         "requested": cluster.usage.requested.tolist(),
         "pods": [list(listed) for listed in cluster.usage.pods],
-        "node": cluster.pods.node.tolist()[: session._loaded_count],
+        "node": cluster.pods.node.tolist()[: session._loaded_pod_count],
         "order": cluster.present.order.tolist(),
         "nominations": {name: list(pods) for name, pods in cluster.nominations.items() if pods},
         "start": cluster.next_start,

@@ -53,7 +53,7 @@ def test_closed_connection_is_reopened(server, transport):
     loaded = session(NODES, config=with_extenders(extender(server.url)), transport=transport)
     decide(loaded, pod("a"))
     for connection in transport._connections.values():
-        connection._client.sock.shutdown(socket.SHUT_RDWR)
+        connection._http_connection.sock.shutdown(socket.SHUT_RDWR)
     assert decide(loaded, pod("b")).outcome is Outcome.SCHEDULED
     assert server.connections == 2
 

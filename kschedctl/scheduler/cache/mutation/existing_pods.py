@@ -27,61 +27,72 @@ class ExistingPodIndex:
 
     def __init__(self, objects: Sequence[TopLevel]) -> None:
         self._objects = objects
-        self._controllers: dict[str, dict[WorkloadKey, list[list[Pod]]]] = {}
-        self._samples: dict[WorkloadKey, WorkloadSample] = {}
+        self._pods_by_controller: dict[str, dict[WorkloadKey, list[list[Pod]]]] = {}
+        self._sample_by_workload: dict[WorkloadKey, WorkloadSample] = {}
 
     @cached_property
     def store(self) -> ObjectStore:
         """Everything except nodes and pods."""
-        return ObjectStore(obj for obj in self._objects if type(obj) is not Pod and type(obj) is not Node)
+        return ObjectStore(
+            api_object
+            for api_object in self._objects
+            if type(api_object) is not Pod and type(api_object) is not Node
+        )
 
     @cached_property
     def scheduler_names(self) -> frozenset[str]:
         """The scheduler names that pods got although their templates name no scheduler."""
         namespaces = {
-            ns
-            for ns, pods in self._pods_by_namespace.items()
+            namespace_name
+            for namespace_name, pods in self._pods_by_namespace.items()
             if any(p.spec.scheduler_name in PLATFORM_BY_SCHEDULER for p in pods)
         }
-        return frozenset(sample.scheduler_name for ns in namespaces for sample in self.samples_in(ns))
+        return frozenset(
+            sample.scheduler_name
+            for namespace_name in namespaces
+            for sample in self.samples_in(namespace_name)
+        )
 
     def sample_for(self, owners: Sequence[WorkloadKey]) -> WorkloadSample | None:
         """Return the sample of the nearest owner that has pods."""
         controllers = self._controllers_in(owners[0].namespace)
-        return next((self._sample(key) for key in owners if key in controllers), None)
+        return next(
+            (self._workload_sample(workload_key) for workload_key in owners if workload_key in controllers),
+            None,
+        )
 
     def samples_in(self, namespace: str) -> Iterator[WorkloadSample]:
         """Yield a sample for each top-level workload of a namespace, by name."""
-        for key in sorted(self._controllers_in(namespace)):
-            if (sample := self._sample(key)).owners[-1] == key:
+        for workload_key in sorted(self._controllers_in(namespace)):
+            if (sample := self._workload_sample(workload_key)).owners[-1] == workload_key:
                 yield sample
 
     @cached_property
     def _pods_by_namespace(self) -> dict[str, list[Pod]]:
         pods: dict[str, list[Pod]] = defaultdict(list)
-        for obj in self._objects:
-            if type(obj) is Pod and obj.metadata.owner_references:
-                pods[obj.metadata.namespace or "default"].append(obj)
+        for api_object in self._objects:
+            if type(api_object) is Pod and api_object.metadata.owner_references:
+                pods[api_object.metadata.namespace or "default"].append(api_object)
         return pods
 
     def _controllers_in(self, namespace: str) -> dict[WorkloadKey, list[list[Pod]]]:
         """Group a namespace's pods by controller, and list each group under all of its owners."""
-        if namespace not in self._controllers:
-            groups: dict[object, list[Pod]] = defaultdict(list)
+        if namespace not in self._pods_by_controller:
+            pod_groups: dict[object, list[Pod]] = defaultdict(list)
             for pod in self._pods_by_namespace.get(namespace, ()):
-                groups[pod.metadata.owner_references].append(pod)
-            index = self._controllers[namespace] = {}
-            for pods in groups.values():
-                for key in owner_chain(pods[0], self.store):
-                    if key.kind not in ("Pod", "Node"):
-                        index.setdefault(key, []).append(pods)
-        return self._controllers[namespace]
+                pod_groups[pod.metadata.owner_references].append(pod)
+            pods_by_workload = self._pods_by_controller[namespace] = {}
+            for pods in pod_groups.values():
+                for workload_key in owner_chain(pods[0], self.store):
+                    if workload_key.kind not in ("Pod", "Node"):
+                        pods_by_workload.setdefault(workload_key, []).append(pods)
+        return self._pods_by_controller[namespace]
 
-    def _sample(self, key: WorkloadKey) -> WorkloadSample:
-        if key not in self._samples:
-            groups = self._controllers[key.namespace][key]
+    def _workload_sample(self, workload_key: WorkloadKey) -> WorkloadSample:
+        if workload_key not in self._sample_by_workload:
+            pod_groups = self._pods_by_controller[workload_key.namespace][workload_key]
             pods = max(
-                (sorted(pods, key=_recency_key, reverse=True) for pods in groups),
+                (sorted(pods, key=_recency_key, reverse=True) for pods in pod_groups),
                 key=lambda p: _recency_key(p[0]),
             )
             owners = owner_chain(pods[0], self.store)
@@ -93,8 +104,8 @@ class ExistingPodIndex:
                 and (current_pods := _pods_of_current_template(workload, pods))
             ):
                 pods, template = current_pods, workload.spec.template.spec
-            self._samples[key] = WorkloadSample(pods, template, owners, self.store)
-        return self._samples[key]
+            self._sample_by_workload[workload_key] = WorkloadSample(pods, template, owners, self.store)
+        return self._sample_by_workload[workload_key]
 
 
 def owner_chain(pod: Pod, store: ObjectStore) -> tuple[WorkloadKey, ...]:
@@ -104,10 +115,10 @@ def owner_chain(pod: Pod, store: ObjectStore) -> tuple[WorkloadKey, ...]:
     return Ownership([workload] if workload else ()).owner_chain(pod)
 
 
-def _find_workload(key: WorkloadKey, store: ObjectStore) -> Workload | None:
+def _find_workload(workload_key: WorkloadKey, store: ObjectStore) -> Workload | None:
     return (
-        store.find(_WORKLOAD_TYPES[key.kind], key.name, key.namespace)
-        if key.kind in _WORKLOAD_TYPES
+        store.find(_WORKLOAD_TYPES[workload_key.kind], workload_key.name, workload_key.namespace)
+        if workload_key.kind in _WORKLOAD_TYPES
         else None
     )
 
@@ -121,21 +132,24 @@ def _pods_of_current_template(workload: Workload, pods: list[Pod]) -> list[Pod]:
     if isinstance(workload, CronJob):
         return []
     template = workload.spec.template.spec
-    label, value = REVISION_LABEL, pods[0].metadata.labels.get(REVISION_LABEL)
+    revision_label, current_revision = REVISION_LABEL, pods[0].metadata.labels.get(REVISION_LABEL)
     match workload:
         case StatefulSet() if workload.status.update_revision:
-            value = workload.status.update_revision
+            current_revision = workload.status.update_revision
         case DaemonSet() if GENERATION_ANNOTATION in workload.metadata.annotations:
-            label, value = GENERATION_LABEL, workload.metadata.annotations[GENERATION_ANNOTATION]
+            revision_label, current_revision = (
+                GENERATION_LABEL,
+                workload.metadata.annotations[GENERATION_ANNOTATION],
+            )
         case StatefulSet() | DaemonSet() if (
-            strategy := workload.spec.update_strategy
-        ) and strategy.type == "OnDelete":
+            update_strategy := workload.spec.update_strategy
+        ) and update_strategy.type == "OnDelete":
             return []
         case StatefulSet() | DaemonSet() | Deployment() if not _image_names(template) <= _image_names(
             pods[0].spec
         ):
             return []
-    pods = [pod for pod in pods if pod.metadata.labels.get(label) == value]
+    pods = [pod for pod in pods if pod.metadata.labels.get(revision_label) == current_revision]
     # Admission adds containers but does not remove them.
     is_complete = (
         pods

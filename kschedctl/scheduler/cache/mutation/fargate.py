@@ -33,14 +33,23 @@ def is_fargate_node(node: Node) -> bool:
 
 def fargate_node(pod: AdmittedPod, used_names: Container[str]) -> Node:
     """Return the node for a pod. The pod does not fit it if it needs what Fargate lacks, such as a GPU."""
-    name = next(name for n in count(1) if (name := f"fargate-{pod.name}-{n}") not in used_names)
-    totals = container_totals(pod.spec, lambda container: parse_quantities(container.resources.requests))
-    size: ResourceList = {
-        resource: str(min(max(totals.get(resource, ZERO), parse_quantity(smallest)), parse_quantity(largest)))
-        for resource, (smallest, largest) in _RESOURCE_RANGES.items()
+    node_name = next(
+        node_name for n in count(1) if (node_name := f"fargate-{pod.name}-{n}") not in used_names
+    )
+    total_requests = container_totals(
+        pod.spec, lambda container: parse_quantities(container.resources.requests)
+    )
+    node_resources: ResourceList = {
+        resource: str(
+            min(
+                max(total_requests.get(resource, ZERO), parse_quantity(min_quantity)),
+                parse_quantity(max_quantity),
+            )
+        )
+        for resource, (min_quantity, max_quantity) in _RESOURCE_RANGES.items()
     }
     labels = {
-        HOSTNAME: name,
+        HOSTNAME: node_name,
         EKS_COMPUTE_TYPE: FARGATE,
         "kubernetes.io/os": "linux",
         "kubernetes.io/arch": "amd64",
@@ -48,9 +57,9 @@ def fargate_node(pod: AdmittedPod, used_names: Container[str]) -> Node:
     return Node(
         api_version="v1",
         kind="Node",
-        metadata=ObjectMeta(name=name, labels=labels),
+        metadata=ObjectMeta(name=node_name, labels=labels),
         spec=NodeSpec(taints=(Taint(key=EKS_COMPUTE_TYPE, value=FARGATE, effect="NoSchedule"),)),
-        status=NodeStatus(allocatable={**dict.fromkeys(totals, "0"), **size} | {PODS: "1"}),
+        status=NodeStatus(allocatable={**dict.fromkeys(total_requests, "0"), **node_resources} | {PODS: "1"}),
     )
 
 
@@ -63,5 +72,5 @@ def pin_to_fargate_node(pod: AdmittedPod, node: Node) -> AdmittedPod:
         tolerations=(*pod.spec.tolerations, Toleration(key=EKS_COMPUTE_TYPE, operator="Exists")),
         topology_spread_constraints=(),
     )
-    note = MutationNote(pod.full_name, f"Fargate starts a node for this pod, shown as {node.name}")
-    return replace(pod, spec=spec, node_name="", mutations=(*pod.mutations, note))
+    mutation_note = MutationNote(pod.full_name, f"Fargate starts a node for this pod, shown as {node.name}")
+    return replace(pod, spec=spec, node_name="", mutations=(*pod.mutations, mutation_note))

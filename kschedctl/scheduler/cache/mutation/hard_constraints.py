@@ -20,7 +20,8 @@ def hard_constraints(spec: PodSpec, *, is_pinned: bool) -> frozenset[HardConstra
     `is_pinned` ignores the match on the node name that the DaemonSet controller adds.
     """
     return frozenset(
-        (name, json.encode(value, order="sorted")) for name, value in _iter_constraints(spec, is_pinned)
+        (constraint_name, json.encode(constraint_value, order="sorted"))
+        for constraint_name, constraint_value in _iter_constraints(spec, is_pinned)
     )
 
 
@@ -32,20 +33,20 @@ def _iter_constraints(spec: PodSpec, is_pinned: bool) -> Iterator[tuple[str, obj
             terms = tuple(replace(term, match_fields=()) for term in terms if term.match_expressions)
         if terms:
             yield "required node affinity", terms
-    for name, pod_affinity in (
+    for constraint_name, pod_affinity in (
         ("affinity", affinity.pod_affinity),
         ("anti-affinity", affinity.pod_anti_affinity),
     ):
         for term in pod_affinity.required if pod_affinity else ():
             yield (
-                f"required pod {name}",
+                f"required pod {constraint_name}",
                 _without_label_key_requirements(term, term.match_label_keys + term.mismatch_label_keys),
             )
-    for spread in spec.topology_spread_constraints:
-        if spread.when_unsatisfiable == "DoNotSchedule":
+    for spread_constraint in spec.topology_spread_constraints:
+        if spread_constraint.when_unsatisfiable == "DoNotSchedule":
             yield (
                 "a hard topology spread constraint",
-                _without_label_key_requirements(spread, spread.match_label_keys),
+                _without_label_key_requirements(spread_constraint, spread_constraint.match_label_keys),
             )
     if spec.priority_class_name:
         yield f"PriorityClass {spec.priority_class_name}", None
@@ -55,12 +56,12 @@ def _iter_constraints(spec: PodSpec, is_pinned: bool) -> Iterator[tuple[str, obj
 
 
 def _without_label_key_requirements(
-    term: PodAffinityTerm | TopologySpreadConstraint, keys: Sequence[str]
+    term: PodAffinityTerm | TopologySpreadConstraint, label_keys: Sequence[str]
 ) -> object:
     """Remove the selector requirements that the API server derives from label keys."""
     if term.label_selector is None:
         return term
     explicit_expressions = tuple(
-        entry for entry in term.label_selector.match_expressions if entry.key not in keys
+        expression for expression in term.label_selector.match_expressions if expression.key not in label_keys
     )
     return replace(term, label_selector=replace(term.label_selector, match_expressions=explicit_expressions))

@@ -58,121 +58,158 @@ class MutationLearner:
             (own_sample, own_sample.additions) if own_sample else self._common_additions(pod, namespace)
         )
         if sample is not None:
-            names = additions.containers.difference(_excluded_containers(pod, namespace, sample))
-            changes = list(_add_containers(draft, sample, names))
-            changes += _set_requests(draft, own_sample, vpa_managed) if own_sample else ()
-            _note_changes(draft, sample, [*changes, *_add_constraints(draft, sample, additions)])
+            container_names = additions.containers.difference(_excluded_containers(pod, namespace, sample))
+            change_descriptions = list(_add_containers(draft, sample, container_names))
+            change_descriptions += _set_requests(draft, own_sample, vpa_managed) if own_sample else ()
+            _note_changes(draft, sample, [*change_descriptions, *_add_constraints(draft, sample, additions)])
             _warn_about_constraints(draft, sample, additions)
         for injector in missing_injectors(draft, namespace):
-            if peers := self._injected_peers(pod.namespace, injector):
-                peer = min(
-                    peers,
-                    key=lambda peer: len(
-                        _request_overrides(peer.pod, injector).keys()
+            if peer_samples := self._injected_peers(pod.namespace, injector):
+                peer_sample = min(
+                    peer_samples,
+                    key=lambda peer_sample: len(
+                        _request_overrides(peer_sample.pod, injector).keys()
                         - _request_overrides(pod, injector).keys()
                     ),
                 )
-                _note_changes(draft, peer, list(_add_containers(draft, peer, injector.containers)))
+                _note_changes(
+                    draft, peer_sample, list(_add_containers(draft, peer_sample, injector.containers))
+                )
 
     def _common_additions(
         self, pod: Pod, namespace: ObjectMeta
     ) -> tuple[WorkloadSample | None, AdmissionAdditions]:
         """Return what every workload in the namespace with the same injection settings received."""
-        settings = _injection_settings(pod, namespace)
-        if (key := (pod.namespace, settings)) not in self._common_additions_cache:
-            first_peer, common = None, AdmissionAdditions()
-            for peer in self._existing_pods.samples_in(pod.namespace):
-                if peer.template is not None and _injection_settings(peer.pod, peer.namespace) == settings:
-                    first_peer, common = (
-                        first_peer or peer,
-                        common & peer.additions if first_peer else peer.additions,
+        injection_settings = _injection_settings(pod, namespace)
+        if (cache_key := (pod.namespace, injection_settings)) not in self._common_additions_cache:
+            first_peer, common_additions = None, AdmissionAdditions()
+            for peer_sample in self._existing_pods.samples_in(pod.namespace):
+                if (
+                    peer_sample.template is not None
+                    and _injection_settings(peer_sample.pod, peer_sample.namespace) == injection_settings
+                ):
+                    first_peer, common_additions = (
+                        first_peer or peer_sample,
+                        common_additions & peer_sample.additions if first_peer else peer_sample.additions,
                     )
-                    if common == AdmissionAdditions():
+                    if common_additions == AdmissionAdditions():
                         break
-            self._common_additions_cache[key] = first_peer, common
-        return self._common_additions_cache[key]
+            self._common_additions_cache[cache_key] = first_peer, common_additions
+        return self._common_additions_cache[cache_key]
 
     def _injected_peers(self, namespace: str, injector: Injector) -> list[WorkloadSample]:
-        if (key := (namespace, injector.containers[0])) not in self._injected_peers_cache:
-            peers = self._existing_pods.samples_in(namespace)
-            self._injected_peers_cache[key] = [peer for peer in peers if key[1] in peer.additions.containers]
-        return self._injected_peers_cache[key]
+        if (cache_key := (namespace, injector.containers[0])) not in self._injected_peers_cache:
+            peer_samples = self._existing_pods.samples_in(namespace)
+            self._injected_peers_cache[cache_key] = [
+                peer_sample
+                for peer_sample in peer_samples
+                if cache_key[1] in peer_sample.additions.containers
+            ]
+        return self._injected_peers_cache[cache_key]
 
 
 def missing_injectors(draft: PodDraft, namespace: ObjectMeta) -> list[Injector]:
     """Return the injectors that apply to a pod but whose container it lacks."""
     return [
-        i
-        for i in INJECTORS
-        if i.applies(draft.pod, namespace) and i.containers[0] not in containers_by_name(draft.spec)
+        injector
+        for injector in INJECTORS
+        if injector.applies(draft.pod, namespace)
+        and injector.containers[0] not in containers_by_name(draft.spec)
     ]
 
 
 def _injection_settings(pod: Pod, namespace: ObjectMeta) -> Hashable:
     return tuple(
-        (i.containers, *_request_overrides(pod, i).items()) for i in INJECTORS if i.applies(pod, namespace)
+        (injector.containers, *_request_overrides(pod, injector).items())
+        for injector in INJECTORS
+        if injector.applies(pod, namespace)
     )
 
 
 def _request_overrides(pod: Pod, injector: Injector) -> dict[str, str]:
     annotations = pod.metadata.annotations
     return {
-        resource: annotations[key]
-        for resource, key in injector.request_annotations.items()
-        if key in annotations
+        resource: annotations[annotation_key]
+        for resource, annotation_key in injector.request_annotations.items()
+        if annotation_key in annotations
     }
 
 
 def _excluded_containers(pod: Pod, namespace: ObjectMeta, sample: WorkloadSample) -> Iterator[str]:
     """Yield the containers of injectors that have already run on the pod, or that no longer apply."""
     for injector in INJECTORS if sample.additions.containers else ():
-        applies = injector.applies(pod, namespace)
-        was_removed = not applies and injector.applies(sample.pod, sample.namespace)
-        if applies is False or was_removed or injector.containers[0] in containers_by_name(pod.spec):
+        injector_applies = injector.applies(pod, namespace)
+        was_removed = not injector_applies and injector.applies(sample.pod, sample.namespace)
+        if injector_applies is False or was_removed or injector.containers[0] in containers_by_name(pod.spec):
             yield from injector.containers
 
 
-def _add_containers(draft: PodDraft, sample: WorkloadSample, names: Collection[str]) -> Iterator[str]:
+def _add_containers(
+    draft: PodDraft, sample: WorkloadSample, container_names: Collection[str]
+) -> Iterator[str]:
     existing_containers = containers_by_name(draft.spec)
-    added = {
-        name: _container_with_overrides(draft, sample, name)
-        for name in containers_by_name(sample.pod.spec)
-        if name in names and name not in existing_containers
+    added_containers = {
+        container_name: _container_with_overrides(draft, sample, container_name)
+        for container_name in containers_by_name(sample.pod.spec)
+        if container_name in container_names and container_name not in existing_containers
     }
-    if added:
-        draft.spec = _with_containers(draft.spec, sample.pod.spec, added)
-    return (f"{name} ({format_requests(container_requests(container))})" for name, container in added.items())
-
-
-def _with_containers(spec: PodSpec, source: PodSpec, added: dict[str, Container]) -> PodSpec:
-    """Keep the source's init container order, because a native sidecar adds to the init containers after it."""
-    order, declared = [c.name for c in source.init_containers], containers_by_name(spec)
-    split = next((index for index, name in enumerate(order) if name in declared), len(order))
-    leading, trailing = (
-        [added[name] for name in part if name in added] for part in (order[:split], order[split:])
+    if added_containers:
+        draft.spec = _with_containers(draft.spec, sample.pod.spec, added_containers)
+    return (
+        f"{container_name} ({format_requests(container_requests(container))})"
+        for container_name, container in added_containers.items()
     )
-    regular = (container for name, container in added.items() if name not in order)
+
+
+def _with_containers(spec: PodSpec, sample_spec: PodSpec, added_containers: dict[str, Container]) -> PodSpec:
+    """Keep the source's init container order, because a native sidecar adds to the init containers after it."""
+    init_container_names, declared_containers = (
+        [c.name for c in sample_spec.init_containers],
+        containers_by_name(spec),
+    )
+    split_index = next(
+        (
+            index
+            for index, container_name in enumerate(init_container_names)
+            if container_name in declared_containers
+        ),
+        len(init_container_names),
+    )
+    leading_init_containers, trailing_init_containers = (
+        [
+            added_containers[container_name]
+            for container_name in name_slice
+            if container_name in added_containers
+        ]
+        for name_slice in (init_container_names[:split_index], init_container_names[split_index:])
+    )
+    regular_containers = (
+        container
+        for container_name, container in added_containers.items()
+        if container_name not in init_container_names
+    )
     return replace(
         spec,
-        init_containers=(*leading, *spec.init_containers, *trailing),
-        containers=(*spec.containers, *regular),
+        init_containers=(*leading_init_containers, *spec.init_containers, *trailing_init_containers),
+        containers=(*spec.containers, *regular_containers),
     )
 
 
-def _container_with_overrides(draft: PodDraft, sample: WorkloadSample, name: str) -> Container:
+def _container_with_overrides(draft: PodDraft, sample: WorkloadSample, container_name: str) -> Container:
     """Return an injected container with the requests that the new pod's annotations set."""
-    container = sample.container(name)
-    for injector in (injector for injector in INJECTORS if injector.containers[0] == name):
-        overrides = _request_overrides(draft.pod, injector)
-        for resource, key in injector.request_annotations.items():
-            if resource in overrides:
+    container = sample.container(container_name)
+    for injector in (injector for injector in INJECTORS if injector.containers[0] == container_name):
+        request_overrides = _request_overrides(draft.pod, injector)
+        for resource, annotation_key in injector.request_annotations.items():
+            if resource in request_overrides:
                 try:
-                    container = with_request(container, resource, overrides[resource] or "0")
+                    container = with_request(container, resource, request_overrides[resource] or "0")
                 except QuantityError:
-                    draft.warn(f"ignored the annotation {key}, which is not a valid quantity")
-            elif key in sample.pod.metadata.annotations:
+                    draft.warn(f"ignored the annotation {annotation_key}, which is not a valid quantity")
+            elif annotation_key in sample.pod.metadata.annotations:
                 draft.warn(
-                    f"the default {resource} request of {name} is unknown, because pod {sample.pod.name} sets {key}"
+                    f"the default {resource} request of {container_name} is unknown, because "
+                    f"pod {sample.pod.name} sets {annotation_key}"
                 )
     return container
 
@@ -181,68 +218,82 @@ def _set_requests(
     draft: PodDraft, sample: WorkloadSample, vpa_managed: Collection[tuple[str, str]]
 ) -> Iterator[str]:
     """Carry over a changed request if it cannot have come from an in-place resize of some replicas."""
-    for change in sample.changed_requests:
-        name, resource, highest = change.container, change.resource, change.actual[-1]
-        container = containers_by_name(draft.spec).get(name)
-        if container is None or (name, resource) in vpa_managed:
+    for changed_request in sample.changed_requests:
+        container_name, resource, highest_request = (
+            changed_request.container,
+            changed_request.resource,
+            changed_request.actual[-1],
+        )
+        container = containers_by_name(draft.spec).get(container_name)
+        if container is None or (container_name, resource) in vpa_managed:
             continue
         new_request = parse_quantity(container_requests(container).get(resource, "0"))
-        if all(parse_quantity(value) == new_request for value in change.actual):
+        if all(parse_quantity(value) == new_request for value in changed_request.actual):
             continue
         # One pod with a lower request is too little evidence to free capacity.
-        is_consistent = len(change.actual) == 1 and (
-            len(sample.replicas) > 1 or new_request < parse_quantity(highest)
+        is_consistent = len(changed_request.actual) == 1 and (
+            len(sample.replicas) > 1 or new_request < parse_quantity(highest_request)
         )
-        if is_consistent and new_request == change.declared:
-            draft.replace_container(with_request(container, resource, highest))
-            yield f"{resource} {highest} for container {name}"
+        if is_consistent and new_request == changed_request.declared:
+            draft.replace_container(with_request(container, resource, highest_request))
+            yield f"{resource} {highest_request} for container {container_name}"
         else:
-            actual = " to ".join(map(str, dict.fromkeys((change.actual[0], highest))))
+            actual_range_text = " to ".join(
+                map(str, dict.fromkeys((changed_request.actual[0], highest_request)))
+            )
             draft.warn(
-                f"container {name} requests {resource} {actual} in existing pods but {change.declared} in "
+                f"container {container_name} requests {resource} {actual_range_text} in "
+                f"existing pods but {changed_request.declared} in "
                 f"their template; assuming that new pods request {new_request}"
             )
 
 
 def _add_constraints(draft: PodDraft, sample: WorkloadSample, additions: AdmissionAdditions) -> Iterator[str]:
     spec = draft.spec
-    tolerations = [t for t in sample.pod.spec.tolerations if t in additions.tolerations]
+    tolerations = [
+        sample_toleration
+        for sample_toleration in sample.pod.spec.tolerations
+        if sample_toleration in additions.tolerations
+    ]
     tolerations += extended_resource_tolerations(spec) if additions.tolerates_extended_resources else ()
     for toleration in tolerations:
         if toleration not in spec.tolerations:
             spec = replace(spec, tolerations=(*spec.tolerations, toleration))
             yield f"a toleration for {toleration.key or 'all taints'}"
-    for key, value in sorted(additions.node_selector):
-        if key not in (selector := spec.node_selector or {}):
-            spec = replace(spec, node_selector=selector | {key: value})
-            yield f"nodeSelector {key}={value}"
-    name = additions.scheduler_name
+    for label_key, label_value in sorted(additions.node_selector):
+        if label_key not in (selector := spec.node_selector or {}):
+            spec = replace(spec, node_selector=selector | {label_key: label_value})
+            yield f"nodeSelector {label_key}={label_value}"
+    scheduler_name = additions.scheduler_name
     if (
-        name
+        scheduler_name
         and uses_default_scheduler(spec)
-        and not (name == FARGATE_SCHEDULER and is_daemon_set_pod(draft.pod))
+        and not (scheduler_name == FARGATE_SCHEDULER and is_daemon_set_pod(draft.pod))
     ):
-        spec = replace(spec, scheduler_name=name)
-        yield f"schedulerName {name}"
+        spec = replace(spec, scheduler_name=scheduler_name)
+        yield f"schedulerName {scheduler_name}"
     draft.spec = spec
 
 
 def _warn_about_constraints(draft: PodDraft, sample: WorkloadSample, additions: AdmissionAdditions) -> None:
     if not additions.constraints:
         return
-    missing = sample.injected_constraints - hard_constraints(
+    missing_constraints = sample.injected_constraints - hard_constraints(
         draft.spec, is_pinned=is_daemon_set_pod(draft.pod)
     )
-    if names := sorted(additions.constraints.intersection(name for name, _ in missing)):
+    if constraint_names := sorted(
+        additions.constraints.intersection(constraint_name for constraint_name, _ in missing_constraints)
+    ):
         draft.warn(
-            f"a webhook probably added {', '.join(names)} to pod {sample.pod.name}; "
+            f"a webhook probably added {', '.join(constraint_names)} to pod {sample.pod.name}; "
             "to simulate that for new pods, add the same to the manifest"
         )
 
 
-def _note_changes(draft: PodDraft, sample: WorkloadSample, changes: list[str]) -> None:
-    if changes:
+def _note_changes(draft: PodDraft, sample: WorkloadSample, change_descriptions: list[str]) -> None:
+    if change_descriptions:
         draft.note(
-            f"added {', '.join(changes)}, learned from pod {sample.pod.name}. The template lacks this, so a webhook "
+            f"added {', '.join(change_descriptions)}, learned from pod {sample.pod.name}. "
+            "The template lacks this, so a webhook "
             "probably injects it. The requests in this report include it"
         )

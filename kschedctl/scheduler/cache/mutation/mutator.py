@@ -52,12 +52,12 @@ class PodMutator:
     """
 
     def __init__(self, objects: Sequence[TopLevel], platform: Platform, *, learn: bool = True) -> None:
-        self.platform, self._learn = platform, learn
+        self.platform, self._learns_mutations = platform, learn
         self._objects, self._existing_pods = objects, ExistingPodIndex(objects)
-        self._learner = MutationLearner(self._existing_pods)
-        self._vpas: tuple[ObjectStore | None, _VpasByTarget] = None, {}
+        self._mutation_learner = MutationLearner(self._existing_pods)
+        self._cached_vpas: tuple[ObjectStore | None, _VpasByTarget] = None, {}
         self._unmutated_pods: tuple[object, set[bytes]] = None, set()
-        self._last_result: tuple[object, PodDraft | AdmissionRejection] | None = None
+        self._last_mutation: tuple[object, PodDraft | AdmissionRejection] | None = None
 
     @property
     def has_fargate(self) -> bool:
@@ -87,18 +87,21 @@ class PodMutator:
         bare_pod_key = None
         if not (pod.metadata.owner_references or store.all(VerticalPodAutoscaler)):
             # Notes name a pod without a controller, so equivalent pods share only a result that has none.
-            if self._unmutated_pods[0] != (context := (store, admission, profiles)):
-                self._unmutated_pods = context, set()
+            if self._unmutated_pods[0] != (admission_inputs := (store, admission, profiles)):
+                self._unmutated_pods = admission_inputs, set()
             if (
                 bare_pod_key := encode((replace(pod.metadata, name=""), without_manifest(pod.spec)))
             ) in self._unmutated_pods[1]:
                 return admission.admit_candidate(pod)
         # Replicas are created one after another and differ only in name.
         metadata = replace(pod.metadata, name="") if pod.metadata.owner_references else pod.metadata
-        key = store, admission, profiles, existing, metadata, pod.spec
-        if self._last_result is None or self._last_result[0] != key:
-            self._last_result = key, self._mutate(pod, admission, store, profiles, existing=existing)
-        draft = self._last_result[1]
+        mutation_key = store, admission, profiles, existing, metadata, pod.spec
+        if self._last_mutation is None or self._last_mutation[0] != mutation_key:
+            self._last_mutation = (
+                mutation_key,
+                self._mutate(pod, admission, store, profiles, existing=existing),
+            )
+        draft = self._last_mutation[1]
         if isinstance(draft, AdmissionRejection):
             return draft
         admit = admission.admit_existing if existing else admission.admit_candidate
@@ -106,10 +109,10 @@ class PodMutator:
             if bare_pod_key is not None and len(self._unmutated_pods[1]) < _MAX_UNCHANGED:
                 self._unmutated_pods[1].add(bare_pod_key)
             return admit(pod)
-        admitted = admit(replace(pod, spec=draft.spec))
-        if isinstance(admitted, AdmissionRejection):
-            return admitted
-        return replace(admitted, source=pod, mutations=tuple(draft.notes))
+        admitted_pod = admit(replace(pod, spec=draft.spec))
+        if isinstance(admitted_pod, AdmissionRejection):
+            return admitted_pod
+        return replace(admitted_pod, source=pod, mutations=tuple(draft.notes))
 
     def find_vpa(self, pod: Pod, store: ObjectStore) -> VerticalPodAutoscaler | None:
         """Return the active VPA of a pod."""
@@ -129,9 +132,11 @@ class PodMutator:
         vpa = _find_vpa(owners, self._current_vpas(store))
         if not existing:
             if platform.selector_annotation and (
-                invalid := merge_namespace_selector(draft, platform, store, self._existing_pods.store)
+                selector_rejection := merge_namespace_selector(
+                    draft, platform, store, self._existing_pods.store
+                )
             ):
-                return invalid
+                return selector_rejection
             # A pod that the API server returned, even from a dry run, has been through the webhooks.
             if not pod.metadata.creation_timestamp:
                 self._run_webhooks(draft, owners, store, vpa)
@@ -151,14 +156,16 @@ class PodMutator:
         vpa: VerticalPodAutoscaler | None,
     ) -> None:
         namespace = applied_namespace(draft.pod, store, self._existing_pods.store)
-        if self._learn:
+        if self._learns_mutations:
             own_sample = self._existing_pods.sample_for(owners)
             # Requests that an earlier VPA set end with that VPA.
             vpas = filter(None, (vpa, _find_vpa(owners, self._loaded_vpas) if own_sample else None))
             vpa_managed = {
-                (name, resource) for active_vpa in vpas for name, resource, _ in recommendations(active_vpa)
+                (container_name, resource)
+                for active_vpa in vpas
+                for container_name, resource, _ in recommendations(active_vpa)
             }
-            self._learner.apply(draft, own_sample, namespace, vpa_managed)
+            self._mutation_learner.apply(draft, own_sample, namespace, vpa_managed)
             if (
                 self.platform == GKE
                 and own_sample is None
@@ -167,10 +174,14 @@ class PodMutator:
             ):
                 draft.spec = replace(draft.spec, scheduler_name=GKE_BIN_PACKING)
                 draft.note(f"added schedulerName {GKE_BIN_PACKING}, as on the cluster's other pods")
-        cause = "the namespace has no injected pod to learn from" if self._learn else "learning is turned off"
+        uncounted_reason = (
+            "the namespace has no injected pod to learn from"
+            if self._learns_mutations
+            else "learning is turned off"
+        )
         for injector in missing_injectors(draft, namespace):
             draft.warn(
-                f"{injector.name} injects {injector.containers[0]}, which is not counted because {cause}"
+                f"{injector.name} injects {injector.containers[0]}, which is not counted because {uncounted_reason}"
             )
         if self._request_policy is not None:
             self._request_policy.check(draft, self._existing_pods.sample_for(owners))
@@ -180,11 +191,11 @@ class PodMutator:
         return detect_request_policy(self._objects, self.platform)
 
     def _current_vpas(self, store: ObjectStore) -> _VpasByTarget:
-        if not self._learn or not store.all(VerticalPodAutoscaler):
+        if not self._learns_mutations or not store.all(VerticalPodAutoscaler):
             return {}
-        if self._vpas[0] is not store:
-            self._vpas = store, vpas_by_target(store, self._existing_pods.store)
-        return self._vpas[1]
+        if self._cached_vpas[0] is not store:
+            self._cached_vpas = store, vpas_by_target(store, self._existing_pods.store)
+        return self._cached_vpas[1]
 
     @cached_property
     def _loaded_vpas(self) -> _VpasByTarget:
@@ -192,13 +203,15 @@ class PodMutator:
 
 
 def _find_vpa(owners: Sequence[WorkloadKey], vpas: _VpasByTarget) -> VerticalPodAutoscaler | None:
-    return next((vpas[key] for key in reversed(owners) if key in vpas), None)
+    return next((vpas[owner_key] for owner_key in reversed(owners) if owner_key in vpas), None)
 
 
 def _assume_platform(draft: PodDraft) -> None:
     """Evaluate a pod that names a platform's scheduler although the input does not show that platform."""
-    name = draft.spec.scheduler_name
-    if (platform := PLATFORM_BY_SCHEDULER.get(name)) is not None:
-        draft.warn(f"assuming that {name} runs in this cluster; confirm with --platform {platform.name}")
-        if name != FARGATE_SCHEDULER:
+    scheduler_name = draft.spec.scheduler_name
+    if (platform := PLATFORM_BY_SCHEDULER.get(scheduler_name)) is not None:
+        draft.warn(
+            f"assuming that {scheduler_name} runs in this cluster; confirm with --platform {platform.name}"
+        )
+        if scheduler_name != FARGATE_SCHEDULER:
             draft.spec = replace(draft.spec, scheduler_name=DEFAULT_SCHEDULER)

@@ -42,27 +42,33 @@ def get_platform(name: str) -> Platform:
 
 def detect_platform(objects: Sequence[TopLevel], version: str = "") -> Platform:
     """Recognize the platform by the server version, or else by the first object that only one platform has."""
-    if by_version := _platform_from_version(version):
-        return by_version
-    by_label = {label: platform for platform in PLATFORMS.values() for label in platform.node_labels}
-    by_scheduler = UNDETECTED
-    for obj in objects:
-        if type(obj) is Pod:
-            if obj.spec.scheduler_name in PLATFORM_BY_SCHEDULER:  # weaker evidence: a manifest can name any
-                by_scheduler = PLATFORM_BY_SCHEDULER[obj.spec.scheduler_name]
-        elif type(obj) is Node and (labels := by_label.keys() & obj.metadata.labels.keys()):
-            return by_label[min(labels)]
-        elif type(obj) is OpenShiftScheduler or (
-            type(obj) is Namespace and obj.name == "openshift-kube-scheduler"
+    if platform_by_version := _platform_from_version(version):
+        return platform_by_version
+    platform_by_label = {label: platform for platform in PLATFORMS.values() for label in platform.node_labels}
+    platform_by_scheduler = UNDETECTED
+    for api_object in objects:
+        if type(api_object) is Pod:
+            if (
+                api_object.spec.scheduler_name in PLATFORM_BY_SCHEDULER
+            ):  # weaker evidence: a manifest can name any
+                platform_by_scheduler = PLATFORM_BY_SCHEDULER[api_object.spec.scheduler_name]
+        elif type(api_object) is Node and (
+            labels := platform_by_label.keys() & api_object.metadata.labels.keys()
+        ):
+            return platform_by_label[min(labels)]
+        elif type(api_object) is OpenShiftScheduler or (
+            type(api_object) is Namespace and api_object.name == "openshift-kube-scheduler"
         ):
             return OPENSHIFT
-        elif type(obj) is AksScheduler:
+        elif type(api_object) is AksScheduler:
             return AKS
     # Karpenter's nodes have none of the labels.
     kubelet_versions = (
-        obj.status.node_info.kubelet_version for obj in objects if type(obj) is Node and obj.status.node_info
+        api_object.status.node_info.kubelet_version
+        for api_object in objects
+        if type(api_object) is Node and api_object.status.node_info
     )
-    return _platform_from_version(next(kubelet_versions, "")) or by_scheduler
+    return _platform_from_version(next(kubelet_versions, "")) or platform_by_scheduler
 
 
 def _platform_from_version(version: str) -> Platform | None:
@@ -72,10 +78,16 @@ def _platform_from_version(version: str) -> Platform | None:
 def tolerate_extended_resources(draft: PodDraft, platform: Platform) -> None:
     """Follow the ExtendedResourceToleration admission plugin."""
     tolerations = draft.spec.tolerations
-    if added := [t for t in extended_resource_tolerations(draft.spec) if t not in tolerations]:
-        draft.spec = replace(draft.spec, tolerations=(*tolerations, *added))
-        keys = ", ".join(toleration.key for toleration in added)
-        draft.note(f"added a toleration for {keys} (ExtendedResourceToleration on {platform.name})")
+    if added_tolerations := [
+        extended_toleration
+        for extended_toleration in extended_resource_tolerations(draft.spec)
+        if extended_toleration not in tolerations
+    ]:
+        draft.spec = replace(draft.spec, tolerations=(*tolerations, *added_tolerations))
+        toleration_keys = ", ".join(toleration.key for toleration in added_tolerations)
+        draft.note(
+            f"added a toleration for {toleration_keys} (ExtendedResourceToleration on {platform.name})"
+        )
 
 
 def merge_namespace_selector(
@@ -84,17 +96,22 @@ def merge_namespace_selector(
     """Follow PodNodeSelector or OpenShift's project node selector. Return the rejection if they conflict."""
     annotations = applied_namespace(draft.pod, store, loaded_store).annotations
     scheduler = store.find(OpenShiftScheduler, "cluster") if platform == OPENSHIFT else None
-    text = annotations.get(
+    selector_text = annotations.get(
         platform.selector_annotation, scheduler.spec.default_node_selector if scheduler else ""
     )
-    namespace_selector, pod_selector = selector_labels(text), draft.spec.node_selector or {}
-    if any(pod_selector.get(key, value) != value for key, value in namespace_selector.items()):
-        scope = "project" if platform == OPENSHIFT else "namespace"
-        message = f"pod node label selector conflicts with its {scope} node label selector"
+    namespace_selector, pod_selector = selector_labels(selector_text), draft.spec.node_selector or {}
+    if any(
+        pod_selector.get(label_key, label_value) != label_value
+        for label_key, label_value in namespace_selector.items()
+    ):
+        scope_noun = "project" if platform == OPENSHIFT else "namespace"
+        message = f"pod node label selector conflicts with its {scope_noun} node label selector"
         return AdmissionRejection(
-            (FieldProblem("spec.nodeSelector", message, f"The {scope} requires {text}."),)
+            (FieldProblem("spec.nodeSelector", message, f"The {scope_noun} requires {selector_text}."),)
         )
     if not namespace_selector.keys() <= pod_selector.keys():
         draft.spec = replace(draft.spec, node_selector=pod_selector | namespace_selector)
-        draft.note(f"added nodeSelector {text} (set for namespace {draft.pod.namespace} on {platform.name})")
+        draft.note(
+            f"added nodeSelector {selector_text} (set for namespace {draft.pod.namespace} on {platform.name})"
+        )
     return None

@@ -30,21 +30,25 @@ class PodDraft(Struct):
     spec: PodSpec
     notes: list[MutationNote] = field(default_factory=list)
 
-    def note(self, text: str) -> None:
+    def note(self, message: str) -> None:
         """Record a change."""
-        self.notes.append(MutationNote(self.workload, text))
+        self.notes.append(MutationNote(self.workload, message))
 
-    def warn(self, text: str) -> None:
+    def warn(self, message: str) -> None:
         """Record a change that is likely but could not be simulated."""
-        self.notes.append(MutationNote(self.workload, text, is_unknown=True))
+        self.notes.append(MutationNote(self.workload, message, is_unknown=True))
 
     def replace_container(self, container: Container) -> None:
         """Replace the container or init container of the same name."""
         self.spec = replace(
             self.spec,
-            containers=tuple(container if c.name == container.name else c for c in self.spec.containers),
+            containers=tuple(
+                container if current_container.name == container.name else current_container
+                for current_container in self.spec.containers
+            ),
             init_containers=tuple(
-                container if c.name == container.name else c for c in self.spec.init_containers
+                container if current_container.name == container.name else current_container
+                for current_container in self.spec.init_containers
             ),
         )
 
@@ -74,5 +78,10 @@ def with_request(container: Container, resource: str, amount: RawQuantity) -> Co
 def format_requests(requests: Mapping[str, RawQuantity]) -> str:
     """Format requests as `cpu 100m, memory 128Mi`."""
     return (
-        ", ".join(f"{name} {requests[name]}" for name in (CPU, MEMORY) if name in requests) or "no requests"
+        ", ".join(
+            f"{resource_name} {requests[resource_name]}"
+            for resource_name in (CPU, MEMORY)
+            if resource_name in requests
+        )
+        or "no requests"
     )

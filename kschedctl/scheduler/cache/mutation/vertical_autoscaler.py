@@ -20,60 +20,84 @@ from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.workloads import WorkloadKey
 
 
-def vpas_by_target(store: ObjectStore, loaded: ObjectStore) -> dict[WorkloadKey, VerticalPodAutoscaler]:
+def vpas_by_target(store: ObjectStore, loaded_store: ObjectStore) -> dict[WorkloadKey, VerticalPodAutoscaler]:
     """Return the active VPA of each workload, the oldest if it has several. An applied VPA keeps its live status."""
-    active: dict[WorkloadKey, VerticalPodAutoscaler] = {}
+    active_vpas: dict[WorkloadKey, VerticalPodAutoscaler] = {}
     vpas = store.all(VerticalPodAutoscaler).values()
     for vpa in sorted(vpas, key=lambda vpa: (vpa.metadata.creation_timestamp or "~", vpa.name)):
         if vpa.spec.update_policy.update_mode != "Off":
-            live, target = (
-                loaded.find(VerticalPodAutoscaler, vpa.name, vpa.namespace) or vpa,
+            live_vpa, target_ref = (
+                loaded_store.find(VerticalPodAutoscaler, vpa.name, vpa.namespace) or vpa,
                 vpa.spec.target_ref,
             )
-            active.setdefault(
-                WorkloadKey(target.kind, vpa.namespace, target.name), replace(vpa, status=live.status)
+            active_vpas.setdefault(
+                WorkloadKey(target_ref.kind, vpa.namespace, target_ref.name),
+                replace(vpa, status=live_vpa.status),
             )
-    return active
+    return active_vpas
 
 
 def recommendations(vpa: VerticalPodAutoscaler) -> Iterator[tuple[str, str, RawQuantity]]:
     """Yield the container, resource and amount of each request that a VPA sets."""
-    for entry in vpa.status.recommendation.container_recommendations:
-        policy = _container_policy(vpa, entry.container_name)
-        controlled = (CPU, MEMORY) if policy.controlled_resources is None else policy.controlled_resources
-        for resource, amount in entry.target.items():
-            if policy.mode != "Off" and resource in controlled:
+    for recommendation in vpa.status.recommendation.container_recommendations:
+        policy = _container_policy(vpa, recommendation.container_name)
+        controlled_resources = (
+            (CPU, MEMORY) if policy.controlled_resources is None else policy.controlled_resources
+        )
+        for resource, amount in recommendation.target.items():
+            if policy.mode != "Off" and resource in controlled_resources:
                 at_least_minimum = max(amount, policy.min_allowed.get(resource, amount), key=parse_quantity)
-                maximum = policy.max_allowed.get(resource, "0")  # as in maybeCapToMax, zero means no maximum
+                max_allowed = policy.max_allowed.get(
+                    resource, "0"
+                )  # as in maybeCapToMax, zero means no maximum
                 yield (
-                    entry.container_name,
+                    recommendation.container_name,
                     resource,
-                    maximum
-                    if ZERO < parse_quantity(maximum) < parse_quantity(at_least_minimum)
+                    max_allowed
+                    if ZERO < parse_quantity(max_allowed) < parse_quantity(at_least_minimum)
                     else at_least_minimum,
                 )
 
 
-def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, ranges: Sequence[LimitRange]) -> None:
+def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange]) -> None:
     """Set the recommended requests. The webhook sees the pod after API and LimitRange defaults."""
-    original = {c.name: c for c in apply_limit_ranges(default_pod_spec(draft.spec), ranges).containers}
-    limit_items = [item for limits in ranges for item in limits.spec.limits if item.type == "Container"]
-    updated = dict(original)
-    for name, resource, amount in recommendations(vpa):
-        if name not in updated:
+    original_containers = {
+        c.name: c for c in apply_limit_ranges(default_pod_spec(draft.spec), limit_ranges).containers
+    }
+    limit_items = [
+        limit_item
+        for limits in limit_ranges
+        for limit_item in limits.spec.limits
+        if limit_item.type == "Container"
+    ]
+    resized_containers = dict(original_containers)
+    for container_name, resource, amount in recommendations(vpa):
+        if container_name not in resized_containers:
             continue
         # A fix for an existing pod must not depend on that pod being recreated with lower requests.
-        current = updated[name].resources.requests.get(resource, "0")
-        if not draft.pod.metadata.creation_timestamp or parse_quantity(current) < parse_quantity(amount):
-            updated[name] = _resize_container(
-                updated[name], resource, amount, _container_policy(vpa, name), limit_items
+        current_request = resized_containers[container_name].resources.requests.get(resource, "0")
+        if not draft.pod.metadata.creation_timestamp or parse_quantity(current_request) < parse_quantity(
+            amount
+        ):
+            resized_containers[container_name] = _resize_container(
+                resized_containers[container_name],
+                resource,
+                amount,
+                _container_policy(vpa, container_name),
+                limit_items,
             )
-    changed = [container for name, container in updated.items() if container != original[name]]
-    for container in changed:
+    changed_containers = [
+        container
+        for container_name, container in resized_containers.items()
+        if container != original_containers[container_name]
+    ]
+    for container in changed_containers:
         draft.replace_container(container)
-    if changed:
-        sizes = ", ".join(f"{c.name} ({format_requests(c.resources.requests)})" for c in changed)
-        draft.note(f"VerticalPodAutoscaler {vpa.name} sets the requests of {sizes}")
+    if changed_containers:
+        requests_text = ", ".join(
+            f"{c.name} ({format_requests(c.resources.requests)})" for c in changed_containers
+        )
+        draft.note(f"VerticalPodAutoscaler {vpa.name} sets the requests of {requests_text}")
     elif not vpa.status.recommendation.container_recommendations:
         draft.note(
             f"VerticalPodAutoscaler {vpa.name} has no recommendation yet and may change requests later"
@@ -82,7 +106,9 @@ def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, ranges: Sequence[Limi
         draft.warn(f"the startupBoost of VerticalPodAutoscaler {vpa.name} is not counted")
 
 
-def pending_increases(pod: Pod, vpa: VerticalPodAutoscaler, ranges: Sequence[LimitRange]) -> Iterator[bool]:
+def pending_increases(
+    pod: Pod, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange]
+) -> Iterator[bool]:
     """For each request of a running pod that the updater may raise, yield whether the update is already due.
 
     It is due below the lower bound. Within the bounds, the updater needs a difference of 10% and an age of 12 hours.
@@ -90,18 +116,25 @@ def pending_increases(pod: Pod, vpa: VerticalPodAutoscaler, ranges: Sequence[Lim
     if vpa.spec.update_policy.update_mode == "Initial":
         return
     draft = PodDraft(pod, "", pod.spec)
-    apply_vpa(draft, vpa, ranges)
-    bounds = {e.container_name: e.lower_bound for e in vpa.status.recommendation.container_recommendations}
-    for old, new in zip(pod.spec.containers, draft.spec.containers, strict=True):
-        for resource, amount in new.resources.requests.items():
-            current, target = (
-                parse_quantity(container_requests(old).get(resource, "0")).nano,
+    apply_vpa(draft, vpa, limit_ranges)
+    lower_bounds = {
+        recommendation.container_name: recommendation.lower_bound
+        for recommendation in vpa.status.recommendation.container_recommendations
+    }
+    for old_container, new_container in zip(pod.spec.containers, draft.spec.containers, strict=True):
+        for resource, amount in new_container.resources.requests.items():
+            current_request, target_request = (
+                parse_quantity(container_requests(old_container).get(resource, "0")).nano,
                 parse_quantity(amount).nano,
             )
-            lower = bounds.get(old.name, {}).get(resource)
-            is_below = lower is not None and current < parse_quantity(lower).nano
-            if current < target and (is_below or current * 11 <= target * 10):
-                yield is_below or lower is None
+            lower_bound = lower_bounds.get(old_container.name, {}).get(resource)
+            is_below_lower_bound = (
+                lower_bound is not None and current_request < parse_quantity(lower_bound).nano
+            )
+            if current_request < target_request and (
+                is_below_lower_bound or current_request * 11 <= target_request * 10
+            ):
+                yield is_below_lower_bound or lower_bound is None
 
 
 def _container_policy(vpa: VerticalPodAutoscaler, container: str) -> VpaContainerPolicy:
@@ -119,28 +152,31 @@ def _resize_container(
     """Set a request within the LimitRanges. The limit keeps its ratio to it, or caps it under RequestsOnly."""
     resources = container.resources
     amount = max(
-        [amount, *(item.min[resource] for item in limit_items if resource in item.min)], key=parse_quantity
+        [amount, *(limit_item.min[resource] for limit_item in limit_items if resource in limit_item.min)],
+        key=parse_quantity,
     )
     limits = dict(resources.limits)
     if resource in limits and policy.controlled_values == "RequestsOnly":
         amount = min(amount, limits[resource], key=parse_quantity)
     elif resource in limits:
-        suffix = "m" if resource == CPU else ""
-        limit = max(_units(resource, limits[resource]), 1)
-        request = _units(resource, resources.requests.get(resource, "0")) or limit
-        caps = (
-            _units(resource, item.max[resource]) * request // limit
-            for item in limit_items
-            if resource in item.max
+        unit_suffix = "m" if resource == CPU else ""
+        limit = max(_to_resource_units(resource, limits[resource]), 1)
+        request = _to_resource_units(resource, resources.requests.get(resource, "0")) or limit
+        request_caps = (
+            _to_resource_units(resource, limit_item.max[resource]) * request // limit
+            for limit_item in limit_items
+            if resource in limit_item.max
         )
-        amount = min([amount, *(f"{cap}{suffix}" for cap in caps)], key=parse_quantity)
-        if _units(resource, amount) != request:
-            limits[resource] = f"{_units(resource, amount) * limit // request}{suffix}"
+        amount = min(
+            [amount, *(f"{request_cap}{unit_suffix}" for request_cap in request_caps)], key=parse_quantity
+        )
+        if _to_resource_units(resource, amount) != request:
+            limits[resource] = f"{_to_resource_units(resource, amount) * limit // request}{unit_suffix}"
     return replace(
         container,
         resources=replace(resources, requests=resources.requests | {resource: amount}, limits=limits),
     )
 
 
-def _units(resource: str, amount: RawQuantity) -> int:
+def _to_resource_units(resource: str, amount: RawQuantity) -> int:
     return parse_quantity(amount).milli_value() if resource == CPU else parse_quantity(amount).value()

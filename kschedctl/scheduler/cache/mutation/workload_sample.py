@@ -101,32 +101,44 @@ class WorkloadSample:
     @property
     def scheduler_name(self) -> str:
         """The scheduler that admission chose instead of the default one, or an empty string."""
-        name = self.pod.spec.scheduler_name
+        pod_scheduler_name = self.pod.spec.scheduler_name
         if self.template is None:
-            return name if name in PLATFORM_BY_SCHEDULER else ""
-        return name if uses_default_scheduler(self.template) and name != DEFAULT_SCHEDULER else ""
+            return pod_scheduler_name if pod_scheduler_name in PLATFORM_BY_SCHEDULER else ""
+        return (
+            pod_scheduler_name
+            if uses_default_scheduler(self.template) and pod_scheduler_name != DEFAULT_SCHEDULER
+            else ""
+        )
 
     @cached_property
     def additions(self) -> AdmissionAdditions:
         """What the newest pod has beyond its template and RuntimeClass."""
         spec, template = self.pod.spec, self.template
-        names = frozenset(containers_by_name(spec))
+        container_names = frozenset(containers_by_name(spec))
         if template is None:
-            return AdmissionAdditions(names & INJECTED_CONTAINERS, scheduler_name=self.scheduler_name)
+            return AdmissionAdditions(
+                container_names & INJECTED_CONTAINERS, scheduler_name=self.scheduler_name
+            )
         runtime_class = self._store.find(RuntimeClass, template.runtime_class_name or "")
-        runtime = (runtime_class.scheduling if runtime_class else None) or RuntimeClassScheduling()
-        declared = (*template.tolerations, *runtime.tolerations)
+        runtime_scheduling = (runtime_class.scheduling if runtime_class else None) or RuntimeClassScheduling()
+        declared_tolerations = (*template.tolerations, *runtime_scheduling.tolerations)
         added_tolerations = frozenset(
-            t for t in spec.tolerations if t not in declared and not t.key.startswith(_BUILT_IN_TAINTS)
+            toleration
+            for toleration in spec.tolerations
+            if toleration not in declared_tolerations and not toleration.key.startswith(_BUILT_IN_TAINTS)
         )
-        extended = added_tolerations.intersection(extended_resource_tolerations(spec))
-        declared_keys = {*(template.node_selector or ()), *runtime.node_selector}
+        extended_tolerations = added_tolerations.intersection(extended_resource_tolerations(spec))
+        declared_keys = {*(template.node_selector or ()), *runtime_scheduling.node_selector}
         return AdmissionAdditions(
-            names.difference(containers_by_name(template)),
-            added_tolerations - extended,
-            frozenset(entry for entry in (spec.node_selector or {}).items() if entry[0] not in declared_keys),
+            container_names.difference(containers_by_name(template)),
+            added_tolerations - extended_tolerations,
+            frozenset(
+                selector_label
+                for selector_label in (spec.node_selector or {}).items()
+                if selector_label[0] not in declared_keys
+            ),
             self.scheduler_name,
-            bool(extended),
+            bool(extended_tolerations),
             frozenset(name for name, _ in self.injected_constraints),
         )
 
@@ -147,17 +159,23 @@ class WorkloadSample:
             stateful_set := self._store.find(StatefulSet, owner.name, owner.namespace)
         ):
             generated_claims = {claim.name for claim in stateful_set.spec.volume_claim_templates}
-            spec = replace(spec, volumes=tuple(v for v in spec.volumes if v.name not in generated_claims))
-        declared = hard_constraints(self.template, is_pinned=is_pinned)
-        return hard_constraints(spec, is_pinned=is_pinned) - declared
+            spec = replace(
+                spec, volumes=tuple(volume for volume in spec.volumes if volume.name not in generated_claims)
+            )
+        declared_constraints = hard_constraints(self.template, is_pinned=is_pinned)
+        return hard_constraints(spec, is_pinned=is_pinned) - declared_constraints
 
     @cached_property
     def changed_requests(self) -> list[ChangedRequest]:
         """The requests of the template's containers that differ in the pods, other than LimitRange defaults."""
         if self.template is None:
             return []
-        ranges = [r for r in self._store.all(LimitRange).values() if r.namespace == self.pod.namespace]
-        defaulted = containers_by_name(apply_limit_ranges(self.template, ranges))
+        limit_ranges = [
+            limit_range
+            for limit_range in self._store.all(LimitRange).values()
+            if limit_range.namespace == self.pod.namespace
+        ]
+        defaulted_containers = containers_by_name(apply_limit_ranges(self.template, limit_ranges))
         replicas = [containers_by_name(p.spec) for p in self.replicas if p is self.pod or not p.is_terminal]
         return [
             change
@@ -166,31 +184,39 @@ class WorkloadSample:
                 container, [replica[name] for replica in replicas if name in replica]
             )
             if change.resource in container_requests(container)
-            or change.resource not in container_requests(defaulted[name])
+            or change.resource not in container_requests(defaulted_containers[name])
         ]
 
     def container(self, name: str) -> Container:
         """Return a container without its references to the rest of the pod."""
-        source = containers_by_name(self.pod.spec)[name]
+        sample_container = containers_by_name(self.pod.spec)[name]
         return replace(
-            source,
-            image=source.image or name,
+            sample_container,
+            image=sample_container.image or name,
             volume_mounts=(),
-            resources=replace(source.resources, claims=()),
+            resources=replace(sample_container.resources, claims=()),
         )
 
 
 def _changed_requests(container: Container, replicas: Sequence[Container]) -> Iterator[ChangedRequest]:
-    declared, actual = container_requests(container), [container_requests(replica) for replica in replicas]
-    for resource in sorted({name for requests in actual for name in requests}):
-        values = {
-            parse_quantity(raw): raw
-            for raw in dict.fromkeys(requests.get(resource, "0") for requests in actual)
+    declared_requests, actual_requests = (
+        container_requests(container),
+        [container_requests(replica) for replica in replicas],
+    )
+    for resource in sorted({name for requests in actual_requests for name in requests}):
+        raw_by_quantity = {
+            parse_quantity(raw_quantity): raw_quantity
+            for raw_quantity in dict.fromkeys(requests.get(resource, "0") for requests in actual_requests)
         }
-        declared_amount = parse_quantity(declared[resource]) if resource in declared else ZERO
-        if values.keys() != {declared_amount}:
+        declared_amount = (
+            parse_quantity(declared_requests[resource]) if resource in declared_requests else ZERO
+        )
+        if raw_by_quantity.keys() != {declared_amount}:
             yield ChangedRequest(
-                container.name, resource, declared_amount, tuple(values[v] for v in sorted(values))
+                container.name,
+                resource,
+                declared_amount,
+                tuple(raw_by_quantity[v] for v in sorted(raw_by_quantity)),
             )
 
 
@@ -199,11 +225,13 @@ def namespace_metadata(pod: Pod, store: ObjectStore) -> ObjectMeta:
     return (store.find(Namespace, pod.namespace) or Namespace()).metadata
 
 
-def applied_namespace(pod: Pod, store: ObjectStore, loaded: ObjectStore) -> ObjectMeta:
+def applied_namespace(pod: Pod, store: ObjectStore, loaded_store: ObjectStore) -> ObjectMeta:
     """Like `namespace_metadata`, but keep the live labels and annotations that a manifest omits, as an apply does."""
-    live, applied = namespace_metadata(pod, loaded), namespace_metadata(pod, store)
+    live_metadata, applied_metadata = namespace_metadata(pod, loaded_store), namespace_metadata(pod, store)
     return replace(
-        applied, labels=live.labels | applied.labels, annotations=live.annotations | applied.annotations
+        applied_metadata,
+        labels=live_metadata.labels | applied_metadata.labels,
+        annotations=live_metadata.annotations | applied_metadata.annotations,
     )
 
 

@@ -43,7 +43,7 @@ _STRATEGIES: Final = (LEAST_ALLOCATED, MOST_ALLOCATED, REQUESTED_TO_CAPACITY_RAT
 _WHEN_UNSATISFIABLE_VALUES: Final = ("DoNotSchedule", "ScheduleAnyway")
 
 
-def validate_args(args: PluginArgs, path: str, gates: FeatureGates) -> list[str]:
+def validate_args(args: PluginArgs, path: str, feature_gates: FeatureGates) -> list[str]:
     """Validate a plugin's arguments. NodeResourcesFit validates its own later, when it is created."""
     match args:
         case DefaultPreemptionArgs():
@@ -57,9 +57,9 @@ def validate_args(args: PluginArgs, path: str, gates: FeatureGates) -> list[str]
         case PodTopologySpreadArgs():
             return _validate_pod_topology_spread_args(args, path)
         case VolumeBindingArgs():
-            return _validate_volume_binding_args(args, path, gates)
+            return _validate_volume_binding_args(args, path, feature_gates)
         case DynamicResourcesArgs():
-            return _validate_dynamic_resources_args(args, path, gates)
+            return _validate_dynamic_resources_args(args, path, feature_gates)
     return []
 
 
@@ -81,20 +81,20 @@ def validate_fit_args(args: NodeResourcesFitArgs, facts: VersionBehavior) -> lis
 
 
 def _validate_default_preemption_args(args: DefaultPreemptionArgs, path: str) -> list[str]:
-    percentage, absolute = args.min_candidate_nodes_percentage, args.min_candidate_nodes_absolute
+    min_percentage, min_absolute = args.min_candidate_nodes_percentage, args.min_candidate_nodes_absolute
     percentage_path, absolute_path = (
         f"{path}.minCandidateNodesPercentage",
         f"{path}.minCandidateNodesAbsolute",
     )
     problems = []
-    if not 0 <= percentage <= 100:
-        problems.append(invalid(percentage_path, percentage, _PERCENT_RANGE_ERROR))
-    if absolute < 0:
-        problems.append(invalid(absolute_path, absolute, "not in valid range [0, inf)"))
-    if percentage == absolute == 0:
-        detail = "cannot be zero at the same time as "
-        problems.append(invalid(percentage_path, 0, f"{detail}minCandidateNodesAbsolute"))
-        problems.append(invalid(absolute_path, 0, f"{detail}minCandidateNodesPercentage"))
+    if not 0 <= min_percentage <= 100:
+        problems.append(invalid(percentage_path, min_percentage, _PERCENT_RANGE_ERROR))
+    if min_absolute < 0:
+        problems.append(invalid(absolute_path, min_absolute, "not in valid range [0, inf)"))
+    if min_percentage == min_absolute == 0:
+        error_detail = "cannot be zero at the same time as "
+        problems.append(invalid(percentage_path, 0, f"{error_detail}minCandidateNodesAbsolute"))
+        problems.append(invalid(absolute_path, 0, f"{error_detail}minCandidateNodesPercentage"))
     return problems
 
 
@@ -110,14 +110,18 @@ def _validate_node_affinity_args(args: NodeAffinityArgs, path: str) -> list[str]
     if affinity is None:
         return []
     problems: list[str] = []
-    base = f"{path}.addedAffinity"
+    affinity_path = f"{path}.addedAffinity"
     try:
         if affinity.required is not None:
-            parse_node_selector(affinity.required, f"{base}.requiredDuringSchedulingIgnoredDuringExecution")
+            parse_node_selector(
+                affinity.required, f"{affinity_path}.requiredDuringSchedulingIgnoredDuringExecution"
+            )
     except SelectorError as error:
         problems += error.problems
     try:
-        parse_preferred_terms(affinity.preferred, f"{base}.preferredDuringSchedulingIgnoredDuringExecution")
+        parse_preferred_terms(
+            affinity.preferred, f"{affinity_path}.preferredDuringSchedulingIgnoredDuringExecution"
+        )
     except SelectorError as error:
         problems += error.problems
     return problems
@@ -125,12 +129,12 @@ def _validate_node_affinity_args(args: NodeAffinityArgs, path: str) -> list[str]
 
 def _validate_balanced_allocation_args(args: NodeResourcesBalancedAllocationArgs, path: str) -> list[str]:
     problems = []
-    seen = set()
+    seen_resource_names = set()
     for i, resource in enumerate(args.resources):
         field_path = f"{path}.resources[{i}]"
-        if resource.name in seen:
+        if resource.name in seen_resource_names:
             problems.append(duplicate(f"{field_path}.name", resource.name))
-        seen.add(resource.name)
+        seen_resource_names.add(resource.name)
         if resource.weight != 1:
             problems.append(invalid(f"{field_path}.weight", resource.weight, "must be 1"))
     return problems
@@ -143,14 +147,14 @@ def _validate_pod_topology_spread_args(args: PodTopologySpreadArgs, path: str) -
         problems.append(unsupported(field_path, defaulting_type, (SYSTEM_DEFAULTING, LIST_DEFAULTING)))
     elif defaulting_type == SYSTEM_DEFAULTING and args.default_constraints:
         problems.append(invalid(field_path, defaulting_type, "when .defaultConstraints are not empty"))
-    seen = set()
+    seen_constraint_keys = set()
     for i, constraint in enumerate(args.default_constraints):
         field_path = f"{path}.defaultConstraints[{i}]"
         problems += _validate_default_constraint(constraint, field_path)
-        identity = (constraint.topology_key, constraint.when_unsatisfiable)
-        if identity in seen:
-            problems.append(duplicate(field_path, f"{{{', '.join(identity)}}}"))
-        seen.add(identity)
+        constraint_key = (constraint.topology_key, constraint.when_unsatisfiable)
+        if constraint_key in seen_constraint_keys:
+            problems.append(duplicate(field_path, f"{{{', '.join(constraint_key)}}}"))
+        seen_constraint_keys.add(constraint_key)
     return problems
 
 
@@ -158,19 +162,21 @@ def _validate_default_constraint(constraint: TopologySpreadConstraint, path: str
     problems = []
     if constraint.max_skew <= 0:
         problems.append(invalid(f"{path}.maxSkew", constraint.max_skew, "not in valid range (0, inf)"))
-    key, action = constraint.topology_key, constraint.when_unsatisfiable
+    topology_key, when_unsatisfiable = constraint.topology_key, constraint.when_unsatisfiable
     problems += (
-        validate_label_name(f"{path}.topologyKey", key)
-        if key
+        validate_label_name(f"{path}.topologyKey", topology_key)
+        if topology_key
         else [_empty_field_error(f"{path}.topologyKey")]
     )
-    if not action:
+    if not when_unsatisfiable:
         problems.append(_empty_field_error(f"{path}.whenUnsatisfiable"))
-    elif action not in _WHEN_UNSATISFIABLE_VALUES:
-        problems.append(unsupported(f"{path}.whenUnsatisfiable", action, _WHEN_UNSATISFIABLE_VALUES))
+    elif when_unsatisfiable not in _WHEN_UNSATISFIABLE_VALUES:
+        problems.append(
+            unsupported(f"{path}.whenUnsatisfiable", when_unsatisfiable, _WHEN_UNSATISFIABLE_VALUES)
+        )
     if constraint.label_selector is not None:
-        detail = "constraint must not define a selector, as they deduced for each pod"
-        problems.append(forbidden(f"{path}.labelSelector", detail))
+        error_detail = "constraint must not define a selector, as they deduced for each pod"
+        problems.append(forbidden(f"{path}.labelSelector", error_detail))
     return problems
 
 
@@ -178,34 +184,44 @@ def _empty_field_error(path: str) -> str:
     return required(path, "can not be empty")
 
 
-def _validate_volume_binding_args(args: VolumeBindingArgs, path: str, gates: FeatureGates) -> list[str]:
+def _validate_volume_binding_args(
+    args: VolumeBindingArgs, path: str, feature_gates: FeatureGates
+) -> list[str]:
     problems = []
     if args.bind_timeout_seconds < 0:
-        detail = "invalid BindTimeoutSeconds, should not be a negative value"
-        problems.append(invalid(f"{path}.bindTimeoutSeconds", args.bind_timeout_seconds, detail))
+        error_detail = "invalid BindTimeoutSeconds, should not be a negative value"
+        problems.append(invalid(f"{path}.bindTimeoutSeconds", args.bind_timeout_seconds, error_detail))
     field_path = f"{path}.shape"
-    if gates.enabled("StorageCapacityScoring"):
+    if feature_gates.enabled("StorageCapacityScoring"):
         problems += _validate_function_shape(args.shape or (), field_path)
     elif args.shape is not None:
-        detail = "unexpected field `shape`, remove it or turn on the feature gate StorageCapacityScoring"
-        points = [{"Utilization": point.utilization, "Score": point.score} for point in args.shape]
-        problems.append(invalid(field_path, points, detail))
+        error_detail = (
+            "unexpected field `shape`, remove it or turn on the feature gate StorageCapacityScoring"
+        )
+        shape_points = [
+            {"Utilization": shape_point.utilization, "Score": shape_point.score} for shape_point in args.shape
+        ]
+        problems.append(invalid(field_path, shape_points, error_detail))
     return problems
 
 
-def _validate_dynamic_resources_args(args: DynamicResourcesArgs, path: str, gates: FeatureGates) -> list[str]:
+def _validate_dynamic_resources_args(
+    args: DynamicResourcesArgs, path: str, feature_gates: FeatureGates
+) -> list[str]:
     problems = []
     if (timeout := args.filter_timeout) is not None:
         field_path = f"{path}.filterTimeout"
-        if not gates.enabled("DRASchedulerFilterTimeout"):
+        if not feature_gates.enabled("DRASchedulerFilterTimeout"):
             problems.append(forbidden(field_path, "DRASchedulingFilterTimeout feature gate is disabled"))
         elif timeout < 0:
             problems.append(invalid(field_path, str(timeout), "must be zero or positive"))
     if (timeout := args.binding_timeout) is not None:
         field_path = f"{path}.bindingTimeout"
-        if not has_binding_timeout(gates):
-            detail = "DRADeviceBindingConditions or DRAResourceClaimDeviceStatus feature gate is disabled"
-            problems.append(forbidden(field_path, detail))
+        if not has_binding_timeout(feature_gates):
+            error_detail = (
+                "DRADeviceBindingConditions or DRAResourceClaimDeviceStatus feature gate is disabled"
+            )
+            problems.append(forbidden(field_path, error_detail))
         elif timeout < Duration.from_seconds(1):
             problems.append(invalid(field_path, str(timeout), "must be at least 1 second"))
     return problems
@@ -223,14 +239,18 @@ def _validate_resource_weights(resources: Sequence[ResourceSpec], path: str) -> 
     ]
 
 
-def _validate_strategy_shape(strategy: ScoringStrategy, facts: VersionBehavior) -> list[str]:
+def _validate_strategy_shape(strategy: ScoringStrategy, version_behavior: VersionBehavior) -> list[str]:
     """Validate the scoring curve. Older versions check its shape but do not require it."""
-    curve = strategy.requested_to_capacity_ratio
-    if not facts.strategy_needs_its_curve:
-        return [] if curve is None else _validate_function_shape(curve.shape, "scoringStrategy.shape")
+    ratio_curve = strategy.requested_to_capacity_ratio
+    if not version_behavior.strategy_needs_its_curve:
+        return (
+            []
+            if ratio_curve is None
+            else _validate_function_shape(ratio_curve.shape, "scoringStrategy.shape")
+        )
     field_path = "scoringStrategy.requestedToCapacityRatio"
     needs_curve = strategy.type == REQUESTED_TO_CAPACITY_RATIO
-    if curve is None:
+    if ratio_curve is None:
         return (
             [required(field_path, f"must be specified when type is {REQUESTED_TO_CAPACITY_RATIO}")]
             if needs_curve
@@ -238,21 +258,23 @@ def _validate_strategy_shape(strategy: ScoringStrategy, facts: VersionBehavior) 
         )
     if not needs_curve:
         return [forbidden(field_path, f"must be nil when type is not {REQUESTED_TO_CAPACITY_RATIO}")]
-    return _validate_function_shape(curve.shape, f"{field_path}.shape")
+    return _validate_function_shape(ratio_curve.shape, f"{field_path}.shape")
 
 
-def _validate_function_shape(points: Sequence[UtilizationShapePoint], path: str) -> list[str]:
-    if not points:
+def _validate_function_shape(shape_points: Sequence[UtilizationShapePoint], path: str) -> list[str]:
+    if not shape_points:
         return [required(path, "at least one point must be specified")]
     problems = []
-    for i in range(1, len(points)):
-        if points[i].utilization <= points[i - 1].utilization:
-            detail = "values must be sorted in increasing order"
-            problems.append(invalid(f"{path}[{i}].utilization", points[i].utilization, detail))
+    for i in range(1, len(shape_points)):
+        if shape_points[i].utilization <= shape_points[i - 1].utilization:
+            error_detail = "values must be sorted in increasing order"
+            problems.append(invalid(f"{path}[{i}].utilization", shape_points[i].utilization, error_detail))
             break
-    for i, point in enumerate(points):
-        if not 0 <= point.utilization <= 100:
-            problems.append(invalid(f"{path}[{i}].utilization", point.utilization, _PERCENT_RANGE_ERROR))
-        if not 0 <= point.score <= 10:
-            problems.append(invalid(f"{path}[{i}].score", point.score, "not in valid range [0, 10]"))
+    for i, shape_point in enumerate(shape_points):
+        if not 0 <= shape_point.utilization <= 100:
+            problems.append(
+                invalid(f"{path}[{i}].utilization", shape_point.utilization, _PERCENT_RANGE_ERROR)
+            )
+        if not 0 <= shape_point.score <= 10:
+            problems.append(invalid(f"{path}[{i}].score", shape_point.score, "not in valid range [0, 10]"))
     return problems

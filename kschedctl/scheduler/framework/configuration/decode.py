@@ -61,24 +61,24 @@ def decode_configuration(
         ConfigurationError: The document is of another kind, a value has a wrong type, or fields are unknown.
     """
     _check_kind(data, args_types)
-    config, problems = _decode_strictly(data, KubeSchedulerConfiguration, version)
+    config, field_problems = _decode_strictly(data, KubeSchedulerConfiguration, version)
     typed_args = tuple(
         tuple(
             _decode_args(
-                entry.name,
-                entry.args,
+                plugin_config.name,
+                plugin_config.args,
                 version,
                 args_types,
                 f"decoding .profiles[{i}].pluginConfig[{j}]: ",
-                problems,
+                field_problems,
             )
-            for j, entry in enumerate(profile.plugin_config)
+            for j, plugin_config in enumerate(profile.plugin_config)
         )
         for i, profile in enumerate(config.profiles)
     )
-    if problems:
+    if field_problems:
         raise ConfigurationError(
-            _STRICT_ERROR_PREFIX + _join_messages(problems), hint=_spelling_hint(problems)
+            _STRICT_ERROR_PREFIX + _join_messages(field_problems), hint=_spelling_hint(field_problems)
         )
     return config, typed_args
 
@@ -87,16 +87,18 @@ def _registered_kinds(args_types: ArgsTypes) -> frozenset[str]:
     return frozenset({KIND, *(f"{plugin}Args" for plugin in args_types)})
 
 
-def _check_kind(data: object, args_types: ArgsTypes) -> None:
-    if not isinstance(data, Mapping):
+def _check_kind(raw_config: object, args_types: ArgsTypes) -> None:
+    if not isinstance(raw_config, Mapping):
         raise ConfigurationError("a KubeSchedulerConfiguration must be a mapping", hint=_EXPECTED_KIND_HINT)
-    kind, api_version = data.get("kind"), data.get("apiVersion")
+    kind, api_version = raw_config.get("kind"), raw_config.get("apiVersion")
     if not kind:
         raise ConfigurationError("Object 'Kind' is missing", hint=_EXPECTED_KIND_HINT)
     if not api_version:
         raise ConfigurationError("Object 'apiVersion' is missing", hint=_EXPECTED_KIND_HINT)
     if api_version != API_VERSION or str(kind) not in _registered_kinds(args_types):
-        raise ConfigurationError(_not_registered_message(kind, api_version), hint=_wrong_kind_hint(data))
+        raise ConfigurationError(
+            _not_registered_message(kind, api_version), hint=_wrong_kind_hint(raw_config)
+        )
     if kind != KIND:
         raise ConfigurationError(
             f"couldn't decode as KubeSchedulerConfiguration, got {GROUP}/v1, Kind={kind}: ",
@@ -104,11 +106,11 @@ def _check_kind(data: object, args_types: ArgsTypes) -> None:
         )
 
 
-def _wrong_kind_hint(data: Mapping[str, Any]) -> str:
+def _wrong_kind_hint(raw_config: Mapping[str, Any]) -> str:
     """Return the hint for a file of the wrong kind, suggesting translation for legacy formats."""
     from kschedctl.scheduler.framework.configuration.legacy import is_legacy
 
-    return _TRANSLATE_HINT if is_legacy(data) else _EXPECTED_KIND_HINT
+    return _TRANSLATE_HINT if is_legacy(raw_config) else _EXPECTED_KIND_HINT
 
 
 _TRANSLATE_HINT: Final = (
@@ -122,58 +124,66 @@ def _not_registered_message(kind: object, api_version: object) -> str:
 
 
 def _decode_args(
-    name: str,
+    plugin_name: str,
     args: object,
     version: Version,
     args_types: ArgsTypes,
-    prefix: str,
-    problems: list[_UnknownField],
+    error_prefix: str,
+    field_problems: list[_UnknownField],
 ) -> PluginArgs | None:
-    """Return the typed arguments of one entry; unknown fields go to `problems`, anything else is raised at once."""
-    args_type = args_types.get(name)
+    """Return the typed arguments of one entry.
+
+    Unknown fields go to `field_problems`, anything else is raised at once.
+    """
+    args_type = args_types.get(plugin_name)
     if args_type is None:
         return None
-    plugin_prefix = f"decoding args for plugin {name}: "
+    plugin_prefix = f"decoding args for plugin {plugin_name}: "
     if args is None:
         return args_type()
     if not isinstance(args, Mapping):
         raise ConfigurationError(
-            f"{prefix}{plugin_prefix}args: expected a mapping, got {_describe_type(args)}"
+            f"{error_prefix}{plugin_prefix}args: expected a mapping, got {_describe_type(args)}"
         )
-    kind = str(args.get("kind") or f"{name}Args")
+    kind = str(args.get("kind") or f"{plugin_name}Args")
     api_version = args.get("apiVersion") or API_VERSION
     if api_version not in (API_VERSION, GROUP) or str(kind) not in _registered_kinds(args_types):
-        raise ConfigurationError(f"{prefix}{plugin_prefix}{_not_registered_message(kind, api_version)}")
-    if kind != f"{name}Args":
+        raise ConfigurationError(f"{error_prefix}{plugin_prefix}{_not_registered_message(kind, api_version)}")
+    if kind != f"{plugin_name}Args":
         raise ConfigurationError(
-            f"{prefix}args for plugin {name} were not of type {name}Args.{GROUP}, got {kind}.{GROUP}"
+            f"{error_prefix}args for plugin {plugin_name} were not of type "
+            f"{plugin_name}Args.{GROUP}, got {kind}.{GROUP}"
         )
-    body = {key: value for key, value in args.items() if key not in ("kind", "apiVersion")}
+    args_fields = {
+        field_name: raw_value
+        for field_name, raw_value in args.items()
+        if field_name not in ("kind", "apiVersion")
+    }
     try:
-        decoded, unknown_fields = _decode_strictly(body, args_type, version)
+        decoded_args, unknown_fields = _decode_strictly(args_fields, args_type, version)
     except ConfigurationError as error:
-        raise ConfigurationError(f"{prefix}{plugin_prefix}{error.message}") from error
+        raise ConfigurationError(f"{error_prefix}{plugin_prefix}{error.message}") from error
     if unknown_fields:
-        problems.append(
+        field_problems.append(
             _UnknownField(
-                f"{prefix}{_STRICT_ERROR_PREFIX}{plugin_prefix}{_STRICT_ERROR_PREFIX}{_join_messages(unknown_fields)}",
+                f"{error_prefix}{_STRICT_ERROR_PREFIX}{plugin_prefix}{_STRICT_ERROR_PREFIX}{_join_messages(unknown_fields)}",
                 unknown_fields[0].suggestion,
             )
         )
-    return decoded
+    return decoded_args
 
 
-def _join_messages(problems: Sequence[_UnknownField]) -> str:
-    return ", ".join(problem.text for problem in problems)
+def _join_messages(field_problems: Sequence[_UnknownField]) -> str:
+    return ", ".join(problem.text for problem in field_problems)
 
 
-def _spelling_hint(problems: Sequence[_UnknownField]) -> str | None:
-    suggestion = problems[0].suggestion
+def _spelling_hint(field_problems: Sequence[_UnknownField]) -> str | None:
+    suggestion = field_problems[0].suggestion
     return f'did you mean "{suggestion}"?' if suggestion else None
 
 
 def _decode_strictly(
-    data: Mapping[str, Any], target: type[S], version: Version
+    raw_config: Mapping[str, Any], target_type: type[S], version: Version
 ) -> tuple[S, list[_UnknownField]]:
     """Return the decoded value and its unknown fields.
 
@@ -181,76 +191,89 @@ def _decode_strictly(
         ConfigurationError: A value has a wrong type.
     """
     unknown_fields: list[_UnknownField] = []
-    known_data = _strip_unknown_fields(data, target, version, "", unknown_fields)
+    known_fields = _strip_unknown_fields(raw_config, target_type, version, "", unknown_fields)
     try:
-        return msgspec.convert(known_data, target, dec_hook=_decode_duration), unknown_fields
+        return msgspec.convert(known_fields, target_type, dec_hook=_decode_duration), unknown_fields
     except msgspec.ValidationError as error:
         raise ConfigurationError(_format_type_error(str(error))) from error
 
 
 def _strip_unknown_fields(
-    data: Any, target: Any, version: Version, path: str, unknown: list[_UnknownField]
+    raw_config: Any, target_type: Any, version: Version, path: str, unknown_fields: list[_UnknownField]
 ) -> Any:
-    """Strip nulls and unknown fields, appending the latter to `unknown` in sorted key order."""
-    target = _without_optional(target)
-    if isinstance(data, Mapping) and isinstance(target, type) and issubclass(target, msgspec.Struct):
-        fields = _field_types(target, version)
-        known_data = {}
-        for key in sorted(data, key=str):
-            field_path = f"{path}.{key}" if path else str(key)
-            if key not in fields:
-                similar = get_close_matches(str(key), fields, n=1, cutoff=_TYPO_SIMILARITY)
-                unknown.append(
-                    _UnknownField(f"unknown field {quote(field_path)}", similar[0] if similar else None)
+    """Strip nulls and unknown fields, appending the latter to `unknown_fields` in sorted key order."""
+    target_type = _without_optional(target_type)
+    if (
+        isinstance(raw_config, Mapping)
+        and isinstance(target_type, type)
+        and issubclass(target_type, msgspec.Struct)
+    ):
+        field_types = _field_types(target_type, version)
+        known_fields = {}
+        for field_name in sorted(raw_config, key=str):
+            field_path = f"{path}.{field_name}" if path else str(field_name)
+            if field_name not in field_types:
+                similar_names = get_close_matches(str(field_name), field_types, n=1, cutoff=_TYPO_SIMILARITY)
+                unknown_fields.append(
+                    _UnknownField(
+                        f"unknown field {quote(field_path)}", similar_names[0] if similar_names else None
+                    )
                 )
-            elif data[key] is not None:
-                known_data[key] = _strip_unknown_fields(data[key], fields[key], version, field_path, unknown)
-        return known_data
-    if isinstance(data, (list, tuple)) and get_origin(target) is tuple:
-        item_type = get_args(target)[0]
+            elif raw_config[field_name] is not None:
+                known_fields[field_name] = _strip_unknown_fields(
+                    raw_config[field_name], field_types[field_name], version, field_path, unknown_fields
+                )
+        return known_fields
+    if isinstance(raw_config, (list, tuple)) and get_origin(target_type) is tuple:
+        item_type = get_args(target_type)[0]
         return [
-            _strip_unknown_fields(d, item_type, version, f"{path}[{i}]", unknown) for i, d in enumerate(data)
+            _strip_unknown_fields(raw_element, item_type, version, f"{path}[{i}]", unknown_fields)
+            for i, raw_element in enumerate(raw_config)
         ]
-    return data
+    return raw_config
 
 
 @lru_cache(maxsize=256)
-def _field_types(target: type[msgspec.Struct], version: Version) -> Mapping[str, Any]:
-    unknown = _unknown_fields(target, version.facts)
-    return {f.encode_name: f.type for f in msgspec.structs.fields(target) if f.encode_name not in unknown}
+def _field_types(target_type: type[msgspec.Struct], version: Version) -> Mapping[str, Any]:
+    unknown_fields = _unknown_fields(target_type, version.facts)
+    return {
+        struct_field.encode_name: struct_field.type
+        for struct_field in msgspec.structs.fields(target_type)
+        if struct_field.encode_name not in unknown_fields
+    }
 
 
-def _unknown_fields(target: type[msgspec.Struct], facts: VersionBehavior) -> frozenset[str]:
+def _unknown_fields(target_type: type[msgspec.Struct], version_behavior: VersionBehavior) -> frozenset[str]:
     """Return the fields that were added in later versions."""
-    if target is Plugins:
-        return facts.unknown_points
+    if target_type is Plugins:
+        return version_behavior.unknown_points
     if (
-        target in (KubeSchedulerConfiguration, KubeSchedulerProfile)
-        and not facts.groups.stops_placement_search
+        target_type in (KubeSchedulerConfiguration, KubeSchedulerProfile)
+        and not version_behavior.groups.stops_placement_search
     ):
         return frozenset({"percentageOfPlacementsToScore"})
-    if target is DynamicResourcesArgs and not facts.binding_timeout_is_known:
+    if target_type is DynamicResourcesArgs and not version_behavior.binding_timeout_is_known:
         return frozenset({"bindingTimeout"})
     return frozenset()
 
 
-def _without_optional(target: Any) -> Any:
+def _without_optional(target_type: Any) -> Any:
     """Return the type without `| None`."""
-    non_none_types = [arg for arg in get_args(target) if arg is not type(None)]
-    return non_none_types[0] if type(None) in get_args(target) else target
+    non_none_types = [arg for arg in get_args(target_type) if arg is not type(None)]
+    return non_none_types[0] if type(None) in get_args(target_type) else target_type
 
 
-def _decode_duration(target: type, value: object) -> Duration:
-    if target is not Duration:
-        raise NotImplementedError(target)
-    if not isinstance(value, str):
-        raise ValueError(f'expected a duration such as "10s", got {_describe_type(value)}')
-    return parse_duration(value)
+def _decode_duration(target_type: type, raw_value: object) -> Duration:
+    if target_type is not Duration:
+        raise NotImplementedError(target_type)
+    if not isinstance(raw_value, str):
+        raise ValueError(f'expected a duration such as "10s", got {_describe_type(raw_value)}')
+    return parse_duration(raw_value)
 
 
-def _format_type_error(text: str) -> str:
+def _format_type_error(error_text: str) -> str:
     """Return the message of msgspec as a sentence with the field path in front."""
-    problem, _, location = text.partition(" - at `$")
+    problem, _, location = error_text.partition(" - at `$")
     path = location.rstrip("`").lstrip(".")
     problem = _QUOTED_TYPE_PATTERN.sub(
         lambda match: _TYPE_DESCRIPTIONS.get(match[1], match[1]), problem.replace(" | null", "")
@@ -259,8 +282,8 @@ def _format_type_error(text: str) -> str:
     return f"{path}: {problem}" if path else problem
 
 
-def _describe_type(value: object) -> str:
-    if isinstance(value, bool):
+def _describe_type(raw_value: object) -> str:
+    if isinstance(raw_value, bool):
         return "true or false"
     for kind, description in (
         (str, "a string"),
@@ -268,6 +291,6 @@ def _describe_type(value: object) -> str:
         (float, "a number"),
         (Mapping, "a mapping"),
     ):
-        if isinstance(value, kind):
+        if isinstance(raw_value, kind):
             return description
     return "a list"

@@ -42,14 +42,16 @@ def with_defaults(config: KubeSchedulerConfiguration) -> KubeSchedulerConfigurat
     profiles = config.profiles or (KubeSchedulerProfile(),)
     if len(profiles) == 1 and profiles[0].scheduler_name is None:
         profiles = (replace(profiles[0], scheduler_name=DEFAULT_SCHEDULER_NAME),)
-    contention = config.enable_contention_profiling
+    contention_profiling = config.enable_contention_profiling
     return replace(
         config,
         profiles=profiles,
         extenders=tuple(_default_extender(extender) for extender in config.extenders),
         leader_election=_default_leader_election(config.leader_election),
         client_connection=_default_client_connection(config.client_connection),
-        enable_contention_profiling=config.enable_profiling if contention is None else contention,
+        enable_contention_profiling=config.enable_profiling
+        if contention_profiling is None
+        else contention_profiling,
     )
 
 
@@ -57,9 +59,9 @@ def args_with_defaults(args: PluginArgs, gates: FeatureGates) -> PluginArgs:
     """Apply the argument defaults that the type does not declare."""
     match args:
         case NodeResourcesFitArgs():
-            strategy = args.scoring_strategy
-            resources = _with_default_weights(strategy.resources or CPU_AND_MEMORY)
-            return replace(args, scoring_strategy=replace(strategy, resources=resources))
+            scoring_strategy = args.scoring_strategy
+            resources = _with_default_weights(scoring_strategy.resources or CPU_AND_MEMORY)
+            return replace(args, scoring_strategy=replace(scoring_strategy, resources=resources))
         case NodeResourcesBalancedAllocationArgs():
             return replace(args, resources=_with_default_weights(args.resources or CPU_AND_MEMORY))
         case PodTopologySpreadArgs():
@@ -95,22 +97,22 @@ def _default_extender(extender: Extender) -> Extender:
     return replace(extender, http_timeout=extender.http_timeout or Duration.from_seconds(5))
 
 
-def _default_leader_election(election: LeaderElection) -> LeaderElection:
+def _default_leader_election(leader_election: LeaderElection) -> LeaderElection:
     return replace(
-        election,
-        lease_duration=election.lease_duration or Duration.from_seconds(15),
-        renew_deadline=election.renew_deadline or Duration.from_seconds(10),
-        retry_period=election.retry_period or Duration.from_seconds(2),
-        resource_lock=election.resource_lock or "leases",
-        resource_name=election.resource_name or "kube-scheduler",
-        resource_namespace=election.resource_namespace or "kube-system",
+        leader_election,
+        lease_duration=leader_election.lease_duration or Duration.from_seconds(15),
+        renew_deadline=leader_election.renew_deadline or Duration.from_seconds(10),
+        retry_period=leader_election.retry_period or Duration.from_seconds(2),
+        resource_lock=leader_election.resource_lock or "leases",
+        resource_name=leader_election.resource_name or "kube-scheduler",
+        resource_namespace=leader_election.resource_namespace or "kube-system",
     )
 
 
-def _default_client_connection(connection: ClientConnection) -> ClientConnection:
+def _default_client_connection(client_connection: ClientConnection) -> ClientConnection:
     return replace(
-        connection,
-        content_type=connection.content_type or "application/vnd.kubernetes.protobuf",
-        qps=connection.qps or 50.0,
-        burst=connection.burst or 100,
+        client_connection,
+        content_type=client_connection.content_type or "application/vnd.kubernetes.protobuf",
+        qps=client_connection.qps or 50.0,
+        burst=client_connection.burst or 100,
     )

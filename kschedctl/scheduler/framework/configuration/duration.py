@@ -33,44 +33,50 @@ class Duration(int):
 
     def __str__(self) -> str:
         """Format like Go: `10s`, `1m30s`, `1h0m0s`, `1.5ms`, `0s`."""
-        sign, magnitude = ("-" if self < 0 else ""), abs(int(self))
-        if magnitude < 10**9:
-            unit = next(u for u in ("s", "ns", "µs", "ms") if _is_printed_in_unit(u, magnitude))
-            return f"{sign}{_format_decimal(magnitude, _NANOSECONDS_PER_UNIT[unit])}{unit}"
-        minutes, nanoseconds = divmod(magnitude, _NANOSECONDS_PER_UNIT["m"])
+        sign, abs_nanoseconds = ("-" if self < 0 else ""), abs(int(self))
+        if abs_nanoseconds < 10**9:
+            unit = next(
+                unit_name
+                for unit_name in ("s", "ns", "µs", "ms")
+                if _is_printed_in_unit(unit_name, abs_nanoseconds)
+            )
+            return f"{sign}{_format_decimal(abs_nanoseconds, _NANOSECONDS_PER_UNIT[unit])}{unit}"
+        minutes, nanoseconds = divmod(abs_nanoseconds, _NANOSECONDS_PER_UNIT["m"])
         hours, minutes = divmod(minutes, 60)
-        text = f"{_format_decimal(nanoseconds, _NANOSECONDS_PER_UNIT['s'])}s"
+        duration_text = f"{_format_decimal(nanoseconds, _NANOSECONDS_PER_UNIT['s'])}s"
         if hours or minutes:
-            text = f"{minutes}m{text}"
-        return f"{sign}{hours}h{text}" if hours else f"{sign}{text}"
+            duration_text = f"{minutes}m{duration_text}"
+        return f"{sign}{hours}h{duration_text}" if hours else f"{sign}{duration_text}"
 
 
-def parse_duration(text: str) -> Duration:
+def parse_duration(duration_text: str) -> Duration:
     """Return the duration written in Go's form: signed decimal numbers, each with a unit.
 
     Raises:
         ValueError: Not a duration; the text is Go's.
     """
-    sign = -1 if text.startswith("-") else 1
-    rest = text[1:] if text[:1] in ("-", "+") else text
-    if rest == "0":
+    sign = -1 if duration_text.startswith("-") else 1
+    unparsed_text = duration_text[1:] if duration_text[:1] in ("-", "+") else duration_text
+    if unparsed_text == "0":
         return Duration(0)
-    if not rest:
-        raise ValueError(f"time: invalid duration {quote(text)}")
-    total = 0
-    while rest:
-        part = _NUMBER_AND_UNIT.match(rest)
-        if part is None or not part[1].strip("."):
-            raise ValueError(f"time: invalid duration {quote(text)}")
-        if not part[2]:
-            raise ValueError(f"time: missing unit in duration {quote(text)}")
-        if part[2] not in _NANOSECONDS_PER_UNIT:
-            raise ValueError(f"time: unknown unit {quote(part[2])} in duration {quote(text)}")
-        total += int(Decimal(part[1]) * _NANOSECONDS_PER_UNIT[part[2]])
-        rest = rest[part.end() :]
-    if total > INT64_MAX:
-        raise ValueError(f"time: invalid duration {quote(text)}")
-    return Duration(sign * total)
+    if not unparsed_text:
+        raise ValueError(f"time: invalid duration {quote(duration_text)}")
+    total_nanoseconds = 0
+    while unparsed_text:
+        number_and_unit = _NUMBER_AND_UNIT.match(unparsed_text)
+        if number_and_unit is None or not number_and_unit[1].strip("."):
+            raise ValueError(f"time: invalid duration {quote(duration_text)}")
+        if not number_and_unit[2]:
+            raise ValueError(f"time: missing unit in duration {quote(duration_text)}")
+        if number_and_unit[2] not in _NANOSECONDS_PER_UNIT:
+            raise ValueError(
+                f"time: unknown unit {quote(number_and_unit[2])} in duration {quote(duration_text)}"
+            )
+        total_nanoseconds += int(Decimal(number_and_unit[1]) * _NANOSECONDS_PER_UNIT[number_and_unit[2]])
+        unparsed_text = unparsed_text[number_and_unit.end() :]
+    if total_nanoseconds > INT64_MAX:
+        raise ValueError(f"time: invalid duration {quote(duration_text)}")
+    return Duration(sign * total_nanoseconds)
 
 
 def _is_printed_in_unit(unit: str, nanoseconds: int) -> bool:
@@ -81,6 +87,6 @@ def _is_printed_in_unit(unit: str, nanoseconds: int) -> bool:
 
 
 def _format_decimal(nanoseconds: int, unit: int) -> str:
-    whole, fraction = divmod(nanoseconds, unit)
-    digits = f"{fraction:0{len(str(unit)) - 1}d}".rstrip("0") if unit > 1 else ""
-    return f"{whole}.{digits}" if digits else str(whole)
+    whole_units, fraction = divmod(nanoseconds, unit)
+    fraction_digits = f"{fraction:0{len(str(unit)) - 1}d}".rstrip("0") if unit > 1 else ""
+    return f"{whole_units}.{fraction_digits}" if fraction_digits else str(whole_units)

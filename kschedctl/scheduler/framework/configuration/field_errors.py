@@ -8,31 +8,31 @@ from kschedctl.objects import field_errors as texts
 from kschedctl.objects.name_validation import label_key_problems
 
 
-def invalid(path: str, value: object, detail: str) -> str:
+def invalid(field_path: str, field_value: object, error_detail: str) -> str:
     """Return the text of an `Invalid value` error."""
-    return f"{path}: {texts.invalid_value(value, detail)}"
+    return f"{field_path}: {texts.invalid_value(field_value, error_detail)}"
 
 
-def unsupported(path: str, value: str, supported: Sequence[str]) -> str:
+def unsupported(field_path: str, field_value: str, supported_values: Sequence[str]) -> str:
     """Return the text of an `Unsupported value` error."""
-    return f"{path}: {texts.unsupported_value(value, supported)}"
+    return f"{field_path}: {texts.unsupported_value(field_value, supported_values)}"
 
 
-def required(path: str, detail: str = "") -> str:
+def required(field_path: str, error_detail: str = "") -> str:
     """Return the text of a `Required value` error."""
-    return f"{path}: {texts.required_value(detail)}"
+    return f"{field_path}: {texts.required_value(error_detail)}"
 
 
-def duplicate(path: str, value: str) -> str:
+def duplicate(field_path: str, field_value: str) -> str:
     """Return the text of a `Duplicate value` error."""
-    return f"{path}: {texts.duplicate_value(value)}"
+    return f"{field_path}: {texts.duplicate_value(field_value)}"
 
 
-def forbidden(path: str, detail: str) -> str:
+def forbidden(field_path: str, error_detail: str) -> str:
     """Return the text of a `Forbidden` error."""
-    return f"{path}: {texts.forbidden(detail)}"
+    return f"{field_path}: {texts.forbidden(error_detail)}"
 
 
-def validate_label_name(path: str, value: str) -> list[str]:
+def validate_label_name(field_path: str, field_value: str) -> list[str]:
     """Return the texts for a value that must be a label key, one for each rule it breaks."""
-    return [invalid(path, value, problem) for problem in label_key_problems(value)]
+    return [invalid(field_path, field_value, problem) for problem in label_key_problems(field_value)]

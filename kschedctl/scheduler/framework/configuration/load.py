@@ -44,25 +44,34 @@ _FALLBACK_PLUGINS: Final = {ExtensionPoint.QUEUE_SORT: "PrioritySort", Extension
 def unknown_plugin_names(plugins: MergedPlugins, known_names: Collection[str]) -> Iterator[str]:
     """Yield the enabled plugin names that are not in `known_names`, in set order."""
     for plugin_set in (plugins.multi_point, *plugins.points.values()):
-        yield from (entry.name for entry in plugin_set.enabled if entry.name not in known_names)
+        yield from (
+            plugin_entry.name for plugin_entry in plugin_set.enabled if plugin_entry.name not in known_names
+        )
 
 
 def without_unknown_plugins(plugins: MergedPlugins, known_names: Collection[str]) -> MergedPlugins:
     """Remove the plugins that are not in `known_names` from a profile's merged sets."""
     if not any(True for _ in unknown_plugin_names(plugins, known_names)):
         return plugins
-    points = {
-        point: _keep_known_plugins(plugin_set, known_names) for point, plugin_set in plugins.points.items()
+    plugins_by_point = {
+        extension_point: _keep_known_plugins(plugin_set, known_names)
+        for extension_point, plugin_set in plugins.points.items()
     }
-    for point, name in _FALLBACK_PLUGINS.items():
-        if not points[point].enabled:
-            points[point] = PluginSet(enabled=(PluginRef(name=name),), disabled=points[point].disabled)
-    return MergedPlugins(points=points, multi_point=_keep_known_plugins(plugins.multi_point, known_names))
+    for extension_point, plugin_name in _FALLBACK_PLUGINS.items():
+        if not plugins_by_point[extension_point].enabled:
+            plugins_by_point[extension_point] = PluginSet(
+                enabled=(PluginRef(name=plugin_name),), disabled=plugins_by_point[extension_point].disabled
+            )
+    return MergedPlugins(
+        points=plugins_by_point, multi_point=_keep_known_plugins(plugins.multi_point, known_names)
+    )
 
 
 def _keep_known_plugins(plugin_set: PluginSet, known_names: Collection[str]) -> PluginSet:
-    enabled = tuple(entry for entry in plugin_set.enabled if entry.name in known_names)
-    return PluginSet(enabled=enabled, disabled=plugin_set.disabled)
+    enabled_plugins = tuple(
+        plugin_entry for plugin_entry in plugin_set.enabled if plugin_entry.name in known_names
+    )
+    return PluginSet(enabled=enabled_plugins, disabled=plugin_set.disabled)
 
 
 def load_configuration(
@@ -102,9 +111,16 @@ def load_configuration(
     ignored_plugins: tuple[str, ...] = ()
     if ignore_unknown:
         ignored_plugins = tuple(
-            dict.fromkeys(name for p in profiles for name in unknown_plugin_names(p.plugins, registry))
+            dict.fromkeys(
+                plugin_name
+                for merged_profile in profiles
+                for plugin_name in unknown_plugin_names(merged_profile.plugins, registry)
+            )
         )
-        profiles = [replace(p, plugins=without_unknown_plugins(p.plugins, registry)) for p in profiles]
+        profiles = [
+            replace(merged_profile, plugins=without_unknown_plugins(merged_profile.plugins, registry))
+            for merged_profile in profiles
+        ]
     if problems := validate(config, profiles, gates):
         raise ConfigurationError(aggregate_errors(problems))
     profiles = _with_ignored_resources(profiles, config.extenders)
@@ -138,29 +154,31 @@ def _merge_profile(
 ) -> MergedProfile:
     """Return the profile with merged plugin sets, and arguments for every plugin that takes some."""
     disabled_at_reserve = [
-        PluginRef(name=p.name)
-        for p in version.plugins
-        if p.reserve_gate and not gates.enabled(p.reserve_gate)
+        PluginRef(name=default_plugin.name)
+        for default_plugin in version.plugins
+        if default_plugin.reserve_gate and not gates.enabled(default_plugin.reserve_gate)
     ]
-    reserve = replace(
+    reserve_plugin_set = replace(
         profile.plugins.reserve, disabled=(*profile.plugins.reserve.disabled, *disabled_at_reserve)
     )
-    plugins = merge_plugins(version.default_plugins(gates.enabled), replace(profile.plugins, reserve=reserve))
-    entries = [
-        ConfiguredArgs(entry.name, args and args_with_defaults(args, gates), entry.args)
-        for entry, args in zip(profile.plugin_config, typed_args, strict=True)
+    plugins = merge_plugins(
+        version.default_plugins(gates.enabled), replace(profile.plugins, reserve=reserve_plugin_set)
+    )
+    configured_args = [
+        ConfiguredArgs(plugin_entry.name, args and args_with_defaults(args, gates), plugin_entry.args)
+        for plugin_entry, args in zip(profile.plugin_config, typed_args, strict=True)
     ]
     args_types = registry.args_types
-    missing = plugins.enabled_anywhere - {entry.name for entry in entries}
-    entries += (
-        ConfiguredArgs(name, args_with_defaults(args_types[name](), gates))
-        for name in sorted(missing & args_types.keys())
+    unconfigured_plugins = plugins.enabled_anywhere - {plugin_entry.name for plugin_entry in configured_args}
+    configured_args += (
+        ConfiguredArgs(plugin_name, args_with_defaults(args_types[plugin_name](), gates))
+        for plugin_name in sorted(unconfigured_plugins & args_types.keys())
     )
     return MergedProfile(
         profile.scheduler_name or "",
         profile.percentage_of_nodes_to_score,
         plugins,
-        tuple(entries),
+        tuple(configured_args),
         profile.percentage_of_placements_to_score,
     )
 
@@ -169,20 +187,29 @@ def _with_ignored_resources(
     profiles: list[MergedProfile], extenders: Sequence[Extender]
 ) -> list[MergedProfile]:
     """Replace each profile's `ignoredResources` with the extenders' `ignoredByScheduler` resources."""
-    ignored = tuple(r.name for e in extenders for r in e.managed_resources if r.ignored_by_scheduler)
-    return [_set_ignored_resources(profile, ignored) for profile in profiles] if ignored else profiles
+    ignored_resource_names = tuple(
+        managed_resource.name
+        for extender in extenders
+        for managed_resource in extender.managed_resources
+        if managed_resource.ignored_by_scheduler
+    )
+    return (
+        [_set_ignored_resources(profile, ignored_resource_names) for profile in profiles]
+        if ignored_resource_names
+        else profiles
+    )
 
 
 def _set_ignored_resources(profile: MergedProfile, resources: tuple[str, ...]) -> MergedProfile:
-    entries = tuple(
-        ConfiguredArgs(entry.name, replace(entry.args, ignored_resources=resources))
-        if isinstance(entry.args, NodeResourcesFitArgs)
-        else entry
-        for entry in profile.plugin_config
+    configured_args = tuple(
+        ConfiguredArgs(plugin_entry.name, replace(plugin_entry.args, ignored_resources=resources))
+        if isinstance(plugin_entry.args, NodeResourcesFitArgs)
+        else plugin_entry
+        for plugin_entry in profile.plugin_config
     )
-    if not any(isinstance(entry.args, NodeResourcesFitArgs) for entry in entries):
+    if not any(isinstance(plugin_entry.args, NodeResourcesFitArgs) for plugin_entry in configured_args):
         raise ConfigurationError("couldn't build extenders: can't find NodeResourcesFitArgs in plugin config")
-    return replace(profile, plugin_config=entries)
+    return replace(profile, plugin_config=configured_args)
 
 
 def create_profiles(
@@ -193,39 +220,51 @@ def create_profiles(
     Raises:
         ConfigurationError: A profile is invalid, or its QueueSort differs from the first profile's.
     """
-    created: list[Profile] = []
+    created_profiles: list[Profile] = []
     for profile in profiles:
-        name = profile.scheduler_name
+        scheduler_name = profile.scheduler_name
         try:
-            created.append(_create_profile(profile, points_by_plugin, version))
+            created_profiles.append(_create_profile(profile, points_by_plugin, version))
         except ConfigurationError as error:
-            text = f"initializing profiles: creating profile for scheduler name {name}: {error.message}"
-            raise ConfigurationError(text, hint=error.hint) from error
+            error_message = (
+                "initializing profiles: creating profile for scheduler "
+                f"name {scheduler_name}: {error.message}"
+            )
+            raise ConfigurationError(error_message, hint=error.hint) from error
         queue_sort, first_queue_sort = (
-            p.plugins(ExtensionPoint.QUEUE_SORT)[0] for p in (created[-1], created[0])
+            created_profile.plugins(ExtensionPoint.QUEUE_SORT)[0]
+            for created_profile in (created_profiles[-1], created_profiles[0])
         )
         if queue_sort != first_queue_sort:
             raise ConfigurationError(
                 "initializing profiles: different queue sort plugins for profile "
-                f"{quote(name)}: {quote(queue_sort)}, first: {quote(first_queue_sort)}"
+                f"{quote(scheduler_name)}: {quote(queue_sort)}, first: {quote(first_queue_sort)}"
             )
-    return tuple(created)
+    return tuple(created_profiles)
 
 
 def _create_profile(profile: MergedProfile, points_by_plugin: PointsByPlugin, version: Version) -> Profile:
-    args = {entry.name: entry.args for entry in profile.plugin_config if entry.args is not None}
-    other_args = {entry.name: entry.raw for entry in profile.plugin_config if entry.args is None}
-    for name in sorted(args.keys() & profile.plugins.enabled_anywhere):
-        if isinstance(fit_args := args[name], NodeResourcesFitArgs):
-            _check_fit_args(name, fit_args, version)
-    points = expand_multi_point_plugins(profile.plugins, points_by_plugin)
+    args = {
+        plugin_entry.name: plugin_entry.args
+        for plugin_entry in profile.plugin_config
+        if plugin_entry.args is not None
+    }
+    other_args = {
+        plugin_entry.name: plugin_entry.raw
+        for plugin_entry in profile.plugin_config
+        if plugin_entry.args is None
+    }
+    for plugin_name in sorted(args.keys() & profile.plugins.enabled_anywhere):
+        if isinstance(fit_args := args[plugin_name], NodeResourcesFitArgs):
+            _check_fit_args(plugin_name, fit_args, version)
+    plugins_by_point = expand_multi_point_plugins(profile.plugins, points_by_plugin)
     check_plugin_counts(
-        points, profile.scheduler_name, merges_placements=version.facts.groups.merges_placements
+        plugins_by_point, profile.scheduler_name, merges_placements=version.facts.groups.merges_placements
     )
     return Profile(
         scheduler_name=profile.scheduler_name,
         percentage_of_nodes_to_score=profile.percentage_of_nodes_to_score,
-        points=points,
+        points=plugins_by_point,
         score_weights=score_weights(profile.plugins, points_by_plugin, version.facts),
         placement_weights=placement_weights(profile.plugins, points_by_plugin),
         plugin_args=args,
@@ -234,13 +273,13 @@ def _create_profile(profile: MergedProfile, points_by_plugin: PointsByPlugin, ve
     )
 
 
-def _check_fit_args(name: str, args: NodeResourcesFitArgs, version: Version) -> None:
+def _check_fit_args(plugin_name: str, args: NodeResourcesFitArgs, version: Version) -> None:
     """Check the arguments of NodeResourcesFit as its constructor does."""
     if problems := validate_fit_args(args, version.facts):
-        raise ConfigurationError(f"initializing plugin {quote(name)}: {aggregate_errors(problems)}")
+        raise ConfigurationError(f"initializing plugin {quote(plugin_name)}: {aggregate_errors(problems)}")
     strategy = args.scoring_strategy
     if strategy.type == REQUESTED_TO_CAPACITY_RATIO and strategy.requested_to_capacity_ratio is None:
         raise ConfigurationError(
-            f"initializing plugin {quote(name)}: scoringStrategy.requestedToCapacityRatio is missing",
+            f"initializing plugin {quote(plugin_name)}: scoringStrategy.requestedToCapacityRatio is missing",
             hint=f"kube-scheduler {version} would crash. Set requestedToCapacityRatio.shape.",
         )

@@ -22,37 +22,41 @@ class MergedPlugins(Struct, frozen=True):
     @property
     def enabled_anywhere(self) -> frozenset[str]:
         """The plugins enabled in any set. These are instantiated and receive arguments."""
-        sets = (*self.points.values(), self.multi_point)
-        return frozenset(plugin.name for plugin_set in sets for plugin in plugin_set.enabled)
+        plugin_sets = (*self.points.values(), self.multi_point)
+        return frozenset(plugin.name for plugin_set in plugin_sets for plugin in plugin_set.enabled)
 
 
-def merge_plugins(defaults: Sequence[DefaultPlugin], custom: Plugins) -> MergedPlugins:
+def merge_plugins(default_plugins: Sequence[DefaultPlugin], custom_plugins: Plugins) -> MergedPlugins:
     """Return the sets of a profile, merged with the default `multiPoint` list; no other point has defaults."""
-    built_in = tuple(PluginRef(name=plugin.name, weight=plugin.weight) for plugin in defaults)
+    built_in_plugins = tuple(PluginRef(name=plugin.name, weight=plugin.weight) for plugin in default_plugins)
     return MergedPlugins(
-        points={point: merge_plugin_set((), custom.plugin_set(point)) for point in ExtensionPoint},
-        multi_point=merge_plugin_set(built_in, custom.multi_point),
+        points={point: merge_plugin_set((), custom_plugins.plugin_set(point)) for point in ExtensionPoint},
+        multi_point=merge_plugin_set(built_in_plugins, custom_plugins.multi_point),
     )
 
 
-def merge_plugin_set(defaults: Sequence[PluginRef], custom: PluginSet) -> PluginSet:
+def merge_plugin_set(default_plugins: Sequence[PluginRef], custom_plugins: PluginSet) -> PluginSet:
     """Merge one plugin set. Defaults keep their positions, and other custom entries are appended.
 
     Listing a default again replaces the whole entry, including its weight. If it is listed several times, the
     last entry replaces it and the others are rejected later as duplicates.
     """
-    disabled = tuple(PluginRef(name=plugin.name) for plugin in custom.disabled)
-    disabled_names = {plugin.name for plugin in disabled}
-    index_by_name = {plugin.name: i for i, plugin in enumerate(custom.enabled)}
-    enabled: list[PluginRef] = []
+    disabled_plugins = tuple(PluginRef(name=plugin.name) for plugin in custom_plugins.disabled)
+    disabled_names = {plugin.name for plugin in disabled_plugins}
+    index_by_name = {plugin.name: i for i, plugin in enumerate(custom_plugins.enabled)}
+    enabled_plugins: list[PluginRef] = []
     replaced_indexes: set[int] = set()
     if ALL_PLUGINS not in disabled_names:
-        for default in defaults:
-            if default.name in disabled_names:
+        for default_plugin in default_plugins:
+            if default_plugin.name in disabled_names:
                 continue
-            index = index_by_name.get(default.name)
-            if index is not None:
-                replaced_indexes.add(index)
-            enabled.append(default if index is None else custom.enabled[index])
-    enabled += (plugin for i, plugin in enumerate(custom.enabled) if i not in replaced_indexes)
-    return PluginSet(enabled=tuple(enabled), disabled=disabled)
+            override_index = index_by_name.get(default_plugin.name)
+            if override_index is not None:
+                replaced_indexes.add(override_index)
+            enabled_plugins.append(
+                default_plugin if override_index is None else custom_plugins.enabled[override_index]
+            )
+    enabled_plugins += (
+        plugin for i, plugin in enumerate(custom_plugins.enabled) if i not in replaced_indexes
+    )
+    return PluginSet(enabled=tuple(enabled_plugins), disabled=disabled_plugins)

@@ -45,17 +45,19 @@ def expand_multi_point_plugins(
     Raises:
         ConfigurationError: A plugin is unknown, is listed twice, or does not implement the extension point.
     """
-    for point in PROCESSING_ORDER:
-        _check_enabled_plugins(point, plugins.points[point], points_by_plugin)
+    for extension_point in PROCESSING_ORDER:
+        _check_enabled_plugins(extension_point, plugins.points[extension_point], points_by_plugin)
     multi_point = plugins.multi_point.enabled
     return {
-        point: _expand_point(point, plugins.points[point], multi_point, points_by_plugin)
-        for point in PROCESSING_ORDER
+        extension_point: _expand_point(
+            extension_point, plugins.points[extension_point], multi_point, points_by_plugin
+        )
+        for extension_point in PROCESSING_ORDER
     }
 
 
 def check_plugin_counts(
-    expanded: Mapping[ExtensionPoint, tuple[str, ...]],
+    plugins_by_point: Mapping[ExtensionPoint, tuple[str, ...]],
     scheduler_name: str,
     *,
     merges_placements: bool = False,
@@ -65,26 +67,28 @@ def check_plugin_counts(
     Raises:
         ConfigurationError: A count is wrong.
     """
-    profile = f"for profile with scheduler name {quote(scheduler_name)}"
-    queue_sort_count = len(expanded[_P.QUEUE_SORT])
+    profile_phrase = f"for profile with scheduler name {quote(scheduler_name)}"
+    queue_sort_count = len(plugins_by_point[_P.QUEUE_SORT])
     if queue_sort_count != 1:
-        raise ConfigurationError(f"only one queue sort plugin required {profile}, but got {queue_sort_count}")
-    if not expanded[_P.BIND]:
-        raise ConfigurationError(f"at least one bind plugin is needed {profile}")
-    if len(expanded[_P.PLACEMENT_GENERATE]) > 1 and not merges_placements:
-        raise ConfigurationError(f"at most one placement generate plugin is allowed {profile}")
+        raise ConfigurationError(
+            f"only one queue sort plugin required {profile_phrase}, but got {queue_sort_count}"
+        )
+    if not plugins_by_point[_P.BIND]:
+        raise ConfigurationError(f"at least one bind plugin is needed {profile_phrase}")
+    if len(plugins_by_point[_P.PLACEMENT_GENERATE]) > 1 and not merges_placements:
+        raise ConfigurationError(f"at most one placement generate plugin is allowed {profile_phrase}")
 
 
 def score_weights(
-    plugins: MergedPlugins, points_by_plugin: PointsByPlugin, facts: VersionBehavior
+    plugins: MergedPlugins, points_by_plugin: PointsByPlugin, version_behavior: VersionBehavior
 ) -> Mapping[str, int]:
     """Return the weight of every plugin that implements Score, even if it is disabled at that point.
 
     Raises:
         ConfigurationError: The weights could overflow a total, or a running sum is negative before its end.
     """
-    prefix = "score plugins: " if facts.overflow_names_the_scores else ""
-    return _plugin_weights(_P.SCORE, plugins, points_by_plugin, prefix)
+    error_prefix = "score plugins: " if version_behavior.overflow_names_the_scores else ""
+    return _plugin_weights(_P.SCORE, plugins, points_by_plugin, error_prefix)
 
 
 def placement_weights(plugins: MergedPlugins, points_by_plugin: PointsByPlugin) -> Mapping[str, int]:
@@ -97,76 +101,81 @@ def placement_weights(plugins: MergedPlugins, points_by_plugin: PointsByPlugin) 
 
 
 def _check_enabled_plugins(
-    point: ExtensionPoint, plugin_set: PluginSet, points_by_plugin: PointsByPlugin
+    extension_point: ExtensionPoint, plugin_set: PluginSet, points_by_plugin: PointsByPlugin
 ) -> None:
-    seen = set()
+    seen_plugin_names = set()
     for plugin in plugin_set.enabled:
         if plugin.name not in points_by_plugin:
-            raise _does_not_exist_error(point, plugin)
-        if point not in points_by_plugin[plugin.name]:
+            raise _does_not_exist_error(extension_point, plugin)
+        if extension_point not in points_by_plugin[plugin.name]:
             raise ConfigurationError(
-                f"plugin {quote(plugin.name)} does not extend {point.plugin_type} plugin"
+                f"plugin {quote(plugin.name)} does not extend {extension_point.plugin_type} plugin"
             )
-        if plugin.name in seen:
-            raise _registered_twice_error(point, plugin)
-        seen.add(plugin.name)
+        if plugin.name in seen_plugin_names:
+            raise _registered_twice_error(extension_point, plugin)
+        seen_plugin_names.add(plugin.name)
 
 
 def _expand_point(
-    point: ExtensionPoint,
+    extension_point: ExtensionPoint,
     plugin_set: PluginSet,
     multi_point: Iterable[PluginRef],
     points_by_plugin: PointsByPlugin,
 ) -> tuple[str, ...]:
     """Order a point's plugins: explicit overrides, then `multiPoint`-only ones, then other explicit ones."""
-    explicit = tuple(plugin.name for plugin in plugin_set.enabled)
-    disabled = {plugin.name for plugin in plugin_set.disabled}
-    if ALL_PLUGINS in disabled:
-        return explicit
-    overrides: set[str] = set()
+    explicit_plugins = tuple(plugin.name for plugin in plugin_set.enabled)
+    disabled_plugins = {plugin.name for plugin in plugin_set.disabled}
+    if ALL_PLUGINS in disabled_plugins:
+        return explicit_plugins
+    overridden_plugins: set[str] = set()
     multi_point_only: dict[str, None] = {}
     for plugin in multi_point:
         if plugin.name not in points_by_plugin:
-            raise _does_not_exist_error(point, plugin)
-        if point not in points_by_plugin[plugin.name] or plugin.name in disabled:
+            raise _does_not_exist_error(extension_point, plugin)
+        if extension_point not in points_by_plugin[plugin.name] or plugin.name in disabled_plugins:
             continue
-        if plugin.name in explicit:
-            overrides.add(plugin.name)
+        if plugin.name in explicit_plugins:
+            overridden_plugins.add(plugin.name)
         elif plugin.name in multi_point_only:
-            raise _registered_twice_error(point, plugin)
+            raise _registered_twice_error(extension_point, plugin)
         else:
             multi_point_only[plugin.name] = None
     return (
-        *(name for name in explicit if name in overrides),
+        *(plugin_name for plugin_name in explicit_plugins if plugin_name in overridden_plugins),
         *multi_point_only,
-        *(name for name in explicit if name not in overrides),
+        *(plugin_name for plugin_name in explicit_plugins if plugin_name not in overridden_plugins),
     )
 
 
 def _plugin_weights(
-    point: ExtensionPoint, plugins: MergedPlugins, points_by_plugin: PointsByPlugin, prefix: str
+    extension_point: ExtensionPoint,
+    plugins: MergedPlugins,
+    points_by_plugin: PointsByPlugin,
+    error_prefix: str,
 ) -> Mapping[str, int]:
-    weights: dict[str, int] = {}
-    total = 0
-    for plugin in (*plugins.points[point].enabled, *plugins.multi_point.enabled):
-        if plugin.name in weights or point not in points_by_plugin.get(plugin.name, ()):
+    weight_by_plugin: dict[str, int] = {}
+    max_total_score = 0
+    for plugin in (*plugins.points[extension_point].enabled, *plugins.multi_point.enabled):
+        if plugin.name in weight_by_plugin or extension_point not in points_by_plugin.get(plugin.name, ()):
             continue
-        weights[plugin.name] = plugin.weight or 1
-        max_weighted_score = weights[plugin.name] * _MAX_NODE_SCORE
+        weight_by_plugin[plugin.name] = plugin.weight or 1
+        max_weighted_score = weight_by_plugin[plugin.name] * _MAX_NODE_SCORE
         # If the running sum is negative, the subtraction overflows and any further plugin fails the check.
-        if max_weighted_score > wrap_int64(INT64_MAX - total):
-            raise ConfigurationError(f"{prefix}total score of Score plugins could overflow")
-        total += max_weighted_score
-    return weights
+        if max_weighted_score > wrap_int64(INT64_MAX - max_total_score):
+            raise ConfigurationError(f"{error_prefix}total score of Score plugins could overflow")
+        max_total_score += max_weighted_score
+    return weight_by_plugin
 
 
-def _does_not_exist_error(point: ExtensionPoint, plugin: PluginRef) -> ConfigurationError:
+def _does_not_exist_error(extension_point: ExtensionPoint, plugin: PluginRef) -> ConfigurationError:
     return ConfigurationError(
-        f"{point.plugin_type} {quote(plugin.name)} does not exist",
+        f"{extension_point.plugin_type} {quote(plugin.name)} does not exist",
         hint="To load a custom plugin, install a package with a kschedctl.plugins entry point or use "
         "--plugin MODULE:CLASS. To skip it, use --ignore-unknown-plugins.",
     )
 
 
-def _registered_twice_error(point: ExtensionPoint, plugin: PluginRef) -> ConfigurationError:
-    return ConfigurationError(f"plugin {quote(plugin.name)} already registered as {quote(point.plugin_type)}")
+def _registered_twice_error(extension_point: ExtensionPoint, plugin: PluginRef) -> ConfigurationError:
+    return ConfigurationError(
+        f"plugin {quote(plugin.name)} already registered as {quote(extension_point.plugin_type)}"
+    )

@@ -48,38 +48,42 @@ def find_platform_configuration(
     """Return the name of the cluster object that configures the scheduler, and that configuration."""
     if platform not in (OPENSHIFT, AKS):
         return None
-    kind = OpenShiftScheduler if platform == OPENSHIFT else AksScheduler
-    for obj in objects:
-        if type(obj) is kind and (data := _configuration_from_object(obj)):
-            origin = f"{obj.kind}/{obj.name}"
-            (document,) = read_documents(Input.from_bytes(origin, json.dumps(data, default=str).encode()))
+    config_object_type = OpenShiftScheduler if platform == OPENSHIFT else AksScheduler
+    for api_object in objects:
+        if type(api_object) is config_object_type and (raw_config := _configuration_from_object(api_object)):
+            origin = f"{api_object.kind}/{api_object.name}"
+            (document,) = read_documents(
+                Input.from_bytes(origin, json.dumps(raw_config, default=str).encode())
+            )
             return origin, document
     return None
 
 
-def _configuration_from_object(obj: TopLevel) -> dict[str, Any]:
+def _configuration_from_object(api_object: TopLevel) -> dict[str, Any]:
     if (
-        isinstance(obj, OpenShiftScheduler)
-        and obj.name == "cluster"
-        and obj.spec.profile in _OPENSHIFT_PROFILES
+        isinstance(api_object, OpenShiftScheduler)
+        and api_object.name == "cluster"
+        and api_object.spec.profile in _OPENSHIFT_PROFILES
     ):
-        return {**_TYPE_META, "profiles": [_OPENSHIFT_PROFILES[obj.spec.profile]]}
+        return {**_TYPE_META, "profiles": [_OPENSHIFT_PROFILES[api_object.spec.profile]]}
     if (
-        isinstance(obj, AksScheduler)
-        and obj.name == "upstream"
-        and (data := embedded_configuration(obj.spec.raw_config))
+        isinstance(api_object, AksScheduler)
+        and api_object.name == "upstream"
+        and (raw_config := embedded_configuration(api_object.spec.raw_config))
     ):
         profiles = [
-            {"schedulerName": DEFAULT_SCHEDULER} | p if isinstance(p, dict) else p
-            for p in data.get("profiles") or ()
+            {"schedulerName": DEFAULT_SCHEDULER} | raw_profile
+            if isinstance(raw_profile, dict)
+            else raw_profile
+            for raw_profile in raw_config.get("profiles") or ()
         ]
         scheduler_names = [profile["schedulerName"] for profile in profiles if isinstance(profile, dict)]
         profiles += [
-            {"schedulerName": name}
-            for name in (DEFAULT_SCHEDULER, *AKS.schedulers)
-            if name not in scheduler_names
+            {"schedulerName": scheduler_name}
+            for scheduler_name in (DEFAULT_SCHEDULER, *AKS.schedulers)
+            if scheduler_name not in scheduler_names
         ]
-        return data | {"profiles": profiles}
+        return raw_config | {"profiles": profiles}
     return {}
 
 
@@ -88,19 +92,23 @@ def with_platform_profiles(
 ) -> SchedulerConfiguration:
     """Serve the platform's scheduler names with copies of the default profile, unless they have their own."""
     profiles = {profile.scheduler_name: profile for profile in configuration.profiles}
-    names = [name for name in platform.schedulers if name not in profiles and name != FARGATE_SCHEDULER]
-    if not names or DEFAULT_SCHEDULER not in profiles:
+    missing_schedulers = [
+        scheduler_name
+        for scheduler_name in platform.schedulers
+        if scheduler_name not in profiles and scheduler_name != FARGATE_SCHEDULER
+    ]
+    if not missing_schedulers or DEFAULT_SCHEDULER not in profiles:
         return configuration
-    for name in names:
-        profiles[name] = replace(profiles[DEFAULT_SCHEDULER], scheduler_name=name)
-        if name == GKE_BIN_PACKING and configuration.origin is None:
-            profiles[name] = _with_bin_packing(profiles[name])
+    for scheduler_name in missing_schedulers:
+        profiles[scheduler_name] = replace(profiles[DEFAULT_SCHEDULER], scheduler_name=scheduler_name)
+        if scheduler_name == GKE_BIN_PACKING and configuration.origin is None:
+            profiles[scheduler_name] = _with_bin_packing(profiles[scheduler_name])
     return replace(configuration, profiles=tuple(profiles.values()))
 
 
 def _with_bin_packing(profile: Profile) -> Profile:
-    args = profile.args(_FIT_PLUGIN)
-    if not isinstance(args, NodeResourcesFitArgs):
+    fit_args = profile.args(_FIT_PLUGIN)
+    if not isinstance(fit_args, NodeResourcesFitArgs):
         return profile
-    args = replace(args, scoring_strategy=replace(args.scoring_strategy, type=MOST_ALLOCATED))
-    return replace(profile, plugin_args={**profile.plugin_args, _FIT_PLUGIN: args})
+    fit_args = replace(fit_args, scoring_strategy=replace(fit_args.scoring_strategy, type=MOST_ALLOCATED))
+    return replace(profile, plugin_args={**profile.plugin_args, _FIT_PLUGIN: fit_args})

@@ -41,7 +41,7 @@ class Profile(Struct, frozen=True):
 
     def enabled_points(self, name: str) -> frozenset[ExtensionPoint]:
         """Return the extension points at which a plugin is run."""
-        return frozenset(point for point, names in self.points.items() if name in names)
+        return frozenset(point for point, plugin_names in self.points.items() if name in plugin_names)
 
     def weight(self, name: str) -> int:
         """Return the weight of a Score plugin.

@@ -49,8 +49,8 @@ class Plugins(ConfigObject, frozen=True):
 
     def plugin_set(self, point: ExtensionPoint) -> PluginSet:
         """Return the set of one extension point."""
-        result: PluginSet = getattr(self, point.name.lower())
-        return result
+        point_plugin_set: PluginSet = getattr(self, point.name.lower())
+        return point_plugin_set
 
 
 class PluginConfig(ConfigObject, frozen=True):

@@ -81,8 +81,8 @@ def validate(
     problems = _validate_client_connection(config.client_connection)
     problems += _validate_leader_election(config.leader_election)
     if config.parallelism <= 0:
-        detail = "should be an integer value greater than zero"
-        problems.append(invalid("parallelism", config.parallelism, detail))
+        error_detail = "should be an integer value greater than zero"
+        problems.append(invalid("parallelism", config.parallelism, error_detail))
     scheduler_names: set[str] = set()
     for i, profile in enumerate(profiles):
         path = f"profiles[{i}]"
@@ -94,12 +94,12 @@ def validate(
     problems += _validate_common_queue_sort([profile.plugins.points[_P.QUEUE_SORT] for profile in profiles])
     problems += _validate_percentage(config.percentage_of_nodes_to_score, "percentageOfNodesToScore")
     problems += _validate_placement_percentage(config.percentage_of_placements_to_score, "", gates)
-    initial, maximum = config.pod_initial_backoff_seconds, config.pod_max_backoff_seconds
-    if initial <= 0:
-        problems.append(invalid("podInitialBackoffSeconds", initial, "must be greater than 0"))
-    if maximum < initial:
-        detail = "must be greater than or equal to PodInitialBackoffSeconds"
-        problems.append(invalid("podMaxBackoffSeconds", maximum, detail))
+    initial_backoff, max_backoff = config.pod_initial_backoff_seconds, config.pod_max_backoff_seconds
+    if initial_backoff <= 0:
+        problems.append(invalid("podInitialBackoffSeconds", initial_backoff, "must be greater than 0"))
+    if max_backoff < initial_backoff:
+        error_detail = "must be greater than or equal to PodInitialBackoffSeconds"
+        problems.append(invalid("podMaxBackoffSeconds", max_backoff, error_detail))
     return problems + _validate_extenders(config.extenders)
 
 
@@ -109,25 +109,27 @@ def _validate_client_connection(connection: ClientConnection) -> list[str]:
     return [invalid("clientConnection.burst", connection.burst, "must be non-negative")]
 
 
-def _validate_leader_election(election: LeaderElection) -> list[str]:
-    if not election.leader_elect:
+def _validate_leader_election(leader_election: LeaderElection) -> list[str]:
+    if not leader_election.leader_elect:
         return []
     durations = {
-        "leaseDuration": election.lease_duration,
-        "renewDeadline": election.renew_deadline,
-        "retryPeriod": election.retry_period,
+        "leaseDuration": leader_election.lease_duration,
+        "renewDeadline": leader_election.renew_deadline,
+        "retryPeriod": leader_election.retry_period,
     }
     problems = [
         invalid(f"leaderElection.{name}", str(duration), "must be greater than zero")
         for name, duration in durations.items()
         if duration <= 0
     ]
-    if election.lease_duration < election.renew_deadline:
-        detail = "must be greater than `RenewDeadline`"
-        problems.append(invalid("leaderElection.leaseDuration", str(election.lease_duration), detail))
-    if election.resource_lock != "leases":
-        detail = 'resourceLock value must be "leases"'
-        problems.append(invalid("leaderElection.resourceLock", election.resource_lock, detail))
+    if leader_election.lease_duration < leader_election.renew_deadline:
+        error_detail = "must be greater than `RenewDeadline`"
+        problems.append(
+            invalid("leaderElection.leaseDuration", str(leader_election.lease_duration), error_detail)
+        )
+    if leader_election.resource_lock != "leases":
+        error_detail = 'resourceLock value must be "leases"'
+        problems.append(invalid("leaderElection.resourceLock", leader_election.resource_lock, error_detail))
     return problems
 
 
@@ -137,11 +139,13 @@ def _validate_percentage(percentage: int | None, path: str) -> list[str]:
     return [invalid(path, percentage, "not in valid range [0-100]")]
 
 
-def _validate_placement_percentage(percentage: int | None, prefix: str, gates: FeatureGates) -> list[str]:
+def _validate_placement_percentage(
+    percentage: int | None, path_prefix: str, gates: FeatureGates
+) -> list[str]:
     name, gate = "percentageOfPlacementsToScore", "TopologyAwareWorkloadScheduling"
     if percentage is not None and not gates.enabled(gate):
-        return [f"{prefix}{name}: Forbidden: {name} requires {gate} feature gate to be enabled"]
-    return _validate_percentage(percentage, prefix + name)
+        return [f"{path_prefix}{name}: Forbidden: {name} requires {gate} feature gate to be enabled"]
+    return _validate_percentage(percentage, path_prefix + name)
 
 
 def _validate_profile(profile: MergedProfile, path: str, gates: FeatureGates) -> list[str]:
@@ -158,63 +162,70 @@ def _validate_profile(profile: MergedProfile, path: str, gates: FeatureGates) ->
     return problems + _validate_plugin_config(profile.plugin_config, path, gates)
 
 
-def _validate_plugin_config(entries: Sequence[ConfiguredArgs], path: str, gates: FeatureGates) -> list[str]:
+def _validate_plugin_config(
+    plugin_configs: Sequence[ConfiguredArgs], path: str, gates: FeatureGates
+) -> list[str]:
     problems = []
-    seen = set()
-    for i, entry in enumerate(entries):
+    seen_plugin_names = set()
+    for i, configured_args in enumerate(plugin_configs):
         field_path = f"{path}.pluginConfig[{i}]"
-        if entry.name in seen:
-            problems.append(duplicate(field_path, entry.name))
-        seen.add(entry.name)
-        if entry.name in _REMOVED_PLUGINS:
-            problems.append(invalid(field_path, entry.name, _REMOVED_PLUGIN_ERROR))
-        elif entry.args is not None:
-            problems += validate_args(entry.args, f"{field_path}.args", gates)
+        if configured_args.name in seen_plugin_names:
+            problems.append(duplicate(field_path, configured_args.name))
+        seen_plugin_names.add(configured_args.name)
+        if configured_args.name in _REMOVED_PLUGINS:
+            problems.append(invalid(field_path, configured_args.name, _REMOVED_PLUGIN_ERROR))
+        elif configured_args.args is not None:
+            problems += validate_args(configured_args.args, f"{field_path}.args", gates)
     return problems
 
 
-def _validate_common_queue_sort(sets: Sequence[PluginSet]) -> list[str]:
+def _validate_common_queue_sort(queue_sort_sets: Sequence[PluginSet]) -> list[str]:
     """Check that all profiles have the same queueSort set. The sets are compared before `multiPoint` is expanded."""
     problems = []
-    if len(sets[0].enabled) > 1:
-        detail = "only one queue sort plugin can be enabled"
-        problems.append(invalid("profiles[0].plugins.queueSort.Enabled", len(sets[0].enabled), detail))
-    for i, plugin_set in enumerate(sets):
-        if plugin_set != sets[0]:
-            path, formatted = f"profiles[{i}].plugins.queueSort", _format_plugin_set(plugin_set)
-            problems.append(f"{path}: Invalid value: {formatted}: must be the same for all profiles")
+    if len(queue_sort_sets[0].enabled) > 1:
+        error_detail = "only one queue sort plugin can be enabled"
+        problems.append(
+            invalid("profiles[0].plugins.queueSort.Enabled", len(queue_sort_sets[0].enabled), error_detail)
+        )
+    for i, plugin_set in enumerate(queue_sort_sets):
+        if plugin_set != queue_sort_sets[0]:
+            path, plugin_set_json = f"profiles[{i}].plugins.queueSort", _format_plugin_set(plugin_set)
+            problems.append(f"{path}: Invalid value: {plugin_set_json}: must be the same for all profiles")
     return problems
 
 
 def _format_plugin_set(plugin_set: PluginSet) -> str:
     """Format a plugin set as kube-scheduler does, with Go field names and `null` for an empty list."""
 
-    def plugins(refs: Sequence[PluginRef]) -> list[Mapping[str, object]] | None:
-        return [{"Name": ref.name, "Weight": ref.weight} for ref in refs] or None
+    def to_plugin_dicts(plugin_refs: Sequence[PluginRef]) -> list[Mapping[str, object]] | None:
+        return [{"Name": plugin_ref.name, "Weight": plugin_ref.weight} for plugin_ref in plugin_refs] or None
 
-    body = {"Enabled": plugins(plugin_set.enabled), "Disabled": plugins(plugin_set.disabled)}
-    return msgspec.json.encode(body).decode()
+    plugin_set_fields = {
+        "Enabled": to_plugin_dicts(plugin_set.enabled),
+        "Disabled": to_plugin_dicts(plugin_set.disabled),
+    }
+    return msgspec.json.encode(plugin_set_fields).decode()
 
 
 def _validate_extenders(extenders: Sequence[Extender]) -> list[str]:
     problems: list[str] = []
-    resources: set[str] = set()
+    seen_resource_names: set[str] = set()
     for i, extender in enumerate(extenders):
         if extender.prioritize_verb and extender.weight <= 0:
-            detail = "must have a positive weight applied to it"
-            problems.append(invalid(f"extenders[{i}].weight", extender.weight, detail))
+            error_detail = "must have a positive weight applied to it"
+            problems.append(invalid(f"extenders[{i}].weight", extender.weight, error_detail))
         for j, resource in enumerate(extender.managed_resources):
             field_path = f"extenders[{i}].managedResources[{j}].name"
             problems += _validate_extended_resource_name(resource.name, field_path)
-            if resource.name in resources:
+            if resource.name in seen_resource_names:
                 problems.append(
                     invalid(field_path, resource.name, "duplicate extender managed resource name")
                 )
-            resources.add(resource.name)
+            seen_resource_names.add(resource.name)
     binder_count = sum(bool(extender.bind_verb) for extender in extenders)
     if binder_count > 1:
-        summary = f"found {binder_count} extenders implementing bind"
-        problems.append(invalid("extenders", summary, "only one extender can implement bind"))
+        binder_count_text = f"found {binder_count} extenders implementing bind"
+        problems.append(invalid("extenders", binder_count_text, "only one extender can implement bind"))
     return problems
 
 

@@ -27,19 +27,19 @@ class FeatureGates(Mapping[str, bool]):
         self.on = on
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, FeatureGates) and self._key == other._key
+        return isinstance(other, FeatureGates) and self._identity_key == other._identity_key
 
     def __hash__(self) -> int:
-        return hash(self._key)
+        return hash(self._identity_key)
 
     @property
-    def _key(self) -> tuple[Version, frozenset[str]]:
+    def _identity_key(self) -> tuple[Version, frozenset[str]]:
         return self.version, self.on
 
-    def __getitem__(self, name: str) -> bool:
-        if name not in self.version.gates:
-            raise KeyError(name)
-        return name in self.on
+    def __getitem__(self, gate_name: str) -> bool:
+        if gate_name not in self.version.gates:
+            raise KeyError(gate_name)
+        return gate_name in self.on
 
     def __iter__(self) -> Iterator[str]:
         return iter(self.version.gates)
@@ -47,15 +47,15 @@ class FeatureGates(Mapping[str, bool]):
     def __len__(self) -> int:
         return len(self.version.gates)
 
-    def enabled(self, name: str) -> bool:
+    def enabled(self, gate_name: str) -> bool:
         """Return whether a gate is on. A gate that this version lacks is off, unless it has graduated.
 
         Raises:
             KeyError: No version knows the gate.
         """
-        if name not in _ALL_GATE_NAMES and name not in self.version.gates:
-            raise KeyError(name)
-        return name in self.on or name in self.version.graduated
+        if gate_name not in _ALL_GATE_NAMES and gate_name not in self.version.gates:
+            raise KeyError(gate_name)
+        return gate_name in self.on or gate_name in self.version.graduated
 
     @property
     def group_cycle(self) -> GroupCycle:
@@ -65,7 +65,11 @@ class FeatureGates(Mapping[str, bool]):
     @property
     def changed(self) -> dict[str, bool]:
         """The gates that differ from the defaults of the version."""
-        return {name: self[name] for name, gate in self.version.gates.items() if self[name] != gate.default}
+        return {
+            gate_name: self[gate_name]
+            for gate_name, gate in self.version.gates.items()
+            if self[gate_name] != gate.default
+        }
 
 
 def feature_gates(version: Version, overrides: Mapping[str, bool] = MappingProxyType({})) -> FeatureGates:
@@ -74,14 +78,16 @@ def feature_gates(version: Version, overrides: Mapping[str, bool] = MappingProxy
     Raises:
         UsageError: A gate is unknown, locked, or depends on a disabled gate.
     """
-    for name, value in overrides.items():
-        _check_override(version, name, value)
+    for gate_name, gate_value in overrides.items():
+        _check_override(version, gate_name, gate_value)
     enabled_gates = frozenset(
-        name for name, gate in version.gates.items() if overrides.get(name, gate.default)
+        gate_name for gate_name, gate in version.gates.items() if overrides.get(gate_name, gate.default)
     )
-    if problems := list(_dependency_errors(version, enabled_gates)):
-        text = problems[0] if len(problems) == 1 else f"[{', '.join(problems)}]"
-        raise UsageError(text, hint="kube-scheduler would refuse to start with these feature gates.")
+    if dependency_errors := list(_dependency_errors(version, enabled_gates)):
+        error_message = (
+            dependency_errors[0] if len(dependency_errors) == 1 else f"[{', '.join(dependency_errors)}]"
+        )
+        raise UsageError(error_message, hint="kube-scheduler would refuse to start with these feature gates.")
     return FeatureGates(version, enabled_gates)
 
 
@@ -92,49 +98,60 @@ def parse_feature_gates(text: str) -> dict[str, bool]:
         UsageError: An entry is not of the form `Name=true` or `Name=false`.
     """
     overrides = {}
-    for entry in filter(None, (part.strip() for part in text.split(","))):
-        name, equals, value = (part.strip() for part in entry.partition("="))
-        if not name or not equals or value.lower() not in ("true", "false"):
+    for gate_setting in filter(None, (setting_part.strip() for setting_part in text.split(","))):
+        gate_name, equals_sign, gate_value = (
+            setting_part.strip() for setting_part in gate_setting.partition("=")
+        )
+        if not gate_name or not equals_sign or gate_value.lower() not in ("true", "false"):
             raise UsageError(
-                f"feature gate {entry!r} is not of the form Name=true or Name=false",
+                f"feature gate {gate_setting!r} is not of the form Name=true or Name=false",
                 hint="Separate gates with commas: A=true,B=false.",
             )
-        overrides[name] = value.lower() == "true"
+        overrides[gate_name] = gate_value.lower() == "true"
     return overrides
 
 
 def _dependency_errors(version: Version, enabled_gates: frozenset[str]) -> Iterator[str]:
     """Yield kube-scheduler's error for each enabled gate with a disabled dependency, sorted by name."""
-    for name in sorted(enabled_gates):
-        disabled = [dependency for dependency in version.gates[name].needs if dependency not in enabled_gates]
-        if disabled:
-            yield f"{name} is enabled, but depends on features that are disabled: [{' '.join(disabled)}]"
+    for gate_name in sorted(enabled_gates):
+        disabled_dependencies = [
+            dependency for dependency in version.gates[gate_name].needs if dependency not in enabled_gates
+        ]
+        if disabled_dependencies:
+            yield (
+                f"{gate_name} is enabled, but depends on features that are "
+                f"disabled: [{' '.join(disabled_dependencies)}]"
+            )
 
 
-def _check_override(version: Version, name: str, value: bool) -> None:
-    gate = version.gates.get(name)
+def _check_override(version: Version, gate_name: str, gate_value: bool) -> None:
+    gate = version.gates.get(gate_name)
     if gate is None:
-        raise UsageError(_unknown_gate_message(version, name), hint=_suggest_gate(version.gates, name))
-    if gate.locked and value != gate.default:
-        state = "on" if gate.default else "off"
-        raise UsageError(f"feature gate {name} is locked: it is always {state} in kube-scheduler {version}")
+        raise UsageError(
+            _unknown_gate_message(version, gate_name), hint=_suggest_gate(version.gates, gate_name)
+        )
+    if gate.locked and gate_value != gate.default:
+        locked_state = "on" if gate.default else "off"
+        raise UsageError(
+            f"feature gate {gate_name} is locked: it is always {locked_state} in kube-scheduler {version}"
+        )
 
 
-def _unknown_gate_message(version: Version, name: str) -> str:
-    if name in _ALL_GATE_NAMES:
-        return f"feature gate {name} does not exist in kube-scheduler {version}"
-    return f"feature gate {name!r} is unknown or does not affect scheduling"
+def _unknown_gate_message(version: Version, gate_name: str) -> str:
+    if gate_name in _ALL_GATE_NAMES:
+        return f"feature gate {gate_name} does not exist in kube-scheduler {version}"
+    return f"feature gate {gate_name!r} is unknown or does not affect scheduling"
 
 
-def _suggest_gate(gate_names: Iterable[str], name: str) -> str:
+def _suggest_gate(gate_names: Iterable[str], gate_name: str) -> str:
     """Suggest the closest gate name, or list all of them."""
     from difflib import get_close_matches
 
-    close_matches = get_close_matches(name, gate_names, n=1, cutoff=0.8)
+    close_matches = get_close_matches(gate_name, gate_names, n=1, cutoff=0.8)
     return (
         f"Did you mean {close_matches[0]}?" if close_matches else f"Known gates: {_join_sorted(gate_names)}."
     )
 
 
-def _join_sorted(names: Iterable[str]) -> str:
-    return ", ".join(sorted(names))
+def _join_sorted(gate_names: Iterable[str]) -> str:
+    return ", ".join(sorted(gate_names))

@@ -24,8 +24,8 @@ def _minor_number(minor: str) -> int:
 
 def _discover_versions() -> tuple[Version, ...]:
     """Return every version that has a file in this package, oldest first."""
-    names = (path.stem for path in Path(__file__).parent.glob("v1_*.py"))
-    versions = (import_module(f"{__package__}.{name}").VERSION for name in names)
+    module_names = (path.stem for path in Path(__file__).parent.glob("v1_*.py"))
+    versions = (import_module(f"{__package__}.{module_name}").VERSION for module_name in module_names)
     return tuple(sorted(versions, key=lambda version: _minor_number(version.minor)))
 
 
@@ -50,9 +50,9 @@ def is_version(text: str) -> bool:
     return _match_version(text) is not None
 
 
-def _match_version(text: str) -> re.Match[str] | None:
-    match = _VERSION_PATTERN.fullmatch(text.strip())
-    return match if match is not None and match[1] == "1" else None
+def _match_version(version_text: str) -> re.Match[str] | None:
+    version_match = _VERSION_PATTERN.fullmatch(version_text.strip())
+    return version_match if version_match is not None and version_match[1] == "1" else None
 
 
 def parse_version(text: str) -> Version:
@@ -64,29 +64,37 @@ def parse_version(text: str) -> Version:
     Raises:
         UnsupportedError: The text is not a Kubernetes version, or it emulates a newer version.
     """
-    server = _SERVER_VERSION_PATTERN.search(text)
-    match = _match_version(server[1] if server else text)
-    if match is None:
+    server_version_match = _SERVER_VERSION_PATTERN.search(text)
+    version_match = _match_version(server_version_match[1] if server_version_match else text)
+    if version_match is None:
         raise UnsupportedError(
             f"{text!r} is not a Kubernetes version",
             hint=f"Use a version such as {DEFAULT} or v{DEFAULT}.1; "
             f"supported versions are {', '.join(map(str, SUPPORTED))}.",
         )
-    requested, emulated = int(match[2]), int(match[4] or match[2])
-    if emulated > requested:
-        raise UnsupportedError(f"Kubernetes 1.{requested} cannot emulate 1.{emulated}, which is newer")
-    version, emulated_version = _nearest_supported(requested), _nearest_supported(emulated)
-    if _minor_number(version.minor) == requested and match[3] is not None:
-        version = version.at_patch(int(match[3]))
+    requested_minor, emulated_minor = int(version_match[2]), int(version_match[4] or version_match[2])
+    if emulated_minor > requested_minor:
+        raise UnsupportedError(
+            f"Kubernetes 1.{requested_minor} cannot emulate 1.{emulated_minor}, which is newer"
+        )
+    version, emulated_version = _nearest_supported(requested_minor), _nearest_supported(emulated_minor)
+    if _minor_number(version.minor) == requested_minor and version_match[3] is not None:
+        version = version.at_patch(int(version_match[3]))
     if emulated_version.minor != version.minor:
         version = version.emulating(emulated_version)
-    if _minor_number(version.minor) == requested and _minor_number(emulated_version.minor) == emulated:
+    if (
+        _minor_number(version.minor) == requested_minor
+        and _minor_number(emulated_version.minor) == emulated_minor
+    ):
         return version
     return replace(
-        version, asked=f"1.{requested}" if emulated == requested else f"1.{requested} emulating 1.{emulated}"
+        version,
+        asked=f"1.{requested_minor}"
+        if emulated_minor == requested_minor
+        else f"1.{requested_minor} emulating 1.{emulated_minor}",
     )
 
 
-def _nearest_supported(number: int) -> Version:
+def _nearest_supported(minor_number: int) -> Version:
     """Return the supported version closest to a minor version number."""
-    return min(SUPPORTED, key=lambda version: abs(_minor_number(version.minor) - number))
+    return min(SUPPORTED, key=lambda version: abs(_minor_number(version.minor) - minor_number))

@@ -20,10 +20,13 @@ from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.scheduler.framework.versions.version import PatchRelease
 
 
-def _update_default_plugins(previous: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
+def _update_default_plugins(previous_plugins: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
     dynamic_resources = DefaultPlugin("DynamicResources", 2, gate="DynamicResourceAllocation")
     return (
-        *(dynamic_resources if plugin.name == dynamic_resources.name else plugin for plugin in previous),
+        *(
+            dynamic_resources if plugin.name == dynamic_resources.name else plugin
+            for plugin in previous_plugins
+        ),
         DefaultPlugin("NodeDeclaredFeatures", gate="NodeDeclaredFeatures"),
         DefaultPlugin("GangScheduling", gate="GangScheduling"),
     )

@@ -20,9 +20,9 @@ from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
 from kschedctl.scheduler.framework.versions.version import PatchRelease
 
 
-def _update_default_plugins(previous: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
+def _update_default_plugins(previous_plugins: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
     return (
-        *previous,
+        *previous_plugins,
         DefaultPlugin("TopologyPlacementGenerator", gate="TopologyAwareWorkloadScheduling"),
         DefaultPlugin("PodGroupPodsCount", 1, gate="TopologyAwareWorkloadScheduling"),
     )

@@ -18,10 +18,10 @@ _DEFERRED_POD_PLUGIN: Final = DefaultPlugin(
 _GANG_PLUGIN: Final = DefaultPlugin("GangScheduling", gate="GenericWorkload")
 
 
-def _update_default_plugins(previous: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
+def _update_default_plugins(previous_plugins: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
     """Move NodeName first, add DeferredPodScheduling before NodeResourcesFit, and change the gang gate."""
     plugins: list[DefaultPlugin] = []
-    for plugin in previous:
+    for plugin in previous_plugins:
         if plugin.name == "NodeUnschedulable":
             plugins.append(_NODE_NAME_PLUGIN)
         elif plugin.name == "NodeResourcesFit":

@@ -14,9 +14,10 @@ from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 _PREEMPTION_PLUGIN: Final = DefaultPlugin("DefaultPreemption", reserve_gate="GenericWorkload")
 
 
-def _update_default_plugins(previous: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
+def _update_default_plugins(previous_plugins: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
     return tuple(
-        _PREEMPTION_PLUGIN if plugin.name == _PREEMPTION_PLUGIN.name else plugin for plugin in previous
+        _PREEMPTION_PLUGIN if plugin.name == _PREEMPTION_PLUGIN.name else plugin
+        for plugin in previous_plugins
     )
 
 

@@ -59,49 +59,49 @@ class Version(Struct, frozen=True, eq=False):
     prerelease: str = ""
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Version) and self._key == other._key
+        return isinstance(other, Version) and self._identity_key == other._identity_key
 
     def __ne__(self, other: object) -> bool:  # a Struct would compare by identity
         return not self == other
 
     def __hash__(self) -> int:
-        return hash(self._key)
+        return hash(self._identity_key)
 
     def __str__(self) -> str:
-        number = self.minor if self.patch is None else f"{self.minor}.{self.patch}"
-        return f"{number} emulating {self.emulated}" if self.emulated else number
+        version_number = self.minor if self.patch is None else f"{self.minor}.{self.patch}"
+        return f"{version_number} emulating {self.emulated}" if self.emulated else version_number
 
     @property
-    def _key(self) -> tuple[str, int | None, str, str]:
+    def _identity_key(self) -> tuple[str, int | None, str, str]:
         return self.minor, self.patch, self.asked, self.emulated
 
-    def matches_cluster_version(self, running: Version) -> bool:
+    def matches_cluster_version(self, cluster_version: Version) -> bool:
         """Return whether this matches a cluster's version, ignoring patches, or is the substitute for it."""
-        if running.asked:
-            return running.asked == self.asked
-        return (running.minor, running.emulated) == (self.minor, self.emulated)
+        if cluster_version.asked:
+            return cluster_version.asked == self.asked
+        return (cluster_version.minor, cluster_version.emulated) == (self.minor, self.emulated)
 
-    def emulating(self, older: Version) -> Version:
+    def emulating(self, older_version: Version) -> Version:
         """Apply `--emulated-version`: keep this version's behavior and use an older version's feature gates.
 
         Only gates known to both versions remain. Their dependencies come from this version.
         """
         gates = {
             name: gate.depends_on(*self.gates[name].needs)
-            for name, gate in older.gates.items()
+            for name, gate in older_version.gates.items()
             if name in self.gates
         }
-        return replace(self, gates=gates, emulated=older.minor)
+        return replace(self, gates=gates, emulated=older_version.minor)
 
     def at_patch(self, patch: int | None) -> Version:
         """Return this version at a given patch release."""
         version = self
-        for release in self.patches if patch is not None else ():
-            if patch is not None and patch <= release.last_patch:
+        for patch_release in self.patches if patch is not None else ():
+            if patch is not None and patch <= patch_release.last_patch:
                 version = replace(
                     version,
-                    gates={**version.gates, **release.gates},
-                    facts=replace(version.facts, **release.facts),
+                    gates={**version.gates, **patch_release.gates},
+                    facts=replace(version.facts, **patch_release.facts),
                 )
         return replace(version, patch=patch)
 
@@ -111,7 +111,9 @@ class Version(Struct, frozen=True, eq=False):
         *,
         gates: Mapping[str, FeatureGate] | None = None,
         without_gates: Iterable[str] = (),
-        plugins: Callable[[tuple[DefaultPlugin, ...]], tuple[DefaultPlugin, ...]] = lambda before: before,
+        plugins: Callable[[tuple[DefaultPlugin, ...]], tuple[DefaultPlugin, ...]] = lambda previous_plugins: (
+            previous_plugins
+        ),
         missing_points: Mapping[str, ExtensionPoints | None] | None = None,
         patches: tuple[PatchRelease, ...] = (),
         graduated: Iterable[str] = (),
@@ -131,14 +133,16 @@ class Version(Struct, frozen=True, eq=False):
             prerelease: The release candidate, if there is no final release yet.
             facts: The changed facts, by name.
         """
-        always_on = self.graduated.union(graduated)
-        removed_gates = always_on.union(without_gates)
+        always_on_gates = self.graduated.union(graduated)
+        removed_gates = always_on_gates.union(without_gates)
         return Version(
             minor=minor,
             gates={
                 name: gate
-                if always_on.isdisjoint(gate.needs)
-                else gate.depends_on(*(n for n in gate.needs if n not in always_on))
+                if always_on_gates.isdisjoint(gate.needs)
+                else gate.depends_on(
+                    *(needed_gate for needed_gate in gate.needs if needed_gate not in always_on_gates)
+                )
                 for name, gate in {**self.gates, **(gates or {})}.items()
                 if name not in removed_gates
             },
@@ -146,19 +150,19 @@ class Version(Struct, frozen=True, eq=False):
             lacking=self.lacking if missing_points is None else missing_points,
             facts=replace(self.facts, **facts),
             patches=patches,
-            graduated=always_on,
+            graduated=always_on_gates,
             prerelease=prerelease,
         )
 
-    def default_plugins(self, enabled: Callable[[str], bool]) -> tuple[DefaultPlugin, ...]:
+    def default_plugins(self, is_gate_enabled: Callable[[str], bool]) -> tuple[DefaultPlugin, ...]:
         """Return the default `multiPoint` list without the plugins whose feature gate is off."""
-        return tuple(plugin for plugin in self.plugins if not plugin.gate or enabled(plugin.gate))
+        return tuple(plugin for plugin in self.plugins if not plugin.gate or is_gate_enabled(plugin.gate))
 
     def available_points(self, plugins: PointsByPlugin) -> PointsByPlugin:
         """Restrict `plugins` to the plugins and extension points that exist in this version."""
-        available: dict[str, ExtensionPoints] = {}
+        points_by_plugin: dict[str, ExtensionPoints] = {}
         for name, points in plugins.items():
-            missing = self.lacking.get(name, frozenset[ExtensionPoint]())
-            if missing is not None:
-                available[name] = points - missing
-        return available
+            missing_points = self.lacking.get(name, frozenset[ExtensionPoint]())
+            if missing_points is not None:
+                points_by_plugin[name] = points - missing_points
+        return points_by_plugin

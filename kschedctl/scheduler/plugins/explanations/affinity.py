@@ -33,9 +33,10 @@ def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterat
     """Yield every affinity and anti-affinity rule that rejects a row."""
     single_row = select_row(rows, row)
     row_counts: AffinityRowCounts | None = single_row.row_states.get(PLUGIN_NAME)
-    deltas = [0] * len(state.counters) if row_counts is None else row_counts.deltas[0].tolist()
+    count_deltas = [0] * len(state.counters) if row_counts is None else row_counts.deltas[0].tolist()
     domains = [
-        _RowDomain(counter, single_row, delta) for counter, delta in zip(state.counters, deltas, strict=True)
+        _RowDomain(term_counter, single_row, count_delta)
+        for term_counter, count_delta in zip(state.counters, count_deltas, strict=True)
     ]
     affinity_end, anti_affinity_end = len(state.affinity), len(state.affinity) + len(state.anti_affinity)
     yield from _unmet_affinity_details(state, domains[:affinity_end])
@@ -44,34 +45,37 @@ def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterat
     }
     for term, domain in zip(state.terms.required_anti, domains[affinity_end:anti_affinity_end], strict=True):
         if domain.count > 0:
-            mutual = term.topology_key in blocked_by_existing and _is_mutual(state, term, domain.counter)
-            subject = f"{'Mutual pod' if mutual else 'Pod'} anti-affinity to {term_text(term)} per {term.topology_key}"
-            if label := _exclusive_placement_label(term):
-                subject = (
-                    f"Exclusive placement: each group of pods (by label {label}) "
+            is_mutual = term.topology_key in blocked_by_existing and _is_mutual(state, term, domain.counter)
+            detail_subject = (
+                f"{'Mutual pod' if is_mutual else 'Pod'} anti-affinity to "
+                f"{term_text(term)} per {term.topology_key}"
+            )
+            if exclusive_label := _exclusive_placement_label(term):
+                detail_subject = (
+                    f"Exclusive placement: each group of pods (by label {exclusive_label}) "
                     f'needs its own "{term.topology_key}"'
                 )
-                mutual = term.topology_key in blocked_by_existing and set(
+                is_mutual = term.topology_key in blocked_by_existing and set(
                     map(
                         _exclusive_placement_label,
                         state.existing_terms.anti_affinity_terms(term.topology_key),
                     )
-                ) == {label}
+                ) == {exclusive_label}
             yield Detail(
                 PLUGIN_NAME,
                 REASON_ANTI_AFFINITY,
-                subject,
-                f"{subject}: conflicts with {domain.describe_matches()}",
+                detail_subject,
+                f"{detail_subject}: conflicts with {domain.describe_matches()}",
                 cause=domain.cause(CauseCode.POD_ANTI_AFFINITY),
             )
-            if mutual:
+            if is_mutual:
                 del blocked_by_existing[term.topology_key]
     for domain in blocked_by_existing.values():
-        subject = f"Running pods have anti-affinity to this pod per {domain.counter.topology_key}"
+        detail_subject = f"Running pods have anti-affinity to this pod per {domain.counter.topology_key}"
         yield Detail(
             PLUGIN_NAME,
             REASON_EXISTING_ANTI_AFFINITY,
-            subject,
+            detail_subject,
             _describe_existing_anti_affinity(state, domain),
             cause=domain.cause(CauseCode.EXISTING_POD_ANTI_AFFINITY),
         )
@@ -80,7 +84,7 @@ def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterat
 def _exclusive_placement_label(term: AffinityTerm) -> str:
     """Return the label if a term selects all pods with another value of it, as JobSet and LeaderWorkerSet do."""
     requirements = term.selector.requirements
-    is_exclusive = sorted(r.operator for r in requirements) == ["Exists", "NotIn"]
+    is_exclusive = sorted(requirement.operator for requirement in requirements) == ["Exists", "NotIn"]
     return requirements[0].key if is_exclusive and requirements[0].key == requirements[1].key else ""
 
 
@@ -90,7 +94,11 @@ def _is_mutual(state: AffinityFilterState, term: AffinityTerm, pod_counter: Term
     This is typical of replicas, and is reported as one reason instead of two.
     """
     existing_counter = next(
-        (counter for counter in state.existing_anti_affinity if counter.topology_key == term.topology_key),
+        (
+            term_counter
+            for term_counter in state.existing_anti_affinity
+            if term_counter.topology_key == term.topology_key
+        ),
         None,
     )
     return (
@@ -104,12 +112,12 @@ def _is_mutual(state: AffinityFilterState, term: AffinityTerm, pod_counter: Term
 class _RowDomain:
     """A term's count in the topology domain of one row."""
 
-    def __init__(self, counter: TermCounter, single_row: Rows, delta: int) -> None:
-        self.counter = counter
+    def __init__(self, term_counter: TermCounter, single_row: Rows, count_delta: int) -> None:
+        self.counter = term_counter
         self.cluster = single_row.cluster
         self.node = int(single_row.index[0])
-        self.domain_code = int(counter.column.codes[self.node])
-        self.count = 0 if self.domain_code < 0 else int(counter.counts[self.domain_code]) + delta
+        self.domain_code = int(term_counter.column.codes[self.node])
+        self.count = 0 if self.domain_code < 0 else int(term_counter.counts[self.domain_code]) + count_delta
 
     @property
     def domain(self) -> str:
@@ -118,9 +126,9 @@ class _RowDomain:
 
     def pod(self) -> int | None:
         """Return a matching pod in the domain, preferring one on the node itself."""
-        pod_class, weights = self.cluster.pods.pod_class, self.counter.weights.amounts
+        pod_class, class_weights = self.cluster.pods.pod_class, self.counter.weights.amounts
         pod_on_node = next(
-            (pod for pod in self.cluster.usage.pods[self.node] if pod_class[pod] in weights), None
+            (pod for pod in self.cluster.usage.pods[self.node] if pod_class[pod] in class_weights), None
         )
         return (
             self.counter.example_pod(self.domain_code, self.cluster) if pod_on_node is None else pod_on_node
@@ -131,18 +139,18 @@ class _RowDomain:
         pod = self.pod()
         if pod is None:
             return Cause(code, self.counter.topology_key)
-        record = self.cluster.pods.records[pod]
-        return Cause(code, self.counter.topology_key, "Pod", record.namespace, record.name)
+        pod_record = self.cluster.pods.records[pod]
+        return Cause(code, self.counter.topology_key, "Pod", pod_record.namespace, pod_record.name)
 
     def describe_matches(self) -> str:
         """Name a matching pod and count the rest."""
         pod = self.pod()
-        text = "a nominated pod" if pod is None else pod_text(pod, self.cluster)
+        detail_text = "a nominated pod" if pod is None else pod_text(pod, self.cluster)
         remainder_text = f" and {self.count - 1} more" if self.count > 1 else ""
         return (
-            f"{text}{remainder_text} in {self.domain}"
+            f"{detail_text}{remainder_text} in {self.domain}"
             if self.counter.topology_key != HOSTNAME
-            else text + remainder_text
+            else detail_text + remainder_text
         )
 
 
@@ -151,21 +159,23 @@ def _unmet_affinity_details(state: AffinityFilterState, domains: Sequence[_RowDo
     is_first_replica = state.self_match and not any(domain.counter.counts.any() for domain in domains)
     for term, domain in zip(state.terms.required, domains, strict=True):
         if domain.domain_code < 0:
-            text = f"Missing node label {term.topology_key}, required by pod affinity to {term_text(term)}"
+            detail_text = (
+                f"Missing node label {term.topology_key}, required by pod affinity to {term_text(term)}"
+            )
             yield Detail(
                 PLUGIN_NAME,
                 REASON_AFFINITY,
-                text,
-                text,
+                detail_text,
+                detail_text,
                 cause=Cause(CauseCode.POD_AFFINITY, term.topology_key),
             )
         elif domain.count <= 0 and not is_first_replica:
-            subject = f"Pod affinity requires {term_text(term)} in the same {term.topology_key}"
+            detail_subject = f"Pod affinity requires {term_text(term)} in the same {term.topology_key}"
             yield Detail(
                 PLUGIN_NAME,
                 REASON_AFFINITY,
-                subject,
-                f"{subject}; no match in {domain.domain}",
+                detail_subject,
+                f"{detail_subject}; no match in {domain.domain}",
                 cause=Cause(CauseCode.POD_AFFINITY, term.topology_key),
             )
 
@@ -177,61 +187,64 @@ def _describe_existing_anti_affinity(state: AffinityFilterState, domain: _RowDom
         return f"A nominated pod has anti-affinity to this pod per {domain.counter.topology_key}"
     pod_class = domain.cluster.pods.records[pod].pod_class
     term = next(
-        t
-        for r, t in state.existing_terms.class_terms(pod_class, domain.counter.topology_key)
-        if r is TermType.REQUIRED_ANTI
+        class_term
+        for term_type, class_term in state.existing_terms.class_terms(pod_class, domain.counter.topology_key)
+        if term_type is TermType.REQUIRED_ANTI
     )
-    owner = (
+    owner_text = (
         f"{pod_class.controller.kind}/{pod_class.controller.name}"
         if pod_class.controller
         else "no controller"
     )
-    return f"{domain.describe_matches()} ({owner}) has anti-affinity to {term_text(term)} per {term.topology_key}"
+    return f"{domain.describe_matches()} ({owner_text}) has anti-affinity to {term_text(term)} per {term.topology_key}"
 
 
 def filter_backgrounds(state: AffinityFilterState, cluster: ClusterState) -> Iterator[Background]:
     """Yield one table per required term, listing the domains that have matching pods."""
     terms = state.terms
-    for term, counter in zip(terms.required, state.affinity, strict=True):
+    for term, term_counter in zip(terms.required, state.affinity, strict=True):
         notes = [
-            *_matching_pod_notes(counter, cluster),
-            *_other_namespace_notes(term, counter, cluster),
+            *_matching_pod_notes(term_counter, cluster),
+            *_other_namespace_notes(term, term_counter, cluster),
             *_self_affinity_notes(state),
             *namespace_selector_notes(term, cluster, state.keeps_namespace_selector),
         ]
         if len(terms.required) > 1:
             notes.insert(0, "Only pods that match all required affinity terms count.")
         title = f"Pod affinity to {term_text(term)} per {term.topology_key}"
-        yield _domain_table(BackgroundPhase.FILTER, title, "attracts", counter, cluster, notes)
+        yield _domain_table(BackgroundPhase.FILTER, title, "attracts", term_counter, cluster, notes)
     reported_keys = set()
-    for term, counter in zip(terms.required_anti, state.anti_affinity, strict=True):
-        mutual = _is_mutual(state, term, counter)
-        title_prefix = "Mutual pod anti-affinity to" if mutual else "Pod anti-affinity to"
+    for term, term_counter in zip(terms.required_anti, state.anti_affinity, strict=True):
+        is_mutual = _is_mutual(state, term, term_counter)
+        title_prefix = "Mutual pod anti-affinity to" if is_mutual else "Pod anti-affinity to"
         title = f"{title_prefix} {term_text(term)} per {term.topology_key}"
         notes = [*namespace_selector_notes(term, cluster, state.keeps_namespace_selector)]
-        yield _domain_table(BackgroundPhase.FILTER, title, "repels", counter, cluster, notes)
-        if mutual:
+        yield _domain_table(BackgroundPhase.FILTER, title, "repels", term_counter, cluster, notes)
+        if is_mutual:
             reported_keys.add(term.topology_key)
-    for counter in state.existing_anti_affinity:
-        if counter.topology_key in reported_keys or not counter.counts.any():
+    for term_counter in state.existing_anti_affinity:
+        if term_counter.topology_key in reported_keys or not term_counter.counts.any():
             continue
-        title = f"Running pods with anti-affinity to this pod per {counter.topology_key}"
+        title = f"Running pods with anti-affinity to this pod per {term_counter.topology_key}"
         yield _domain_table(
-            BackgroundPhase.FILTER, title, "repels", counter, cluster, [], state.existing_terms
+            BackgroundPhase.FILTER, title, "repels", term_counter, cluster, [], state.existing_terms
         )
 
 
-def _matching_pod_notes(counter: TermCounter, cluster: ClusterState) -> Iterator[str]:
+def _matching_pod_notes(term_counter: TermCounter, cluster: ClusterState) -> Iterator[str]:
     """Name a running pod that satisfies an affinity term."""
-    domains = np.flatnonzero(counter.counts)
-    if len(domains) and (pod := counter.example_pod(int(domains[0]), cluster)) is not None:
-        others = int(counter.counts.sum()) - 1
-        yield f"The pod affinity matches {pod_text(pod, cluster)}{f' and {others} more' if others else ' only'}."
+    domains = np.flatnonzero(term_counter.counts)
+    if len(domains) and (pod := term_counter.example_pod(int(domains[0]), cluster)) is not None:
+        other_pod_count = int(term_counter.counts.sum()) - 1
+        yield (
+            "The pod affinity matches "
+            f"{pod_text(pod, cluster)}{f' and {other_pod_count} more' if other_pod_count else ' only'}."
+        )
 
 
 def _self_affinity_notes(state: AffinityFilterState) -> Iterator[str]:
     """Explain the self-affinity exception, which applies while no pod matches anywhere."""
-    if any(counter.counts.any() for counter in state.affinity):
+    if any(term_counter.counts.any() for term_counter in state.affinity):
         return
     if state.self_match:
         yield "This pod matches its own affinity, so the first replica can use any node with the topology label."
@@ -239,9 +252,11 @@ def _self_affinity_notes(state: AffinityFilterState) -> Iterator[str]:
         yield "This pod does not match its own affinity, so a matching pod must run first."
 
 
-def _other_namespace_notes(term: AffinityTerm, counter: TermCounter, cluster: ClusterState) -> Iterator[str]:
+def _other_namespace_notes(
+    term: AffinityTerm, term_counter: TermCounter, cluster: ClusterState
+) -> Iterator[str]:
     """Point out matching pods in namespaces that the term does not cover."""
-    if counter.counts.any():
+    if term_counter.counts.any():
         return
     if other_namespaces := sorted(
         _namespaces_with_matches(term, cluster)
@@ -252,10 +267,13 @@ def _other_namespace_notes(term: AffinityTerm, counter: TermCounter, cluster: Cl
 
 def _namespaces_with_matches(term: AffinityTerm, cluster: ClusterState) -> set[str]:
     """Return the namespaces with running pods that match a term's label selector."""
-    table = cluster.pods
-    is_matching = table.classes.groups.matching(term.selector)
-    groups = table.classes.group[table.pod_class[table.node >= 0]]
-    return {table.classes.groups.namespace(group) for group in set(groups[is_matching[groups]].tolist())}
+    pod_table = cluster.pods
+    is_matching = pod_table.classes.groups.matching(term.selector)
+    label_groups = pod_table.classes.group[pod_table.pod_class[pod_table.node >= 0]]
+    return {
+        pod_table.classes.groups.namespace(group)
+        for group in set(label_groups[is_matching[label_groups]].tolist())
+    }
 
 
 def namespace_selector_notes(
@@ -279,46 +297,50 @@ def namespace_selector_notes(
 def _domain_table(
     phase: BackgroundPhase,
     title: str,
-    effect: str,
-    counter: TermCounter,
+    effect_word: str,
+    term_counter: TermCounter,
     cluster: ClusterState,
     notes: Sequence[str],
     existing_terms: MatchingExistingTerms | None = None,
 ) -> Background:
     """Tabulate the domains with matching pods, highest count first."""
-    rows: list[tuple[Cell, ...]] = []
-    for code in np.flatnonzero(counter.counts).tolist():
-        pod = counter.example_pod(code, cluster)
+    table_rows: list[tuple[Cell, ...]] = []
+    for domain_code in np.flatnonzero(term_counter.counts).tolist():
+        pod = term_counter.example_pod(domain_code, cluster)
         assert pod is not None
-        cells: list[Cell] = [
-            counter.column.values[code],
-            int(counter.counts[code]),
-            effect,
+        row_cells: list[Cell] = [
+            term_counter.column.values[domain_code],
+            int(term_counter.counts[domain_code]),
+            effect_word,
             pod_text(pod, cluster),
         ]
         if existing_terms is not None:
-            cells.append(
-                _format_matching_terms(existing_terms, cluster.pods.records[pod], counter.topology_key)
+            row_cells.append(
+                _format_matching_terms(existing_terms, cluster.pods.records[pod], term_counter.topology_key)
             )
-        rows.append(tuple(cells))
-    rows.sort(key=lambda row: (-abs(int(row[1] or 0)), str(row[0])))
+        table_rows.append(tuple(row_cells))
+    table_rows.sort(key=lambda row: (-abs(int(row[1] or 0)), str(row[0])))
     columns = ("domain", "pods", "effect", "example", *(("term",) if existing_terms is not None else ()))
-    if not rows:
+    if not table_rows:
         notes = ["No matching pod runs on a node with the topology label.", *notes]
-    return Background(PLUGIN_NAME, phase, title, columns if rows else (), tuple(rows), tuple(notes))
+    return Background(
+        PLUGIN_NAME, phase, title, columns if table_rows else (), tuple(table_rows), tuple(notes)
+    )
 
 
-def _format_matching_terms(existing_terms: MatchingExistingTerms, owner: PodRecord, key: str) -> str:
+def _format_matching_terms(
+    existing_terms: MatchingExistingTerms, owner_pod: PodRecord, topology_key: str
+) -> str:
     """Format a running pod's terms that match the candidate for a topology key."""
     return "; ".join(
         f"{term_type.value} {term_text(term)}"
-        for term_type, term in existing_terms.class_terms(owner.pod_class, key)
+        for term_type, term in existing_terms.class_terms(owner_pod.pod_class, topology_key)
     )
 
 
 def score_backgrounds(
     preferred_terms: Sequence[tuple[int, AffinityTerm, TermCounter]],
-    existing: Sequence[TermCounter],
+    existing_counters: Sequence[TermCounter],
     existing_terms: MatchingExistingTerms,
     cluster: ClusterState,
     keeps_selector: bool,
@@ -327,31 +349,36 @@ def score_backgrounds(
 
     Args:
         preferred_terms: The pod's preferred terms with their signs (+1 affinity, -1 anti-affinity) and counters.
-        existing: Score counters per topology key, from running pods' terms that match the pod.
+        existing_counters: Score counters per topology key, from running pods' terms that match the pod.
         existing_terms: Those terms.
         cluster: The cluster state.
         keeps_selector: Whether a namespace selector is also matched against an empty label set.
     """
-    for sign, term, counter in preferred_terms:
-        verb, effect = ("Prefers", "attracts") if sign > 0 else ("Avoids", "repels")
+    for sign, term, term_counter in preferred_terms:
+        preference_verb, effect_word = ("Prefers", "attracts") if sign > 0 else ("Avoids", "repels")
         title = (
-            f"{verb} {term_text(term)} per {term.topology_key}, score {sign * term.weight:+d} for each pod"
+            f"{preference_verb} {term_text(term)} per {term.topology_key}, "
+            f"score {sign * term.weight:+d} for each pod"
         )
         notes = [*namespace_selector_notes(term, cluster, keeps_selector)]
-        yield _domain_table(BackgroundPhase.SCORE, title, effect, counter, cluster, notes)
-    for counter in existing:
-        if not counter.counts.any():
+        yield _domain_table(BackgroundPhase.SCORE, title, effect_word, term_counter, cluster, notes)
+    for term_counter in existing_counters:
+        if not term_counter.counts.any():
             continue
-        table = _domain_table(
+        domain_table = _domain_table(
             BackgroundPhase.SCORE,
-            f"Score from running pods' affinity terms per {counter.topology_key}",
+            f"Score from running pods' affinity terms per {term_counter.topology_key}",
             "",
-            counter,
+            term_counter,
             cluster,
             [],
             existing_terms,
         )
-        pods_column = table.columns.index("pods") if table.columns else 0
-        columns = tuple("points" if name == "pods" else name for name in table.columns if name != "effect")
-        rows = tuple(row[: pods_column + 1] + row[pods_column + 2 :] for row in table.rows)
-        yield Background(table.plugin, table.phase, table.title, columns, rows, table.notes)
+        pods_column = domain_table.columns.index("pods") if domain_table.columns else 0
+        columns = tuple(
+            "points" if name == "pods" else name for name in domain_table.columns if name != "effect"
+        )
+        rows = tuple(row[: pods_column + 1] + row[pods_column + 2 :] for row in domain_table.rows)
+        yield Background(
+            domain_table.plugin, domain_table.phase, domain_table.title, columns, rows, domain_table.notes
+        )

@@ -15,19 +15,19 @@ def selector_text(selector: Selector) -> str:
 
 
 def _requirement_text(requirement: Requirement) -> str:
-    key, values = requirement.key, ",".join(requirement.values)
+    label_key, values_text = requirement.key, ",".join(requirement.values)
     match requirement.operator:
         case "In" if len(requirement.values) == 1:
-            return f"{key}={values}"
+            return f"{label_key}={values_text}"
         case "In":
-            return f"{key} in ({values})"
+            return f"{label_key} in ({values_text})"
         case "NotIn" if len(requirement.values) == 1:
-            return f"{key}!={values}"
+            return f"{label_key}!={values_text}"
         case "NotIn":
-            return f"{key} notin ({values})"
+            return f"{label_key} notin ({values_text})"
         case "DoesNotExist":
-            return f"!{key}"
-    return key
+            return f"!{label_key}"
+    return label_key
 
 
 def term_text(term: AffinityTerm) -> str:
@@ -38,10 +38,10 @@ def term_text(term: AffinityTerm) -> str:
 def _namespaces_text(term: AffinityTerm) -> str:
     if term.namespace_selector.matches_everything:
         return "every namespace"
-    parts = sorted(term.namespaces)
+    namespace_phrases = sorted(term.namespaces)
     if not term.namespace_selector.matches_nothing:
-        parts.append(f"namespaces {selector_text(term.namespace_selector)}")
-    return " or ".join(parts) or "no namespace"
+        namespace_phrases.append(f"namespaces {selector_text(term.namespace_selector)}")
+    return " or ".join(namespace_phrases) or "no namespace"
 
 
 def pod_text(pod: int, cluster: ClusterState) -> str:

@@ -35,112 +35,144 @@ def spread_details(state: Sequence[HardConstraintCounts], rows: Rows, row: int) 
     """Yield each DoNotSchedule constraint that a row violates."""
     single_row = select_row(rows, row)
     row_counts: SpreadRowCounts | None = single_row.row_states.get(PLUGIN_NAME)
-    for i, hard in enumerate(state):
-        constraint = hard.constraint
-        code = int(single_row.column(constraint.column.codes)[0])
-        if code < 0:
-            text = f"Missing node label {constraint.topology_key}, required by topology spread"
+    for i, hard_counts in enumerate(state):
+        constraint = hard_counts.constraint
+        domain_code = int(single_row.column(constraint.column.codes)[0])
+        if domain_code < 0:
+            detail_text = f"Missing node label {constraint.topology_key}, required by topology spread"
             yield Detail(
                 PLUGIN_NAME,
                 REASON_MISSING_LABEL,
-                text,
-                text,
+                detail_text,
+                detail_text,
                 cause=Cause(CauseCode.SPREAD_LABEL, constraint.topology_key),
             )
             continue
-        delta = None if row_counts is None else row_counts.deltas[:, i]
-        skew = int(hard.skew(single_row, delta)[0])
+        count_delta = None if row_counts is None else row_counts.deltas[:, i]
+        skew = int(hard_counts.skew(single_row, count_delta)[0])
         if skew > constraint.max_skew:
-            count = int(hard.counts[code]) + (0 if delta is None else int(delta[0]))
-            yield _skew_detail(hard, code, count, skew)
+            matching_pod_count = int(hard_counts.counts[domain_code]) + (
+                0 if count_delta is None else int(count_delta[0])
+            )
+            yield _skew_detail(hard_counts, domain_code, matching_pod_count, skew)
 
 
-def _skew_detail(hard: HardConstraintCounts, code: int, count: int, skew: int) -> Detail:
-    constraint = hard.constraint
-    min_count = count + hard.self_match - skew
-    domain_text = f"{constraint.column.values[code]} has {_format_matching_pods(count, constraint)}"
-    skew_phrase = "skew would be" if hard.self_match else "this pod is not counted, but skew is already"
-    subject = f"Topology spread over {constraint.topology_key} exceeds maxSkew {constraint.max_skew}"
+def _skew_detail(
+    hard_counts: HardConstraintCounts, domain_code: int, matching_pod_count: int, skew: int
+) -> Detail:
+    constraint = hard_counts.constraint
+    min_count = matching_pod_count + hard_counts.self_match - skew
+    domain_text = (
+        f"{constraint.column.values[domain_code]} has {_format_matching_pods(matching_pod_count, constraint)}"
+    )
+    skew_phrase = (
+        "skew would be" if hard_counts.self_match else "this pod is not counted, but skew is already"
+    )
+    detail_subject = f"Topology spread over {constraint.topology_key} exceeds maxSkew {constraint.max_skew}"
     return Detail(
         plugin=PLUGIN_NAME,
         reason=REASON_SKEW,
         cause=Cause(
-            CauseCode.SPREAD_MIN_DOMAINS if _is_blocked_by_min_domains(hard) else CauseCode.SPREAD_SKEW,
+            CauseCode.SPREAD_MIN_DOMAINS
+            if _is_blocked_by_min_domains(hard_counts)
+            else CauseCode.SPREAD_SKEW,
             constraint.topology_key,
         ),
-        subject=subject,
-        text=f"{subject}: {domain_text}, {_describe_minimum(hard, min_count)}, {skew_phrase} {skew}",
+        subject=detail_subject,
+        text=f"{detail_subject}: {domain_text}, {_describe_minimum(hard_counts, min_count)}, {skew_phrase} {skew}",
     )
 
 
-def _is_blocked_by_min_domains(hard: HardConstraintCounts) -> bool:
+def _is_blocked_by_min_domains(hard_counts: HardConstraintCounts) -> bool:
     """Check whether minDomains rules out even the emptiest domain."""
-    if _min_domains_shortfall(hard) is None or not hard.eligible_domains.any():
+    if _min_domains_shortfall(hard_counts) is None or not hard_counts.eligible_domains.any():
         return False
-    return int(hard.counts[hard.eligible_domains].min()) + hard.self_match > hard.constraint.max_skew
-
-
-def _format_matching_pods(count: int, constraint: SpreadConstraint) -> str:
-    return f"{plural(count, 'pod')} matching {selector_text(constraint.selector)}"
-
-
-def _describe_minimum(hard: HardConstraintCounts, min_count: int) -> str:
-    if (shortfall := _min_domains_shortfall(hard)) is not None:
-        return f"compared with 0 in a missing domain ({shortfall})"
     return (
-        f"compared with {min_count} in {_format_domains_with_count(hard, min_count) or 'the emptiest domain'}"
+        int(hard_counts.counts[hard_counts.eligible_domains].min()) + hard_counts.self_match
+        > hard_counts.constraint.max_skew
     )
 
 
-def _minimum_note(hard: HardConstraintCounts, unusable: Mask) -> str:
+def _format_matching_pods(matching_pod_count: int, constraint: SpreadConstraint) -> str:
+    return f"{plural(matching_pod_count, 'pod')} matching {selector_text(constraint.selector)}"
+
+
+def _describe_minimum(hard_counts: HardConstraintCounts, min_count: int) -> str:
+    if (min_domains_shortfall := _min_domains_shortfall(hard_counts)) is not None:
+        return f"compared with 0 in a missing domain ({min_domains_shortfall})"
+    return (
+        f"compared with {min_count} in "
+        f"{_format_domains_with_count(hard_counts, min_count) or 'the emptiest domain'}"
+    )
+
+
+def _minimum_note(hard_counts: HardConstraintCounts, unusable_nodes: Mask) -> str:
     """Name the emptiest domain, and say if the pod cannot use it (a common inclusion policy mistake)."""
-    if (shortfall := _min_domains_shortfall(hard)) is not None:
-        return f"Missing domains count as empty ({shortfall})"
-    min_count = hard.minimum
-    codes = hard.constraint.column.codes
-    emptiest_nodes = hard.eligible & np.append(hard.counts == min_count, False)[codes]
-    unusable_suffix = ", which the pod cannot use" if unusable[emptiest_nodes].all() else ""
+    if (min_domains_shortfall := _min_domains_shortfall(hard_counts)) is not None:
+        return f"Missing domains count as empty ({min_domains_shortfall})"
+    min_count = hard_counts.minimum
+    domain_codes = hard_counts.constraint.column.codes
+    emptiest_nodes = hard_counts.eligible & np.append(hard_counts.counts == min_count, False)[domain_codes]
+    unusable_suffix = ", which the pod cannot use" if unusable_nodes[emptiest_nodes].all() else ""
     return (
         f"The emptiest domain has {plural(min_count, 'matching pod')} "
-        f"({_format_domains_with_count(hard, min_count)}{unusable_suffix})"
+        f"({_format_domains_with_count(hard_counts, min_count)}{unusable_suffix})"
     )
 
 
-def _min_domains_shortfall(hard: HardConstraintCounts) -> str | None:
+def _min_domains_shortfall(hard_counts: HardConstraintCounts) -> str | None:
     """Explain a minimum of 0 that is forced by minDomains."""
-    domains, min_domains = int(hard.eligible_domains.sum()), max(hard.constraint.min_domains, 1)
-    return f"minDomains is {min_domains}, but nodes exist in {domains}" if domains < min_domains else None
+    domain_count, min_domains = (
+        int(hard_counts.eligible_domains.sum()),
+        max(hard_counts.constraint.min_domains, 1),
+    )
+    return (
+        f"minDomains is {min_domains}, but nodes exist in {domain_count}"
+        if domain_count < min_domains
+        else None
+    )
 
 
-def _format_domains_with_count(hard: HardConstraintCounts, pod_count: int) -> str:
+def _format_domains_with_count(hard_counts: HardConstraintCounts, pod_count: int) -> str:
     """Name a few of the domains that have `pod_count` pods."""
-    codes = np.flatnonzero(hard.eligible_domains & (hard.counts == pod_count))
+    domain_codes = np.flatnonzero(hard_counts.eligible_domains & (hard_counts.counts == pod_count))
     return join_with_remainder(
-        [hard.constraint.column.values[code] for code in codes[:_MAX_NAMED_DOMAINS]], len(codes)
+        [
+            hard_counts.constraint.column.values[domain_code]
+            for domain_code in domain_codes[:_MAX_NAMED_DOMAINS]
+        ],
+        len(domain_codes),
     )
 
 
 def hard_constraint_table(
-    hard: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated: Mask
+    hard_counts: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated_nodes: Mask
 ) -> Background:
     """Tabulate a DoNotSchedule constraint's domains, emptiest first.
 
-    `tolerated` is bool (N,): the nodes whose NoSchedule and NoExecute taints the pod tolerates.
+    `tolerated_nodes` is bool (N,): the nodes whose NoSchedule and NoExecute taints the pod tolerates.
     """
-    constraint = hard.constraint
+    constraint = hard_counts.constraint
     column = constraint.column
-    eligible = np.bincount(column.codes[hard.eligible], minlength=len(column.values))
-    minimum = hard.minimum
+    eligible_node_counts = np.bincount(column.codes[hard_counts.eligible], minlength=len(column.values))
+    min_pod_count = hard_counts.minimum
     rows: list[tuple[Cell, ...]] = []
-    for code, (domain, count, nodes) in enumerate(
-        zip(column.values, hard.counts.tolist(), eligible.tolist(), strict=True)
+    for domain_code, (domain, matching_pod_count, nodes) in enumerate(
+        zip(column.values, hard_counts.counts.tolist(), eligible_node_counts.tolist(), strict=True)
     ):
-        skew = count + hard.self_match - minimum
+        skew = matching_pod_count + hard_counts.self_match - min_pod_count
         rows.append(
-            (domain, count, nodes, bool(hard.eligible_domains[code]), skew, skew <= constraint.max_skew)
+            (
+                domain,
+                matching_pod_count,
+                nodes,
+                bool(hard_counts.eligible_domains[domain_code]),
+                skew,
+                skew <= constraint.max_skew,
+            )
         )
     rows.sort(key=lambda row: (not row[3], row[1], row[0]))
-    unusable = ~tolerated | ~required_node_mask(pod.pod.spec, cluster)
+    unusable_nodes = ~tolerated_nodes | ~required_node_mask(pod.pod.spec, cluster)
     return Background(
         plugin=PLUGIN_NAME,
         phase=BackgroundPhase.FILTER,
@@ -149,13 +181,13 @@ def hard_constraint_table(
         rows=tuple(rows),
         notes=(
             *(
-                [f"{_minimum_note(hard, unusable)}; {_self_match_note(hard)}."]
-                if hard.eligible_domains.any()
+                [f"{_minimum_note(hard_counts, unusable_nodes)}; {_self_match_note(hard_counts)}."]
+                if hard_counts.eligible_domains.any()
                 else []
             ),
             *_selector_notes(constraint),
-            *_unusable_counted_node_notes(hard, pod, cluster, tolerated),
-            *_excluded_node_notes(hard, pod, cluster, tolerated),
+            *_unusable_counted_node_notes(hard_counts, pod, cluster, tolerated_nodes),
+            *_excluded_node_notes(hard_counts, pod, cluster, tolerated_nodes),
             *_default_notes(pod),
         ),
     )
@@ -165,10 +197,10 @@ def _constraint_title(constraint: SpreadConstraint, pod: PodRecord) -> str:
     return f"Topology spread of {selector_text(constraint.selector)} in {pod.namespace} over {constraint.topology_key}"
 
 
-def _self_match_note(hard: HardConstraintCounts) -> str:
+def _self_match_note(hard_counts: HardConstraintCounts) -> str:
     return (
         "this pod would add 1 to its domain's count"
-        if hard.self_match
+        if hard_counts.self_match
         else "this pod does not match the selector and adds nothing"
     )
 
@@ -186,78 +218,84 @@ def _default_notes(pod: PodRecord) -> Iterator[str]:
 
 
 def _excluded_node_notes(
-    hard: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated: Mask
+    hard_counts: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated_nodes: Mask
 ) -> Iterator[str]:
     """List the nodes that are not counted, each under its first cause."""
-    constraint = hard.constraint
-    unreported = ~hard.eligible
-    causes = [
+    constraint = hard_counts.constraint
+    unreported_nodes = ~hard_counts.eligible
+    exclusion_causes = [
         ("no label " + constraint.topology_key, constraint.column.codes < 0),
-        ("lacks the key of another hard constraint", ~hard.has_all_keys),
+        ("lacks the key of another hard constraint", ~hard_counts.has_all_keys),
     ]
     if "nodeAffinity" in constraint.honored_policies:
-        causes.append(
+        exclusion_causes.append(
             (
                 "the pod's node selector or affinity, nodeAffinityPolicy Honor",
                 ~required_node_mask(pod.pod.spec, cluster),
             )
         )
     if "nodeTaints" in constraint.honored_policies:
-        causes.append(("taints that the pod does not tolerate, nodeTaintsPolicy Honor", ~tolerated))
-    for cause, mask in causes:
-        if (unreported & mask).any():
-            yield f"Not counted for skew: {_format_node_names(unreported & mask, cluster)} ({cause})."
-        unreported = unreported & ~mask
+        exclusion_causes.append(
+            ("taints that the pod does not tolerate, nodeTaintsPolicy Honor", ~tolerated_nodes)
+        )
+    for cause, node_mask in exclusion_causes:
+        if (unreported_nodes & node_mask).any():
+            yield f"Not counted for skew: {_format_node_names(unreported_nodes & node_mask, cluster)} ({cause})."
+        unreported_nodes = unreported_nodes & ~node_mask
 
 
 def _unusable_counted_node_notes(
-    hard: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated: Mask
+    hard_counts: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated_nodes: Mask
 ) -> Iterator[str]:
     """List the nodes that the pod cannot use but that count because of an Ignore policy."""
-    honors = hard.constraint.honored_policies
+    honored_policies = hard_counts.constraint.honored_policies
     exclusions = [
         (
             "nodeAffinity",
             "its node selector or affinity, nodeAffinityPolicy Ignore",
             ~required_node_mask(pod.pod.spec, cluster),
         ),
-        ("nodeTaints", "taints, nodeTaintsPolicy Ignore", ~tolerated),
+        ("nodeTaints", "taints, nodeTaintsPolicy Ignore", ~tolerated_nodes),
     ]
-    for policy, cause, mask in exclusions:
-        if policy not in honors and (hard.eligible & mask).any():
+    for policy, cause, node_mask in exclusions:
+        if policy not in honored_policies and (hard_counts.eligible & node_mask).any():
             yield (
                 "Counted for skew but unusable by the pod: "
-                f"{_format_node_names(hard.eligible & mask, cluster)} ({cause})."
+                f"{_format_node_names(hard_counts.eligible & node_mask, cluster)} ({cause})."
             )
 
 
-def _format_node_names(mask: Mask, cluster: ClusterState) -> str:
-    return format_names(sorted(cluster.nodes.names[row] for row in np.flatnonzero(mask)))
+def _format_node_names(node_mask: Mask, cluster: ClusterState) -> str:
+    return format_names(sorted(cluster.nodes.names[row] for row in np.flatnonzero(node_mask)))
 
 
 def soft_constraint_tables(
     state: SpreadScoreState, pod: PodRecord, cluster: ClusterState
 ) -> Iterator[Background]:
     """Tabulate what each domain adds to the raw score for ScheduleAnyway constraints. Lower is better."""
-    ignored = _format_node_names(state.ignored_nodes, cluster) if state.ignored_nodes.any() else ""
-    for soft in state.counts:
-        constraint = soft.constraint
+    ignored_nodes_text = _format_node_names(state.ignored_nodes, cluster) if state.ignored_nodes.any() else ""
+    for soft_counts in state.counts:
+        constraint = soft_counts.constraint
         column = constraint.column
-        by_code = dict(zip(column.codes.tolist(), soft.counts.tolist(), strict=True))
+        count_by_domain = dict(zip(column.codes.tolist(), soft_counts.counts.tolist(), strict=True))
         rows = [
-            (column.values[code], count, round(count * soft.weight + constraint.max_skew - 1, 2))
-            for code, count in by_code.items()
-            if code >= 0
+            (
+                column.values[domain_code],
+                matching_pod_count,
+                round(matching_pod_count * soft_counts.weight + constraint.max_skew - 1, 2),
+            )
+            for domain_code, matching_pod_count in count_by_domain.items()
+            if domain_code >= 0
         ]
         notes = [
-            f"Adds pods x {soft.weight:.3f} + {constraint.max_skew - 1} "
+            f"Adds pods x {soft_counts.weight:.3f} + {constraint.max_skew - 1} "
             "(ln(domains of feasible nodes + 2), maxSkew - 1); "
             "the sum is rounded, and the lowest scores 100.",
             *_selector_notes(constraint),
             *_default_notes(pod),
         ]
-        if ignored:
-            notes.append(f"Score 0: {ignored} (missing a topology label).")
+        if ignored_nodes_text:
+            notes.append(f"Score 0: {ignored_nodes_text} (missing a topology label).")
         yield Background(
             plugin=PLUGIN_NAME,
             phase=BackgroundPhase.SCORE,
@@ -268,23 +306,32 @@ def soft_constraint_tables(
         )
 
 
-def spread_score_gap(state: SpreadScoreState, row: int, other: int, cluster: ClusterState) -> str:
+def spread_score_gap(state: SpreadScoreState, row: int, other_row: int, cluster: ClusterState) -> str:
     """Compare the matching pod counts behind two nodes' scores."""
-    names = cluster.nodes.names
-    parts: list[str] = []
-    for soft in state.counts:
-        codes = soft.constraint.column.codes
-        unlabeled_nodes = [names[r] for r in (row, other) if codes[r] < 0]
+    node_names = cluster.nodes.names
+    gap_phrases: list[str] = []
+    for soft_counts in state.counts:
+        domain_codes = soft_counts.constraint.column.codes
+        unlabeled_nodes = [
+            node_names[node_row] for node_row in (row, other_row) if domain_codes[node_row] < 0
+        ]
         if unlabeled_nodes:
-            parts.append(f"{' and '.join(unlabeled_nodes)} without label {soft.constraint.topology_key}")
-        elif soft.counts[row] != soft.counts[other]:
-            row_text, other_text = (_describe_domain_count(soft, r, names[r]) for r in (row, other))
-            parts.append(f"{row_text} matching {selector_text(soft.constraint.selector)}, {other_text}")
-    return "; ".join(parts)
+            gap_phrases.append(
+                f"{' and '.join(unlabeled_nodes)} without label {soft_counts.constraint.topology_key}"
+            )
+        elif soft_counts.counts[row] != soft_counts.counts[other_row]:
+            row_text, other_text = (
+                _describe_domain_count(soft_counts, node_row, node_names[node_row])
+                for node_row in (row, other_row)
+            )
+            gap_phrases.append(
+                f"{row_text} matching {selector_text(soft_counts.constraint.selector)}, {other_text}"
+            )
+    return "; ".join(gap_phrases)
 
 
-def _describe_domain_count(soft: SoftConstraintCounts, row: int, name: str) -> str:
-    column = soft.constraint.column
+def _describe_domain_count(soft_counts: SoftConstraintCounts, row: int, node_name: str) -> str:
+    column = soft_counts.constraint.column
     domain = column.values[int(column.codes[row])]
-    domain_text = name if domain == name else f"{domain} ({name})"
-    return f"{domain_text} has {plural(int(soft.counts[row]), 'pod')}"
+    domain_text = node_name if domain == node_name else f"{domain} ({node_name})"
+    return f"{domain_text} has {plural(int(soft_counts.counts[row]), 'pod')}"

@@ -14,16 +14,16 @@ _OPERATOR_WORDS = {"Lt": "below ", "Gt": "above "}
 
 def untolerated_text(taint: Taint, tolerations: Sequence[Toleration]) -> str:
     """Name the taint, and any toleration that has its key but a different value or effect."""
-    text = f"Untolerated taint {taint}"
+    taint_text = f"Untolerated taint {taint}"
     if taint.key in (
         NOT_READY_TAINT,
         UNREACHABLE_TAINT,
     ):  # every pod tolerates NoExecute, and should not do more
-        return text
+        return taint_text
     near_misses = dict.fromkeys(
         _describe_difference(toleration, taint) for toleration in tolerations if toleration.key == taint.key
     )
-    return f"{text} (the pod only tolerates {' or '.join(near_misses)})" if near_misses else text
+    return f"{taint_text} (the pod only tolerates {' or '.join(near_misses)})" if near_misses else taint_text
 
 
 def _describe_difference(toleration: Toleration, taint: Taint) -> str:
@@ -35,7 +35,7 @@ def _describe_difference(toleration: Toleration, taint: Taint) -> str:
 
 def soft_taint_score_gap(tolerations: Sequence[Toleration], nodes: Sequence[Node]) -> str:
     """List each node's untolerated PreferNoSchedule taints."""
-    parts = []
+    gap_phrases = []
     for node in nodes:
         taints = [
             str(taint)
@@ -43,5 +43,5 @@ def soft_taint_score_gap(tolerations: Sequence[Toleration], nodes: Sequence[Node
             if taint.effect == "PreferNoSchedule" and not is_tolerated(tolerations, taint)
         ]
         if taints:
-            parts.append(f"{node.name} has taint {', '.join(taints)}")
-    return "; ".join(parts)
+            gap_phrases.append(f"{node.name} has taint {', '.join(taints)}")
+    return "; ".join(gap_phrases)

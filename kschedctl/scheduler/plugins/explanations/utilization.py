@@ -12,14 +12,25 @@ from kschedctl.scheduler.plugins.resource_scoring import ScoredAmounts, ScoredRe
 
 
 def utilization_score_gap(
-    state: Sequence[ScoredResource], row: int, other: int, cluster: ClusterState
+    scored_resources: Sequence[ScoredResource], row: int, other_row: int, cluster: ClusterState
 ) -> str:
     """Compare two nodes' utilization of the scored resources, including the pod."""
-    amounts, parts = ScoredAmounts.for_rows(state, Rows(cluster, np.array([row, other]))), []
-    for resource, has_resource, total, used in zip(
-        amounts.resources, amounts.has_resource, amounts.total, amounts.used, strict=True
+    scored_amounts, gap_phrases = (
+        ScoredAmounts.for_rows(scored_resources, Rows(cluster, np.array([row, other_row]))),
+        [],
+    )
+    for resource, has_resource, allocatable_amounts, used_amounts in zip(
+        scored_amounts.resources,
+        scored_amounts.has_resource,
+        scored_amounts.total,
+        scored_amounts.used,
+        strict=True,
     ):
-        row_percent, other_percent = (round(share) for share in (100 * used / total).tolist())
+        row_percent, other_percent = (
+            round(used_percent) for used_percent in (100 * used_amounts / allocatable_amounts).tolist()
+        )
         if has_resource.all() and row_percent != other_percent:
-            parts.append(f"{cluster.resources.names[resource.column]} {row_percent}% vs {other_percent}%")
-    return f"requested: {'; '.join(parts)}" if parts else ""
+            gap_phrases.append(
+                f"{cluster.resources.names[resource.column]} {row_percent}% vs {other_percent}%"
+            )
+    return f"requested: {'; '.join(gap_phrases)}" if gap_phrases else ""

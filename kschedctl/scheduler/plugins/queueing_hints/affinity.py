@@ -15,8 +15,8 @@ from kschedctl.scheduler.framework.versions import VersionBehavior
 class AffinityHints:
     """Requeues when a pod starts to satisfy affinity or stops violating anti-affinity, or a domain changes."""
 
-    def __init__(self, facts: VersionBehavior) -> None:
-        self._facts = facts
+    def __init__(self, version_behavior: VersionBehavior) -> None:
+        self._version_behavior = version_behavior
 
     def interests(self) -> tuple[Interest, ...]:
         """Register for pod additions, deletions and label changes, and for node label changes."""
@@ -26,76 +26,85 @@ class AffinityHints:
             Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL, _is_schedulable_after_node_change),
         )
         own_label_change = Interest(Resource.TARGET_POD, Action.UPDATE_POD_LABEL)
-        return (*interests, own_label_change) if self._facts.repelled_pods_wake else interests
+        return (*interests, own_label_change) if self._version_behavior.repelled_pods_wake else interests
 
     def _is_schedulable_after_pod_change(
         self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState
     ) -> bool:
-        terms, old, new = pod.pod_class.terms, event.old, event.new
-        if not (self._facts.nominations_wake_by_topology or (new or old).pod.node_name):
+        terms, old_pod, new_pod = pod.pod_class.terms, event.old, event.new
+        if not (self._version_behavior.nominations_wake_by_topology or (new_pod or old_pod).pod.node_name):
             return False
         if terms.errors:
             return True
-        affinity = () if new is None else terms.required
-        anti_affinity = () if old is None else terms.required_anti
-        labels = self._namespace_labels(
-            (*affinity, *anti_affinity), [p for p in (old, new) if p is not None], cluster
+        affinity = () if new_pod is None else terms.required
+        anti_affinity = () if old_pod is None else terms.required_anti
+        namespace_labels = self._namespace_labels(
+            (*affinity, *anti_affinity),
+            [pod_version for pod_version in (old_pod, new_pod) if pod_version is not None],
+            cluster,
         )
-        if labels is None:
+        if namespace_labels is None:
             return True
-        if _pod_matches_all_terms(affinity, new, labels) and not _pod_matches_all_terms(
-            affinity, old, labels
+        if _pod_matches_all_terms(affinity, new_pod, namespace_labels) and not _pod_matches_all_terms(
+            affinity, old_pod, namespace_labels
         ):
             return True
-        if self._matches_anti_affinity(anti_affinity, old, labels) and not self._matches_anti_affinity(
-            anti_affinity, new, labels
-        ):
+        if self._matches_anti_affinity(
+            anti_affinity, old_pod, namespace_labels
+        ) and not self._matches_anti_affinity(anti_affinity, new_pod, namespace_labels):
             return True
-        if new is not None or not self._facts.repelled_pods_wake:
+        if new_pod is not None or not self._version_behavior.repelled_pods_wake:
             return False
-        deleted_pod_terms = old.pod_class.terms
-        labels = self._namespace_labels(deleted_pod_terms.required_anti, [pod], cluster)
+        deleted_pod_terms = old_pod.pod_class.terms
+        namespace_labels = self._namespace_labels(deleted_pod_terms.required_anti, [pod], cluster)
         return (
             bool(deleted_pod_terms.errors)
-            or labels is None
-            or self._matches_anti_affinity(deleted_pod_terms.required_anti, pod, labels)
+            or namespace_labels is None
+            or self._matches_anti_affinity(deleted_pod_terms.required_anti, pod, namespace_labels)
         )
 
     def _namespace_labels(
         self, terms: Sequence[AffinityTerm], pod_versions: Sequence[PodRecord], cluster: ClusterState
     ) -> Mapping[str, str] | None:
         """Return the namespace labels that the hint sees for a pod, or None if it needs them but they are unknown."""
-        if not self._facts.hints_read_namespace_labels:
+        if not self._version_behavior.hints_read_namespace_labels:
             return {}
-        name = pod_versions[0].namespace
-        if (namespace := cluster.objects.find(Namespace, name)) is not None:
+        namespace_name = pod_versions[0].namespace
+        if (namespace := cluster.objects.find(Namespace, namespace_name)) is not None:
             return namespace.metadata.labels
         terms_with_selector = (
-            t for t in terms if t.namespace_selector.requirements and name not in t.namespaces
+            affinity_term
+            for affinity_term in terms
+            if affinity_term.namespace_selector.requirements
+            and namespace_name not in affinity_term.namespaces
         )
         return (
             None
-            if any(t.selector.matches(pod.pod.labels) for t in terms_with_selector for pod in pod_versions)
+            if any(
+                affinity_term.selector.matches(pod.pod.labels)
+                for affinity_term in terms_with_selector
+                for pod in pod_versions
+            )
             else {}
         )
 
     def _matches_anti_affinity(
-        self, terms: Sequence[AffinityTerm], pod: PodRecord | None, labels: Mapping[str, str]
+        self, terms: Sequence[AffinityTerm], pod: PodRecord | None, namespace_labels: Mapping[str, str]
     ) -> bool:
-        if self._facts.any_anti_term_wakes:
-            return any(_pod_matches_term(term, pod, labels) for term in terms)
-        return _pod_matches_all_terms(terms, pod, labels)
+        if self._version_behavior.any_anti_term_wakes:
+            return any(_pod_matches_term(term, pod, namespace_labels) for term in terms)
+        return _pod_matches_all_terms(terms, pod, namespace_labels)
 
 
 def _pod_matches_all_terms(
-    terms: Sequence[AffinityTerm], pod: PodRecord | None, labels: Mapping[str, str]
+    terms: Sequence[AffinityTerm], pod: PodRecord | None, namespace_labels: Mapping[str, str]
 ) -> bool:
     """Return whether there is at least one term and all terms match the pod, given its namespace's labels."""
-    return bool(terms) and all(_pod_matches_term(term, pod, labels) for term in terms)
+    return bool(terms) and all(_pod_matches_term(term, pod, namespace_labels) for term in terms)
 
 
-def _pod_matches_term(term: AffinityTerm, pod: PodRecord | None, labels: Mapping[str, str]) -> bool:
-    return pod is not None and term.matches(pod.namespace, labels, pod.pod.labels)
+def _pod_matches_term(term: AffinityTerm, pod: PodRecord | None, namespace_labels: Mapping[str, str]) -> bool:
+    return pod is not None and term.matches(pod.namespace, namespace_labels, pod.pod.labels)
 
 
 def _is_schedulable_after_node_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:

@@ -23,7 +23,7 @@ def taint_interests(*, comparison_operators: bool) -> tuple[Interest, ...]:
     `comparison_operators` is the TaintTolerationComparisonOperators feature gate.
     """
 
-    def tolerated(pod: PodRecord, node: Node) -> bool:
+    def tolerates_hard_taints(pod: PodRecord, node: Node) -> bool:
         tolerations = pod.pod.spec.tolerations
         hard_taints = (taint for taint in node.spec.taints if taint.is_hard)
         return all(
@@ -31,7 +31,9 @@ def taint_interests(*, comparison_operators: bool) -> tuple[Interest, ...]:
         )
 
     def becomes_tolerated(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
-        return (event.old is None or not tolerated(pod, event.old)) and tolerated(pod, event.new)
+        return (event.old is None or not tolerates_hard_taints(pod, event.old)) and tolerates_hard_taints(
+            pod, event.new
+        )
 
     return (
         Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_TAINT, becomes_tolerated),
@@ -49,24 +51,24 @@ def cordon_interests(taint: Taint, *, comparison_operators: bool) -> tuple[Inter
         was_cordoned = event.old is None or event.old.spec.unschedulable
         return was_cordoned and not event.new.spec.unschedulable
 
-    def tolerates(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
+    def tolerates_cordon(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
         return is_tolerated(event.new.pod.spec.tolerations, taint, allow_comparison=comparison_operators)
 
     return (
         Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_TAINT, becomes_schedulable),
-        Interest(Resource.TARGET_POD, Action.UPDATE_POD_TOLERATION, tolerates),
+        Interest(Resource.TARGET_POD, Action.UPDATE_POD_TOLERATION, tolerates_cordon),
     )
 
 
-def affinity_interests(enforced: tuple[NodeTerm, ...] | None) -> tuple[Interest, ...]:
-    """Return NodeAffinity's hint: a node starts to match. `enforced` is the profile's `addedAffinity`."""
+def affinity_interests(enforced_terms: tuple[NodeTerm, ...] | None) -> tuple[Interest, ...]:
+    """Return NodeAffinity's hint: a node starts to match. `enforced_terms` is the profile's `addedAffinity`."""
 
     def starts_to_match(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
-        new: Node = event.new
-        if enforced is not None and not _matches_any_term(enforced, new):
+        new_node: Node = event.new
+        if enforced_terms is not None and not _matches_any_term(enforced_terms, new_node):
             return False
         spec = pod.pod.spec
-        return matches_required_node_affinity(spec, new) and (
+        return matches_required_node_affinity(spec, new_node) and (
             event.old is None or not matches_required_node_affinity(spec, event.old)
         )
 
@@ -76,7 +78,9 @@ def affinity_interests(enforced: tuple[NodeTerm, ...] | None) -> tuple[Interest,
 def matches_required_node_affinity(spec: PodSpec, node: Node) -> bool:
     """Return whether a node matches a pod's node selector and required node affinity; bad terms match nothing."""
     labels = node.metadata.labels
-    if any(labels.get(key) != value for key, value in (spec.node_selector or {}).items()):
+    if any(
+        labels.get(label_key) != label_value for label_key, label_value in (spec.node_selector or {}).items()
+    ):
         return False
     affinity = spec.affinity.node_affinity if spec.affinity else None
     if affinity is None or affinity.required is None:

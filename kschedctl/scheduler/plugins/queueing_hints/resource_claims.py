@@ -9,16 +9,16 @@ from kschedctl.scheduler.dra.version_rules import DeviceRules
 from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
 
 
-def claim_interests(rules: DeviceRules, *, deletions: bool) -> tuple[Interest, ...]:
-    """Register for claim, DeviceClass, ResourceSlice and node events. `deletions` adds claim deletions."""
+def claim_interests(device_rules: DeviceRules, *, requeue_on_delete: bool) -> tuple[Interest, ...]:
+    """Register for claim, DeviceClass, ResourceSlice and node events. `requeue_on_delete` adds claim deletions."""
 
     def after_claim_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
-        return _is_schedulable_after_claim_change(event, _resolve_pod_claims(pod, cluster, rules))
+        return _is_schedulable_after_claim_change(event, _resolve_pod_claims(pod, cluster, device_rules))
 
     def after_pod_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
-        return _resolve_pod_claims(event.new, cluster, rules) is not None
+        return _resolve_pod_claims(event.new, cluster, device_rules) is not None
 
-    claim_actions = Action.ADD | Action.UPDATE | (Action.DELETE if deletions else Action(0))
+    claim_actions = Action.ADD | Action.UPDATE | (Action.DELETE if requeue_on_delete else Action(0))
     add_or_update = Action.ADD | Action.UPDATE
     node_actions = Action.ADD | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_ALLOCATABLE
     return (
@@ -49,26 +49,35 @@ def _is_schedulable_after_claim_change(
 
     `pod_claims` holds the pod's claims. It is None if any is missing, in which case only deletions count.
     """
-    old: ResourceClaim | None = event.old
-    new: ResourceClaim | None = event.new
-    if new is None:
-        return old is not None and old.status.allocation is not None
+    old_claim: ResourceClaim | None = event.old
+    new_claim: ResourceClaim | None = event.new
+    if new_claim is None:
+        return old_claim is not None and old_claim.status.allocation is not None
     if pod_claims is None:
         return False
-    if old is not None and old.status.allocation is not None and new.status.allocation is None:
+    if (
+        old_claim is not None
+        and old_claim.status.allocation is not None
+        and new_claim.status.allocation is None
+    ):
         return True
-    if (new.namespace, new.name) not in {(claim.namespace, claim.name) for claim in pod_claims}:
+    if (new_claim.namespace, new_claim.name) not in {(claim.namespace, claim.name) for claim in pod_claims}:
         return False
-    return old is None or old.status != new.status
+    return old_claim is None or old_claim.status != new_claim.status
 
 
 def _resolve_pod_claims(
-    pod: PodRecord, cluster: ClusterState, rules: DeviceRules
+    pod: PodRecord, cluster: ClusterState, device_rules: DeviceRules
 ) -> tuple[ResourceClaim, ...] | None:
     """Return the claims of a pod, or None if one is missing or not its own."""
     from kschedctl.scheduler.dra.claims import DeviceClaimProblem, resolve_pod_claims
     from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
 
-    claims = {(c.namespace, c.name): c for c in ClusterDevices.for_cluster(cluster).claims()}
-    resolved = resolve_pod_claims(pod.pod, lambda namespace, name: claims.get((namespace, name)), rules)
-    return None if isinstance(resolved, DeviceClaimProblem) else resolved
+    claims = {
+        (resource_claim.namespace, resource_claim.name): resource_claim
+        for resource_claim in ClusterDevices.for_cluster(cluster).claims()
+    }
+    resolved_claims = resolve_pod_claims(
+        pod.pod, lambda namespace, name: claims.get((namespace, name)), device_rules
+    )
+    return None if isinstance(resolved_claims, DeviceClaimProblem) else resolved_claims

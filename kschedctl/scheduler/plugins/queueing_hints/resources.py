@@ -32,7 +32,7 @@ class ResourceHints:
         shrinking_nodes: bool = False,
     ) -> None:
         self._requeue_on_node_shrink = shrinking_nodes
-        self._devices = devices
+        self._device_resources = devices
         self._in_place_resize_enabled = resizes
         self._dra_extended_resources_enabled = device_classes
 
@@ -97,21 +97,27 @@ class ResourceHints:
     def _resources_from_devices(
         self, requests: Mapping[str, int], allocatable: Mapping[str, int], cluster: ClusterState
     ) -> set[str]:
-        backed = self._devices.delegated_to_dra(requests, cluster)
-        return {name for name in backed if not self._devices.is_provided_by_node(name, allocatable)}
+        dra_backed_resources = self._device_resources.delegated_to_dra(requests, cluster)
+        return {
+            name
+            for name in dra_backed_resources
+            if not self._device_resources.is_provided_by_node(name, allocatable)
+        }
 
 
 def _positive_requests(pod: PodRecord, cluster: ClusterState) -> dict[str, int]:
     """Return the pod's positive requests in scheduler units."""
     requests = pod_requests(pod.pod.spec)
-    amounts = {name: cluster.resources.units(name, amount) for name, amount in requests.items()}
-    return {name: amount for name, amount in amounts.items() if amount > 0}
+    request_amounts = {name: cluster.resources.units(name, amount) for name, amount in requests.items()}
+    return {name: amount for name, amount in request_amounts.items() if amount > 0}
 
 
 def _is_schedulable_after_pod_scale_down(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether another pod lowered its request for a resource that this pod needs."""
-    before, after = event.old.pod_class.requests, event.new.pod_class.requests
-    return any(before.get(name, 0) > after.get(name, 0) for name in _positive_requests(pod, cluster))
+    old_requests, new_requests = event.old.pod_class.requests, event.new.pod_class.requests
+    return any(
+        old_requests.get(name, 0) > new_requests.get(name, 0) for name in _positive_requests(pod, cluster)
+    )
 
 
 def _is_schedulable_after_device_class_event(
@@ -120,9 +126,11 @@ def _is_schedulable_after_device_class_event(
     """Return whether a DeviceClass started to back a resource that the pod requests."""
     from kschedctl.scheduler.dra.device_classes import IMPLICIT_PREFIX  # imported lazily
 
-    new: DeviceClass = event.new
-    resource_name = new.spec.extended_resource_name
+    new_device_class: DeviceClass = event.new
+    resource_name = new_device_class.spec.extended_resource_name
     if event.old is not None and (event.old.spec.extended_resource_name or "") == (resource_name or ""):
         return False
-    names = {resource_name} if event.old is not None else {resource_name, IMPLICIT_PREFIX + new.name}
-    return not names.isdisjoint(pod_requests(pod.pod.spec))
+    resource_names = (
+        {resource_name} if event.old is not None else {resource_name, IMPLICIT_PREFIX + new_device_class.name}
+    )
+    return not resource_names.isdisjoint(pod_requests(pod.pod.spec))

@@ -46,10 +46,10 @@ class SpreadHints:
         self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState
     ) -> bool:
         """Return whether a pod in the same namespace started or stopped matching a constraint."""
-        other: PodRecord = event.new or event.old
-        is_same_pod = other.pod.uid == pod.pod.uid  # the pod's own nomination was cleared
-        if other.namespace != pod.namespace or not (
-            self._counts_cleared_nominations or is_same_pod or other.pod.node_name
+        changed_pod: PodRecord = event.new or event.old
+        is_same_pod = changed_pod.pod.uid == pod.pod.uid  # the pod's own nomination was cleared
+        if changed_pod.namespace != pod.namespace or not (
+            self._counts_cleared_nominations or is_same_pod or changed_pod.pod.node_name
         ):
             return False
         try:
@@ -58,7 +58,7 @@ class SpreadHints:
             return True
         if event.old is not None and event.new is not None:
             return _selector_match_changed(selectors, event.old.pod.labels, event.new.pod.labels)
-        return any(selector.matches(other.pod.labels) for selector in selectors)
+        return any(selector.matches(changed_pod.pod.labels) for selector in selectors)
 
     def _is_schedulable_after_target_pod_change(
         self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState
@@ -68,11 +68,11 @@ class SpreadHints:
             constraints, selectors = self._get_constraints(pod, cluster)
         except SelectorError:
             return True
-        before, after = event.old.pod, event.new.pod
+        old_pod, new_pod = event.old.pod, event.new.pod
         honors_taints = any(constraint.node_taints_policy == "Honor" for constraint in constraints)
-        if honors_taints and before.spec.tolerations != after.spec.tolerations:
+        if honors_taints and old_pod.spec.tolerations != new_pod.spec.tolerations:
             return True
-        return _selector_match_changed(selectors, before.labels, after.labels)
+        return _selector_match_changed(selectors, old_pod.labels, new_pod.labels)
 
     def _is_schedulable_after_node_change(
         self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState
@@ -82,16 +82,21 @@ class SpreadHints:
             constraints, _ = self._get_constraints(pod, cluster)
         except SelectorError:
             return True
-        keys = [constraint.topology_key for constraint in constraints]
-        old, new = event.old, event.new
-        had_keys, has_keys = _has_topology_keys(old, keys), _has_topology_keys(new, keys)
-        if old is None or new is None:
+        topology_keys = [constraint.topology_key for constraint in constraints]
+        old_node, new_node = event.old, event.new
+        had_keys, has_keys = (
+            _has_topology_keys(old_node, topology_keys),
+            _has_topology_keys(new_node, topology_keys),
+        )
+        if old_node is None or new_node is None:
             return had_keys or has_keys
         if had_keys != has_keys:
             return True
-        old_labels, new_labels = old.metadata.labels, new.metadata.labels
-        changed_domain = any(old_labels.get(key) != new_labels.get(key) for key in keys)
-        return has_keys and (changed_domain or old.spec.taints != new.spec.taints)
+        old_labels, new_labels = old_node.metadata.labels, new_node.metadata.labels
+        changed_domain = any(
+            old_labels.get(topology_key) != new_labels.get(topology_key) for topology_key in topology_keys
+        )
+        return has_keys and (changed_domain or old_node.spec.taints != new_node.spec.taints)
 
 
 def _counted_labels(pod: PodRecord) -> list[tuple[str, str]] | None:
@@ -104,10 +109,10 @@ def _counted_labels(pod: PodRecord) -> list[tuple[str, str]] | None:
 
 
 def _selector_match_changed(
-    selectors: Sequence[Selector], old: Mapping[str, str], new: Mapping[str, str]
+    selectors: Sequence[Selector], old_labels: Mapping[str, str], new_labels: Mapping[str, str]
 ) -> bool:
-    return any(selector.matches(old) != selector.matches(new) for selector in selectors)
+    return any(selector.matches(old_labels) != selector.matches(new_labels) for selector in selectors)
 
 
-def _has_topology_keys(node: Node | None, keys: Sequence[str]) -> bool:
-    return node is not None and all(key in node.metadata.labels for key in keys)
+def _has_topology_keys(node: Node | None, topology_keys: Sequence[str]) -> bool:
+    return node is not None and all(topology_key in node.metadata.labels for topology_key in topology_keys)

@@ -21,12 +21,14 @@ _NODE_INTEREST = Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL)
 
 def _pod_uses_pvc(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether the pod uses the PVC, including through a generic ephemeral volume."""
-    return any(use.key == claim_key(event.new) for use in claim_uses(pod.pod))
+    return any(claim_use.key == claim_key(event.new) for claim_use in claim_uses(pod.pod))
 
 
 def _pod_references_pvc(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether the pod references the PVC directly."""
-    return any(use.key == claim_key(event.new) for use in claim_uses(pod.pod) if not use.ephemeral)
+    return any(
+        claim_use.key == claim_key(event.new) for claim_use in claim_uses(pod.pod) if not claim_use.ephemeral
+    )
 
 
 def _deleted_pod_shared_volume(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
@@ -35,10 +37,14 @@ def _deleted_pod_shared_volume(pod: PodRecord, event: ClusterEvent, cluster: Clu
     if deleted_pod.namespace != pod.namespace:
         return False
     freed_disks = legacy_disks(deleted_pod.pod.spec)
-    if any(disk.conflicts_with(other) for disk in legacy_disks(pod.pod.spec) for other in freed_disks):
+    if any(
+        disk.conflicts_with(freed_disk) for disk in legacy_disks(pod.pod.spec) for freed_disk in freed_disks
+    ):
         return True
-    claims = {use.key for use in claim_uses(pod.pod) if not use.ephemeral}
-    return any(use.key in claims for use in claim_uses(deleted_pod.pod) if not use.ephemeral)
+    claims = {claim_use.key for claim_use in claim_uses(pod.pod) if not claim_use.ephemeral}
+    return any(
+        claim_use.key in claims for claim_use in claim_uses(deleted_pod.pod) if not claim_use.ephemeral
+    )
 
 
 VOLUME_RESTRICTIONS_INTERESTS = (
@@ -50,9 +56,11 @@ VOLUME_RESTRICTIONS_INTERESTS = (
 
 
 def _is_schedulable_after_csi_node_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
-    old, new = event.old, event.new
-    key = MIGRATED_PLUGINS_ANNOTATION
-    return old is None or old.metadata.annotations.get(key, "") != new.metadata.annotations.get(key, "")
+    old_csi_node, new_csi_node = event.old, event.new
+    annotation_key = MIGRATED_PLUGINS_ANNOTATION
+    return old_csi_node is None or old_csi_node.metadata.annotations.get(
+        annotation_key, ""
+    ) != new_csi_node.metadata.annotations.get(annotation_key, "")
 
 
 def _is_schedulable_after_csi_driver_change(
@@ -61,17 +69,20 @@ def _is_schedulable_after_csi_driver_change(
     """Return whether the driver of one of the pod's inline volumes stopped publishing capacity."""
     if not event.old.spec.storage_capacity or event.new.spec.storage_capacity:
         return False
-    return any(v.csi is not None and v.csi.driver == event.new.name for v in pod.pod.spec.volumes)
+    return any(
+        pod_volume.csi is not None and pod_volume.csi.driver == event.new.name
+        for pod_volume in pod.pod.spec.volumes
+    )
 
 
 def _is_schedulable_after_csi_storage_capacity_change(
     pod: PodRecord, event: ClusterEvent, cluster: ClusterState
 ) -> bool:
-    old: CsiStorageCapacity | None = event.old
-    if old is None:
+    old_capacity: CsiStorageCapacity | None = event.old
+    if old_capacity is None:
         return True
-    before, after = volume_limit(old), volume_limit(event.new)
-    return after is not None and (before is None or after > before)
+    old_volume_limit, new_volume_limit = volume_limit(old_capacity), volume_limit(event.new)
+    return new_volume_limit is not None and (old_volume_limit is None or new_volume_limit > old_volume_limit)
 
 
 def _is_schedulable_after_storage_class_change(
@@ -123,7 +134,10 @@ VOLUME_ZONE_INTERESTS = (
 def _deleted_pod_had_attachable_volumes(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether the deleted pod had volumes that count toward attach limits."""
     volumes = event.old.pod.spec.volumes
-    return any(v.persistent_volume_claim or v.ephemeral or in_tree_plugin(v) for v in volumes)
+    return any(
+        pod_volume.persistent_volume_claim or pod_volume.ephemeral or in_tree_plugin(pod_volume)
+        for pod_volume in volumes
+    )
 
 
 def _is_schedulable_after_volume_attachment_deleted(
@@ -132,14 +146,16 @@ def _is_schedulable_after_volume_attachment_deleted(
     """Return whether the pod has a PVC, or an inline volume of the deleted attachment's driver."""
     volumes = pod.pod.spec.volumes
     drivers = {plugin.driver for volume in volumes if (plugin := in_tree_plugin(volume)) is not None}
-    return event.old.spec.attacher in drivers or any(v.persistent_volume_claim for v in volumes)
+    return event.old.spec.attacher in drivers or any(
+        pod_volume.persistent_volume_claim for pod_volume in volumes
+    )
 
 
 def _is_schedulable_after_csi_node_updated(
     pod: PodRecord, event: ClusterEvent, cluster: ClusterState
 ) -> bool:
-    before, after = _attach_limits(event.old), _attach_limits(event.new)
-    return any(limit > before.get(driver, 0) for driver, limit in after.items())
+    old_attach_limits, new_attach_limits = _attach_limits(event.old), _attach_limits(event.new)
+    return any(limit > old_attach_limits.get(driver, 0) for driver, limit in new_attach_limits.items())
 
 
 def _attach_limits(node: CsiNode) -> Mapping[str, int]:

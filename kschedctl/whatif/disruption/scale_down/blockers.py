@@ -81,9 +81,11 @@ class ScaleDownBlocker(Struct, frozen=True):
     @property
     def message(self) -> str:
         """The reason in words, without the pods."""
-        template = _MESSAGE_TEMPLATES[self.code]
-        text = template.format(subject=self.subject, field=self.field, value=self.value, limit=self.limit)
-        return f"{text} ({self.condition})" if self.condition else text
+        message_template = _MESSAGE_TEMPLATES[self.code]
+        blocker_text = message_template.format(
+            subject=self.subject, field=self.field, value=self.value, limit=self.limit
+        )
+        return f"{blocker_text} ({self.condition})" if self.condition else blocker_text
 
 
 class NodeScaleDown(Struct, frozen=True):
@@ -96,20 +98,22 @@ class NodeScaleDown(Struct, frozen=True):
     assumptions: Sequence[str] = ()
 
 
-def merge_blockers_by_reason(blocked: Iterable[tuple[Pod, ScaleDownBlocker]]) -> list[ScaleDownBlocker]:
+def merge_blockers_by_reason(
+    pod_blocker_pairs: Iterable[tuple[Pod, ScaleDownBlocker]],
+) -> list[ScaleDownBlocker]:
     """Merge the pods that have the same blocker."""
-    pods: dict[ScaleDownBlocker, list[str]] = {}
-    for pod, blocker in blocked:
-        pods.setdefault(blocker, []).append(pod.full_name)
-    return [replace(blocker, pods=tuple(names)) for blocker, names in pods.items()]
+    pod_names_by_blocker: dict[ScaleDownBlocker, list[str]] = {}
+    for pod, blocker in pod_blocker_pairs:
+        pod_names_by_blocker.setdefault(blocker, []).append(pod.full_name)
+    return [replace(blocker, pods=tuple(pod_names)) for blocker, pod_names in pod_names_by_blocker.items()]
 
 
 def pdb_blockers(blocking_pdbs: list[PdbState]) -> Iterator[ScaleDownBlocker]:
     """Yield the blocker for the PDBs, if any, that refuse a pod's eviction."""
-    names = " and ".join(budget.name for budget in blocking_pdbs)
+    pdb_names_text = " and ".join(pdb.name for pdb in blocking_pdbs)
     if len(blocking_pdbs) > 1:
-        yield ScaleDownBlocker(BlockerCode.SEVERAL_PDBS, names)
+        yield ScaleDownBlocker(BlockerCode.SEVERAL_PDBS, pdb_names_text)
     elif blocking_pdbs:
         yield ScaleDownBlocker(
-            BlockerCode.PDB, names, "status.disruptionsAllowed", blocking_pdbs[0].blocking_reason()
+            BlockerCode.PDB, pdb_names_text, "status.disruptionsAllowed", blocking_pdbs[0].blocking_reason()
         )

@@ -18,11 +18,12 @@ _MAX_NODES: Final = 20
 
 
 def check_scale_down(
-    session: Session, options: SchedulingOptions, changes: Sequence[Change], names: Sequence[str]
+    session: Session, options: SchedulingOptions, changes: Sequence[Change], node_names: Sequence[str]
 ) -> list[NodeScaleDown]:
     """Check the first few nodes, each on its own, after some changes. Return nothing if there is no autoscaler."""
     if not (
-        session.has_autoscaler or any(NODE_POOL in n.metadata.labels for n in session.cluster.nodes.objects)
+        session.has_autoscaler
+        or any(NODE_POOL in node.metadata.labels for node in session.cluster.nodes.objects)
     ):
         return []
     from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules  # most clusters do not need it
@@ -32,6 +33,6 @@ def check_scale_down(
         simulator.settle()
     else:
         simulator = Simulator.attach(session)
-    rules = ScaleDownRules(simulator.api_state)
-    nodes = filter(None, (simulator.api_state.find(Node, name) for name in names[:_MAX_NODES]))
-    return list(filter(None, map(rules.explain, nodes)))
+    scale_down_rules = ScaleDownRules(simulator.api_state)
+    nodes = filter(None, (simulator.api_state.find(Node, node_name) for node_name in node_names[:_MAX_NODES]))
+    return list(filter(None, map(scale_down_rules.explain, nodes)))

@@ -55,9 +55,13 @@ class ClusterAutoscalerRules:
         self.flags, self._version_facts = self._autoscaler.flags, self._autoscaler.version_rules
         self._nodes_by_group = self._autoscaler.membership.nodes_by_group(api_state.all(Node))
         self._group_by_node = {
-            node.name: group for group, nodes in self._nodes_by_group.items() for node in nodes
+            node.name: node_group for node_group, nodes in self._nodes_by_group.items() for node in nodes
         }
-        self._limits = [limit for limit in cluster_limits(self.flags, api_state.all(Node)) if limit.minimum]
+        self._minimum_cluster_limits = [
+            cluster_limit
+            for cluster_limit in cluster_limits(self.flags, api_state.all(Node))
+            if cluster_limit.minimum
+        ]
         self._loaded_controller_kinds = {
             name for name, kind in _CONTROLLERS.items() if api_state.original.all(kind)
         }
@@ -67,11 +71,14 @@ class ClusterAutoscalerRules:
         """Return a node's group. It is empty if the node may belong to a group whose members are unknown."""
         if node.name in self._group_by_node:
             return self._group_by_node[node.name]
-        groups = self._autoscaler.groups.values()
+        node_groups = self._autoscaler.groups.values()
         return (
             ""
-            if not groups
-            or any(g.instances_without_node and not self._nodes_by_group[g.name] for g in groups)
+            if not node_groups
+            or any(
+                node_group.instances_without_node and not self._nodes_by_group[node_group.name]
+                for node_group in node_groups
+            )
             else None
         )
 
@@ -98,27 +105,40 @@ class ClusterAutoscalerRules:
         if not self._is_measured_by_devices(node):
             yield from self._utilization_blockers(node)
 
-    def minimum_blockers(self, node: Node, removed: Sequence[str]) -> Iterator[ScaleDownBlocker]:
+    def minimum_blockers(self, node: Node, removed_node_names: Sequence[str]) -> Iterator[ScaleDownBlocker]:
         """Yield the minimums that removing a node would violate, once some others are removed."""
-        if group := self._autoscaler.groups.get(self._group_by_node.get(node.name, "")):
-            size = len(self._nodes_by_group[group.name]) + group.instances_without_node
-            size -= sum(self._group_by_node.get(name) == group.name for name in removed)
-            if size <= group.min_size:
-                minimum = plural(group.min_size, "node")
+        if node_group := self._autoscaler.groups.get(self._group_by_node.get(node.name, "")):
+            group_size = len(self._nodes_by_group[node_group.name]) + node_group.instances_without_node
+            group_size -= sum(
+                self._group_by_node.get(node_name) == node_group.name for node_name in removed_node_names
+            )
+            if group_size <= node_group.min_size:
+                minimum_text = plural(node_group.min_size, "node")
                 yield ScaleDownBlocker(
-                    BlockerCode.MINIMUM_SIZE, f"node group {group.name}", "minSize", str(size), minimum
+                    BlockerCode.MINIMUM_SIZE,
+                    f"node group {node_group.name}",
+                    "minSize",
+                    str(group_size),
+                    minimum_text,
                 )
-        for limit in self._limits:
-            removed_nodes = (other for name in removed if (other := self._api_state.find(Node, name)))
-            used, resource = limit.used - sum(map(limit.node_amount, removed_nodes)), limit.resource
-            if used - limit.node_amount(node) < limit.minimum:
-                minimum = amount_phrase(resource, limit.minimum)
+        for cluster_limit in self._minimum_cluster_limits:
+            removed_nodes = (
+                removed_node
+                for node_name in removed_node_names
+                if (removed_node := self._api_state.find(Node, node_name))
+            )
+            remaining_total, resource = (
+                cluster_limit.used - sum(map(cluster_limit.node_amount, removed_nodes)),
+                cluster_limit.resource,
+            )
+            if remaining_total - cluster_limit.node_amount(node) < cluster_limit.minimum:
+                minimum_text = amount_phrase(resource, cluster_limit.minimum)
                 yield ScaleDownBlocker(
                     BlockerCode.MINIMUM_SIZE,
                     "the cluster",
-                    limit.flag,
-                    format_resource_amount(resource, used),
-                    minimum,
+                    cluster_limit.flag,
+                    format_resource_amount(resource, remaining_total),
+                    minimum_text,
                 )
 
     def _is_measured_by_devices(self, node: Node) -> bool:
@@ -126,29 +146,44 @@ class ClusterAutoscalerRules:
         return has_devices and not node_allocatable(node).get(_GPU)
 
     def _utilization_blockers(self, node: Node) -> Iterator[ScaleDownBlocker]:
-        flag, threshold = "--scale-down-utilization-threshold", self.flags.scale_down_utilization_threshold
+        flag_name, threshold = (
+            "--scale-down-utilization-threshold",
+            self.flags.scale_down_utilization_threshold,
+        )
         resources = ["cpu", "memory"]
         if node_allocatable(node).get(_GPU):
-            flag, resources = "--scale-down-gpu-utilization-threshold", [_GPU]
+            flag_name, resources = "--scale-down-gpu-utilization-threshold", [_GPU]
             threshold = self.flags.scale_down_gpu_utilization_threshold
-        share, resource = max((self._utilization(node, resource), resource) for resource in resources)
-        if share > threshold or (share == threshold and not self._version_facts.removes_at_threshold):
+        utilization_share, resource = max(
+            (self._utilization(node, resource), resource) for resource in resources
+        )
+        if utilization_share > threshold or (
+            utilization_share == threshold and not self._version_facts.removes_at_threshold
+        ):
             yield ScaleDownBlocker(
-                BlockerCode.UTILIZATION, resource, flag, _format_percent(share), _format_percent(threshold)
+                BlockerCode.UTILIZATION,
+                resource,
+                flag_name,
+                _format_percent(utilization_share),
+                _format_percent(threshold),
             )
 
     def _utilization(self, node: Node, resource: str) -> float:
-        cluster, flags = self._cluster, self.flags
+        cluster, autoscaler_flags = self._cluster, self.flags
         requested, allocatable = 0, node_allocatable(node).get(resource, 0)
-        for index in cluster.usage.pods[cluster.nodes.row_of[node.name]]:
-            record = cluster.pods.records[index]
-            amount = 0 if is_expendable(record.pod, flags) else record.pod_class.requests.get(resource, 0)
-            if (flags.ignore_daemonsets_utilization and counts_as_daemon_set_pod(record.pod)) or (
-                flags.ignore_mirror_pods_utilization and is_static_pod(record.pod)
-            ):
-                allocatable -= amount
-            elif not record.pod.is_terminating:
-                requested += amount
+        for pod_index in cluster.usage.pods[cluster.nodes.row_of[node.name]]:
+            pod_record = cluster.pods.records[pod_index]
+            request_amount = (
+                0
+                if is_expendable(pod_record.pod, autoscaler_flags)
+                else pod_record.pod_class.requests.get(resource, 0)
+            )
+            if (
+                autoscaler_flags.ignore_daemonsets_utilization and counts_as_daemon_set_pod(pod_record.pod)
+            ) or (autoscaler_flags.ignore_mirror_pods_utilization and is_static_pod(pod_record.pod)):
+                allocatable -= request_amount
+            elif not pod_record.pod.is_terminating:
+                requested += request_amount
         return requested / allocatable if allocatable > 0 else 0.0
 
     def pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
@@ -170,18 +205,27 @@ class ClusterAutoscalerRules:
             yield from self._unsafe_pod_blockers(pod)
 
     def _replica_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
-        reference = pod.metadata.controller
-        if reference is None or reference.kind not in self._loaded_controller_kinds:
+        owner_reference = pod.metadata.controller
+        if owner_reference is None or owner_reference.kind not in self._loaded_controller_kinds:
             return
-        subject, minimum = f"{reference.kind}/{reference.name}", self.flags.min_replica_count
-        match self._api_state.find(_CONTROLLERS[reference.kind], reference.name, pod.namespace):
+        controller_name, min_replica_count = (
+            f"{owner_reference.kind}/{owner_reference.name}",
+            self.flags.min_replica_count,
+        )
+        match self._api_state.find(_CONTROLLERS[owner_reference.kind], owner_reference.name, pod.namespace):
             case None if self._api_state.original.find(Pod, pod.name, pod.namespace):
-                yield ScaleDownBlocker(BlockerCode.MISSING_CONTROLLER, subject, "metadata.ownerReferences")
-            case (ReplicaSet() | ReplicationController()) as owner if (
-                count := owner.spec.replicas
-            ) is not None and count < minimum:
                 yield ScaleDownBlocker(
-                    BlockerCode.MINIMUM_REPLICAS, subject, "--min-replica-count", str(count), str(minimum)
+                    BlockerCode.MISSING_CONTROLLER, controller_name, "metadata.ownerReferences"
+                )
+            case (ReplicaSet() | ReplicationController()) as owner if (
+                replica_count := owner.spec.replicas
+            ) is not None and replica_count < min_replica_count:
+                yield ScaleDownBlocker(
+                    BlockerCode.MINIMUM_REPLICAS,
+                    controller_name,
+                    "--min-replica-count",
+                    str(replica_count),
+                    str(min_replica_count),
                 )
 
     def _unsafe_pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
@@ -189,8 +233,8 @@ class ClusterAutoscalerRules:
         if owner is None:
             yield ScaleDownBlocker(BlockerCode.BARE_POD)
         elif owner.kind not in _CONTROLLERS and self.flags.skip_nodes_with_custom_controller_pods:
-            flag = "--skip-nodes-with-custom-controller-pods"
-            yield ScaleDownBlocker(BlockerCode.CUSTOM_CONTROLLER, f"{owner.kind}/{owner.name}", flag)
+            flag_name = "--skip-nodes-with-custom-controller-pods"
+            yield ScaleDownBlocker(BlockerCode.CUSTOM_CONTROLLER, f"{owner.kind}/{owner.name}", flag_name)
         if pod.namespace == "kube-system" and not pdbs and self.flags.skip_nodes_with_system_pods:
             yield from self._system_pod_blockers(pod)
             if self._version_facts.system_pods_time_out:
@@ -213,18 +257,22 @@ class ClusterAutoscalerRules:
     def _system_pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         timeout = self.flags.blocking_system_pod_distruption_timeout
         condition = f"until it is {timeout} old" if self._version_facts.system_pods_time_out else ""
-        created = parse_start_time(pod.metadata.creation_timestamp)
-        if not condition or created == NO_START_TIME or self._now <= created + parse_duration(timeout):
+        creation_time = parse_start_time(pod.metadata.creation_timestamp)
+        if (
+            not condition
+            or creation_time == NO_START_TIME
+            or self._snapshot_time <= creation_time + parse_duration(timeout)
+        ):
             yield ScaleDownBlocker(
                 BlockerCode.SYSTEM_POD, field="--skip-nodes-with-system-pods", condition=condition
             )
 
     @cached_property
-    def _now(self) -> int:
+    def _snapshot_time(self) -> int:
         """The snapshot time. A dump has none, but it is no older than its newest pod."""
         creation_times = (pod.metadata.creation_timestamp or "" for pod in self._api_state.original.all(Pod))
         return self._cluster.looked_at or parse_start_time(max(creation_times, default=""))
 
 
-def _format_percent(share: float) -> str:
-    return f"{round(100 * share, 1):g}%"
+def _format_percent(utilization_share: float) -> str:
+    return f"{round(100 * utilization_share, 1):g}%"

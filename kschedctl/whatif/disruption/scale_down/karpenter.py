@@ -41,19 +41,19 @@ class KarpenterRules:
 
     def __init__(self, api_state: ApiState, pdbs: DisruptionBudgets, now: int | None) -> None:
         self._api_state, self._pdbs, self._now = api_state, pdbs, now
-        self._pools = {pool.name: pool for pool in api_state.all(NodePool)}
+        self._node_pools_by_name = {node_pool.name: node_pool for node_pool in api_state.all(NodePool)}
         nodes = [node for node in api_state.all(Node) if node.metadata.labels.get(INITIALIZED) == "true"]
         self._pool_sizes = Counter(map(self.node_pool_name, nodes))
         self._disrupted_counts = Counter(map(self.node_pool_name, filter(_is_disrupted, nodes)))
 
     def node_pool_name(self, node: Node) -> str | None:
         """Return a node's NodePool, unless the input shows that it was deleted."""
-        name = node.metadata.labels.get(NODE_POOL)
-        return name if name in self._pools or not self._pools else None
+        pool_name = node.metadata.labels.get(NODE_POOL)
+        return pool_name if pool_name in self._node_pools_by_name or not self._node_pools_by_name else None
 
     def assumptions(self, node: Node) -> Iterator[str]:
         """Say so if the NodePools are missing."""
-        if not self._pools:
+        if not self._node_pools_by_name:
             yield "no v1 NodePools in the input; their budgets were not checked (kubectl get nodepools)"
 
     def node_blockers(self, node: Node) -> Iterator[ScaleDownBlocker]:
@@ -62,63 +62,86 @@ class KarpenterRules:
             yield ScaleDownBlocker(BlockerCode.NOT_INITIALIZED, field=INITIALIZED)
         if node.metadata.annotations.get(DO_NOT_DISRUPT) == "true":
             yield ScaleDownBlocker(BlockerCode.NODE_ANNOTATION, field=DO_NOT_DISRUPT, value="true")
-        if (pool := self._pools.get(self.node_pool_name(node) or "")) is None:
+        if (node_pool := self._node_pools_by_name.get(self.node_pool_name(node) or "")) is None:
             return
         is_empty = all(
-            is_daemon_set_pod(p) or is_static_pod(p) or p.is_terminating
-            for p in self._api_state.pods_on([node.name])
+            is_daemon_set_pod(pod) or is_static_pod(pod) or pod.is_terminating
+            for pod in self._api_state.pods_on([node.name])
         )
-        subject, disruption = f"NodePool {pool.name}", pool.spec.disruption
-        if pool.spec.replicas is not None:
-            yield ScaleDownBlocker(BlockerCode.DISABLED, subject, "spec.replicas", str(pool.spec.replicas))
+        node_pool_title, disruption = f"NodePool {node_pool.name}", node_pool.spec.disruption
+        if node_pool.spec.replicas is not None:
+            yield ScaleDownBlocker(
+                BlockerCode.DISABLED, node_pool_title, "spec.replicas", str(node_pool.spec.replicas)
+            )
         elif disruption.consolidate_after == "Never":
-            yield ScaleDownBlocker(BlockerCode.DISABLED, subject, "spec.disruption.consolidateAfter", "Never")
+            yield ScaleDownBlocker(
+                BlockerCode.DISABLED, node_pool_title, "spec.disruption.consolidateAfter", "Never"
+            )
         elif disruption.consolidation_policy == "WhenEmpty" and not is_empty:
             yield ScaleDownBlocker(
-                BlockerCode.DISABLED, subject, "spec.disruption.consolidationPolicy", "WhenEmpty"
+                BlockerCode.DISABLED, node_pool_title, "spec.disruption.consolidationPolicy", "WhenEmpty"
             )
-        yield from self._budget_blockers(pool, "Empty" if is_empty else "Underutilized")
+        yield from self._budget_blockers(node_pool, "Empty" if is_empty else "Underutilized")
 
-    def _budget_blockers(self, pool: NodePool, reason: str) -> Iterator[ScaleDownBlocker]:
-        size, disrupted = max(self._pool_sizes[pool.name], 1), self._disrupted_counts[pool.name]
-        for index, budget in enumerate(pool.spec.disruption.budgets):
-            allowed = (
-                int(budget.nodes)
-                if budget.nodes.isdigit()
-                else scaled_value(budget.nodes, size, round_up=True)
+    def _budget_blockers(self, node_pool: NodePool, disruption_reason: str) -> Iterator[ScaleDownBlocker]:
+        pool_size, disrupted_node_count = (
+            max(self._pool_sizes[node_pool.name], 1),
+            self._disrupted_counts[node_pool.name],
+        )
+        for index, disruption_budget in enumerate(node_pool.spec.disruption.budgets):
+            allowed_disruptions = (
+                int(disruption_budget.nodes)
+                if disruption_budget.nodes.isdigit()
+                else scaled_value(disruption_budget.nodes, pool_size, round_up=True)
             )
-            if allowed > disrupted or reason not in (budget.reasons or [reason]) or self._is_inactive(budget):
+            if (
+                allowed_disruptions > disrupted_node_count
+                or disruption_reason not in (disruption_budget.reasons or [disruption_reason])
+                or self._is_inactive(disruption_budget)
+            ):
                 continue
-            conditions = [f"with {plural(disrupted, 'node')} deleting or not ready"] if allowed else []
-            conditions += [f'for {budget.duration} from "{budget.schedule}" UTC'] if budget.schedule else []
+            condition_phrases = (
+                [f"with {plural(disrupted_node_count, 'node')} deleting or not ready"]
+                if allowed_disruptions
+                else []
+            )
+            condition_phrases += (
+                [f'for {disruption_budget.duration} from "{disruption_budget.schedule}" UTC']
+                if disruption_budget.schedule
+                else []
+            )
             yield ScaleDownBlocker(
                 BlockerCode.NODE_POOL_BUDGET,
-                f"NodePool {pool.name}",
+                f"NodePool {node_pool.name}",
                 f"spec.disruption.budgets[{index}].nodes",
-                str(disrupted),
-                budget.nodes,
-                ", ".join(conditions),
+                str(disrupted_node_count),
+                disruption_budget.nodes,
+                ", ".join(condition_phrases),
             )
 
-    def _is_inactive(self, budget: NodePoolBudget) -> bool:
+    def _is_inactive(self, disruption_budget: NodePoolBudget) -> bool:
         """Return whether the snapshot time is known to be outside a budget's schedule."""
-        if not budget.schedule or self._now is None:
+        if not disruption_budget.schedule or self._now is None:
             return False
         from cronsim import CronSim, CronSimError
 
-        schedule = _CRON_ALIASES.get(budget.schedule, budget.schedule).replace("?", "*")
+        schedule = _CRON_ALIASES.get(disruption_budget.schedule, disruption_budget.schedule).replace("?", "*")
         try:
-            since = datetime.fromtimestamp((self._now - parse_duration(budget.duration)) // 10**9, UTC)
-            return next(CronSim(schedule, since)).timestamp() > self._now // 10**9
+            window_start = datetime.fromtimestamp(
+                (self._now - parse_duration(disruption_budget.duration)) // 10**9, UTC
+            )
+            return next(CronSim(schedule, window_start)).timestamp() > self._now // 10**9
         except (CronSimError, ValueError, OverflowError, OSError, StopIteration):
             return False  # Karpenter also blocks on a schedule that it cannot evaluate
 
     def pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         """Check a pod's annotation and PDBs."""
         if not pod.is_terminating and has_do_not_disrupt(pod, self._now):
-            value = pod.metadata.annotations[DO_NOT_DISRUPT]
-            condition = "" if value == "true" else "counted from the pod's start"
-            yield ScaleDownBlocker(BlockerCode.POD_ANNOTATION, "", DO_NOT_DISRUPT, value, condition=condition)
+            annotation_value = pod.metadata.annotations[DO_NOT_DISRUPT]
+            condition = "" if annotation_value == "true" else "counted from the pod's start"
+            yield ScaleDownBlocker(
+                BlockerCode.POD_ANNOTATION, "", DO_NOT_DISRUPT, annotation_value, condition=condition
+            )
         if is_static_pod(pod) or any(
             tolerates(toleration, DISRUPTED_TAINT) for toleration in pod.spec.tolerations
         ):
@@ -133,6 +156,12 @@ class KarpenterRules:
 def _is_disrupted(node: Node) -> bool:
     return (
         node.metadata.deletion_timestamp is not None
-        or any(t.key in (DISRUPTED_TAINT.key, NOT_READY_TAINT, UNREACHABLE_TAINT) for t in node.spec.taints)
-        or any(c.type == "Ready" and c.status != "True" for c in node.status.conditions)
+        or any(
+            taint.key in (DISRUPTED_TAINT.key, NOT_READY_TAINT, UNREACHABLE_TAINT)
+            for taint in node.spec.taints
+        )
+        or any(
+            node_condition.type == "Ready" and node_condition.status != "True"
+            for node_condition in node.status.conditions
+        )
     )

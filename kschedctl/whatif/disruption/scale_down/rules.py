@@ -55,17 +55,24 @@ class ScaleDownRules:
 
     def explain(self, node: Node) -> NodeScaleDown | None:
         """Return all blockers of a node, or None if the cluster has no autoscaler."""
-        if (rules := self._rules_for(node)) is not None:
-            blockers = [*self._blockers(rules, node), *self._capacity_blockers(rules, node)]
-            pool = rules.node_pool_name(node) or ""
-            return NodeScaleDown(node.name, rules.name, pool, blockers, list(rules.assumptions(node)))
+        if (autoscaler_rules := self._rules_for(node)) is not None:
+            blockers = [
+                *self._blockers(autoscaler_rules, node),
+                *self._capacity_blockers(autoscaler_rules, node),
+            ]
+            pool = autoscaler_rules.node_pool_name(node) or ""
+            return NodeScaleDown(
+                node.name, autoscaler_rules.name, pool, blockers, list(autoscaler_rules.assumptions(node))
+            )
         if self._cluster_autoscaler is not None:
-            name, pool = AutoscalerName.CLUSTER_AUTOSCALER, "autoscaled node group"
+            autoscaler_name, pool = AutoscalerName.CLUSTER_AUTOSCALER, "autoscaled node group"
         elif self._api_state.all(NodePool):
-            name, pool = AutoscalerName.KARPENTER, "NodePool"
+            autoscaler_name, pool = AutoscalerName.KARPENTER, "NodePool"
         else:
             return None
-        return NodeScaleDown(node.name, name, "", [ScaleDownBlocker(BlockerCode.NOT_MANAGED, pool)])
+        return NodeScaleDown(
+            node.name, autoscaler_name, "", [ScaleDownBlocker(BlockerCode.NOT_MANAGED, pool)]
+        )
 
     def permanent_blockers(self, node: Node) -> list[ScaleDownBlocker]:
         """Return the lasting blockers that a planned removal respects, in the order of `BlockerCode`.
@@ -74,61 +81,76 @@ class ScaleDownRules:
         show their autoscaler.
         """
         blockers = [
-            ScaleDownBlocker(BlockerCode.NODE_ANNOTATION, field=key, value="true")
-            for key in (SCALE_DOWN_DISABLED, DO_NOT_DISRUPT)
-            if node.metadata.annotations.get(key) == "true"
+            ScaleDownBlocker(BlockerCode.NODE_ANNOTATION, field=annotation_key, value="true")
+            for annotation_key in (SCALE_DOWN_DISABLED, DO_NOT_DISRUPT)
+            if node.metadata.annotations.get(annotation_key) == "true"
         ]
         blockers += merge_blockers_by_reason(
-            (p, b) for p in self._api_state.pods_on([node.name]) for b in self._drain_blockers(p)
+            (pod, blocker)
+            for pod in self._api_state.pods_on([node.name])
+            for blocker in self._drain_blockers(pod)
         )
-        if (rules := self._rules_for(node)) is not None:
+        if (autoscaler_rules := self._rules_for(node)) is not None:
             blockers += [
-                b for b in self._blockers(rules, node) if b.code not in _ELIGIBILITY_CODES and not b.condition
+                blocker
+                for blocker in self._blockers(autoscaler_rules, node)
+                if blocker.code not in _ELIGIBILITY_CODES and not blocker.condition
             ]
         return sorted(dict.fromkeys(blockers), key=lambda blocker: list(BlockerCode).index(blocker.code))
 
-    def keeps_minimum_sizes(self, name: str, removed: Sequence[str]) -> bool:
+    def keeps_minimum_sizes(self, node_name: str, removed_node_names: Sequence[str]) -> bool:
         """Return whether a node's group and the cluster stay at their minimums without it and some others."""
-        rules, node = self._cluster_autoscaler, self._api_state.find(Node, name)
-        if rules is None or node is None or self._rules_for(node) is not rules:
+        autoscaler_rules, node = self._cluster_autoscaler, self._api_state.find(Node, node_name)
+        if autoscaler_rules is None or node is None or self._rules_for(node) is not autoscaler_rules:
             return True
-        return not any(rules.minimum_blockers(node, removed))
+        return not any(autoscaler_rules.minimum_blockers(node, removed_node_names))
 
     def _rules_for(self, node: Node) -> AutoscalerRules | None:
         all_rules = self._karpenter, self._cluster_autoscaler
-        return next((rules for rules in all_rules if rules and rules.node_pool_name(node) is not None), None)
+        return next(
+            (
+                autoscaler_rules
+                for autoscaler_rules in all_rules
+                if autoscaler_rules and autoscaler_rules.node_pool_name(node) is not None
+            ),
+            None,
+        )
 
-    def _blockers(self, rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
-        yield from rules.node_blockers(node)
+    def _blockers(self, autoscaler_rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
+        yield from autoscaler_rules.node_blockers(node)
         yield from merge_blockers_by_reason(
-            (p, b) for p in self._api_state.pods_on([node.name]) for b in rules.pod_blockers(p)
+            (pod, blocker)
+            for pod in self._api_state.pods_on([node.name])
+            for blocker in autoscaler_rules.pod_blockers(pod)
         )
 
     def _drain_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
-        treatment = drain_action(pod, force=False)
-        if treatment is DrainAction.REFUSE:
+        pod_drain_action = drain_action(pod, force=False)
+        if pod_drain_action is DrainAction.REFUSE:
             yield ScaleDownBlocker(BlockerCode.BARE_POD)
-        elif treatment is DrainAction.EVICT:
-            for key, value in ((SAFE_TO_EVICT, "false"), (DO_NOT_DISRUPT, "true")):
-                if pod.metadata.annotations.get(key) == value:
-                    yield ScaleDownBlocker(BlockerCode.POD_ANNOTATION, field=key, value=value)
+        elif pod_drain_action is DrainAction.EVICT:
+            for annotation_key, annotation_value in ((SAFE_TO_EVICT, "false"), (DO_NOT_DISRUPT, "true")):
+                if pod.metadata.annotations.get(annotation_key) == annotation_value:
+                    yield ScaleDownBlocker(
+                        BlockerCode.POD_ANNOTATION, field=annotation_key, value=annotation_value
+                    )
             yield from pdb_blockers(self._pdbs.refusing(pod))
 
-    def _capacity_blockers(self, rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
+    def _capacity_blockers(self, autoscaler_rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
         """Move the node's pods to the other nodes, largest first. Neither autoscaler preempts."""
-        trial = trial_cluster(self._api_state)
-        cluster, row = trial.cluster, trial.cluster.nodes.row_of[node.name]
-        with trial.fork():
-            if isinstance(rules, ClusterAutoscalerRules):
-                remove_expendable_pods(trial, rules.flags)
-            pods = [cluster.pods.records[index] for index in cluster.usage.pods[row]]
+        rescheduling_trial = trial_cluster(self._api_state)
+        cluster, node_row = rescheduling_trial.cluster, rescheduling_trial.cluster.nodes.row_of[node.name]
+        with rescheduling_trial.fork():
+            if isinstance(autoscaler_rules, ClusterAutoscalerRules):
+                remove_expendable_pods(rescheduling_trial, autoscaler_rules.flags)
+            pods = [cluster.pods.records[index] for index in cluster.usage.pods[node_row]]
             for pod in pods:
                 cluster.remove(pod.id)
-            cluster.lose_nodes([row])
+            cluster.lose_nodes([node_row])
             pods_to_move = [
-                p
-                for p in pods
-                if not (counts_as_daemon_set_pod(p.pod) or is_static_pod(p.pod) or p.pod.is_terminating)
+                pod
+                for pod in pods
+                if not (counts_as_daemon_set_pod(pod.pod) or is_static_pod(pod.pod) or pod.pod.is_terminating)
             ]
             pods_to_move.sort(
                 key=lambda pod: (
@@ -137,10 +159,14 @@ class ScaleDownRules:
                 )
             )
             unplaceable_pods = sorted(
-                pod.full_name for pod in pods_to_move if not trial.place_anywhere(as_unbound(pod))
+                pod.full_name
+                for pod in pods_to_move
+                if not rescheduling_trial.place_anywhere(as_unbound(pod))
             )
         if unplaceable_pods:
-            condition = "unless a cheaper node can replace this one" if rules is self._karpenter else ""
+            condition = (
+                "unless a cheaper node can replace this one" if autoscaler_rules is self._karpenter else ""
+            )
             yield ScaleDownBlocker(
                 BlockerCode.NO_OTHER_NODE, condition=condition, pods=tuple(unplaceable_pods)
             )

@@ -18,96 +18,104 @@ _COLOR_BY_TONE: Final = MappingProxyType({Tone.YES: 0, Tone.NO: 2, Tone.MIXED: 6
 
 def stacked_bars(chart: StackedBars) -> Markup:
     """Render stacked bars on a shared axis."""
-    axis_max = max((sum(parts) for _, parts in chart.bars), default=0) or 1
+    axis_max = max((sum(series_values) for _, series_values in chart.bars), default=0) or 1
     colors = [_COLOR_BY_TONE[tone] for tone in chart.tones] or [
         _NEUTRAL_COLORS[index % len(_NEUTRAL_COLORS)] for index in range(len(chart.series_labels))
     ]
-    rows: list[str] = []
-    for label, parts in chart.bars:
-        segments = list(zip(chart.series_labels, colors, parts, strict=True))
-        rows += [element("span", label), _bar(segments, axis_max), element("span", str(sum(parts)))]
-    rows += [element("span"), x_axis(ticks(0, axis_max))]
-    used = [
-        index for index in range(len(chart.series_labels)) if any(parts[index] for _, parts in chart.bars)
+    row_elements: list[str] = []
+    for label, series_values in chart.bars:
+        segments = list(zip(chart.series_labels, colors, series_values, strict=True))
+        row_elements += [
+            element("span", label),
+            _bar(segments, axis_max),
+            element("span", str(sum(series_values))),
+        ]
+    row_elements += [element("span"), x_axis(ticks(0, axis_max))]
+    used_series_indexes = [
+        index
+        for index in range(len(chart.series_labels))
+        if any(series_values[index] for _, series_values in chart.bars)
     ]
     return element(
         "figure",
         element("figcaption", chart.title),
-        element("div", *rows, class_="stack"),
-        legend_line([(chart.series_labels[index], colors[index], "") for index in used]),
+        element("div", *row_elements, class_="stack"),
+        legend_line([(chart.series_labels[index], colors[index], "") for index in used_series_indexes]),
     )
 
 
-def _bar(parts: Sequence[tuple[str, int, int]], axis_max: int) -> Markup:
+def _bar(bar_segments: Sequence[tuple[str, int, int]], axis_max: int) -> Markup:
     """Render one bar from (name, color, size) segments."""
-    offset, pieces, labels = 0, [], []
-    for name, color, size in parts:
-        if size > 0:
-            piece = element(
+    offset, segment_rects, segment_labels = 0, [], []
+    for series_label, color, segment_value in bar_segments:
+        if segment_value > 0:
+            bar_rect = element(
                 "rect",
-                element("title", f"{name} {size}"),
+                element("title", f"{series_label} {segment_value}"),
                 class_=f"k{color}",
                 x=f"{1000 * offset / axis_max:.1f}",
-                width=f"{1000 * size / axis_max:.1f}",
+                width=f"{1000 * segment_value / axis_max:.1f}",
                 height=10,
             )
-            pieces.append(piece)
-            labels.append(f"{name} {size}")
-            offset += size
+            segment_rects.append(bar_rect)
+            segment_labels.append(f"{series_label} {segment_value}")
+            offset += segment_value
     return element(
         "svg",
-        *pieces,
+        *segment_rects,
         viewBox="0 0 1000 10",
         preserveAspectRatio="none",
         role="img",
-        aria_label=", ".join(labels) or "none",
+        aria_label=", ".join(segment_labels) or "none",
     )
 
 
 def bars(chart: BarChart) -> Markup:
     """Render bars that extend right from zero, or left if negative."""
-    values = [
+    axis_values = [
         0.0,
         *(bar.value for bar in chart.bars),
         *([] if chart.reference_line is None else [chart.reference_line]),
     ]
-    minimum, maximum = min(values), max(values)
-    span = (maximum - minimum) or 1.0
+    minimum, maximum = min(axis_values), max(axis_values)
+    value_range = (maximum - minimum) or 1.0
 
     def to_x(value: float) -> float:
-        return 1000 * (value - minimum) / span
+        return 1000 * (value - minimum) / value_range
 
-    line = [] if chart.reference_line is None else [_threshold_line(to_x(chart.reference_line))]
-    rows: list[str] = []
+    reference_line_elements = (
+        [] if chart.reference_line is None else [_threshold_line(to_x(chart.reference_line))]
+    )
+    row_elements: list[str] = []
     for bar in chart.bars:
         start, end = sorted((to_x(0), to_x(bar.value)))
-        piece = element(
+        bar_rect = element(
             "rect",
             class_=f"k{_COLOR_BY_TONE[bar.tone] if bar.tone is not Tone.PLAIN else _NEUTRAL_COLORS[0]}",
             x=f"{start:.1f}",
             width=f"{end - start:.1f}",
             height=10,
         )
-        number = f"{bar.value:+g}" if minimum < 0 else f"{bar.value:g}"
-        picture = element(
+        value_text = f"{bar.value:+g}" if minimum < 0 else f"{bar.value:g}"
+        bar_svg = element(
             "svg",
-            piece,
-            *line,
+            bar_rect,
+            *reference_line_elements,
             viewBox="0 0 1000 10",
             preserveAspectRatio="none",
             role="img",
-            aria_label=f"{bar.label}: {number}",
+            aria_label=f"{bar.label}: {value_text}",
         )
         value_label = element(
-            "span", number, *([element("span", f" {bar.told}", class_="dim")] if bar.told else [])
+            "span", value_text, *([element("span", f" {bar.told}", class_="dim")] if bar.told else [])
         )
-        rows += [element("span", bar.label), picture, value_label]
-    rows += [element("span"), x_axis(ticks(minimum, maximum))]
+        row_elements += [element("span", bar.label), bar_svg, value_label]
+    row_elements += [element("span"), x_axis(ticks(minimum, maximum))]
     legend = [element("p", element("span", class_="swatch line"), chart.reference_label, class_="legend")]
     return element(
         "figure",
         element("figcaption", chart.title),
-        element("div", *rows, class_="stack told-bars"),
+        element("div", *row_elements, class_="stack told-bars"),
         *(legend if chart.reference_line is not None else []),
     )
 

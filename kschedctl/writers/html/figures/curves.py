@@ -18,20 +18,24 @@ _COLORS: Final = (5, 2, 6, 4, 9, 0)
 
 def curves(chart: CurveChart) -> Markup:
     """Render the series on shared axes."""
-    y_max = chart.y_max or max((value for curve in chart.curves for _, value in curve.points), default=0) or 1
-    lines = [
+    y_max = (
+        chart.y_max or max((y_value for curve in chart.curves for _, y_value in curve.points), default=0) or 1
+    )
+    curve_paths = [
         element(
-            "path", class_=f"curve k{_COLORS[index % len(_COLORS)]}", d=_path(curve, chart.x_max or 1, y_max)
+            "path",
+            class_=f"curve k{_COLORS[index % len(_COLORS)]}",
+            d=_svg_path_data(curve, chart.x_max or 1, y_max),
         )
         for index, curve in enumerate(chart.curves)
         if curve.points
     ]
-    y_ticks = ticks(0, y_max, lambda value: _format_value(value, chart), unit=_tick_unit(y_max, chart))
+    y_ticks = ticks(0, y_max, lambda y_value: _format_value(y_value, chart), unit=_tick_unit(y_max, chart))
     description = "; ".join(_description(curve, chart) for curve in chart.curves)
-    picture = element(
+    chart_svg = element(
         "svg",
         element("rect", class_="track", width=_WIDTH, height=_HEIGHT),
-        *lines,
+        *curve_paths,
         viewBox=f"0 0 {_WIDTH} {_HEIGHT}",
         preserveAspectRatio="none",
         role="img",
@@ -40,7 +44,7 @@ def curves(chart: CurveChart) -> Markup:
     return element(
         "figure",
         element("figcaption", chart.title),
-        plot(picture, ticks(0, chart.x_max), y_ticks, chart.x_label),
+        plot(chart_svg, ticks(0, chart.x_max), y_ticks, chart.x_label),
         legend_line(
             [
                 (curve.label, _COLORS[index % len(_COLORS)], _legend_note(curve, chart))
@@ -60,32 +64,32 @@ def _tick_unit(maximum: float, chart: CurveChart) -> float:
     return 1
 
 
-def _path(curve: Curve, end: float, y_max: float) -> str:
+def _svg_path_data(curve: Curve, x_max: float, y_max: float) -> str:
     """Build a stepped SVG path. Interpolating would show values that never occurred."""
-    first, *others = [
-        (f"{_WIDTH * x_value / end:.1f}", f"{_HEIGHT * (1 - value / y_max):.1f}")
-        for x_value, value in curve.points
+    first_point, *later_points = [
+        (f"{_WIDTH * x_value / x_max:.1f}", f"{_HEIGHT * (1 - y_value / y_max):.1f}")
+        for x_value, y_value in curve.points
     ]
-    return "".join([f"M{first[0]} {first[1]}", *(f"H{x}V{y}" for x, y in others), f"H{_WIDTH}"])
-
-
-def _format_value(value: float, chart: CurveChart) -> str:
-    if chart.resource:
-        return format_resource_amount(chart.resource, int(value))
-    return f"{value:.0%}" if chart.percent else f"{value:g}"
-
-
-def _description(curve: Curve, chart: CurveChart) -> str:
-    values = [value for _, value in curve.points] or [0]
-    return (
-        f"{curve.label} from {_format_value(values[0], chart)}, at most {_format_value(max(values), chart)}"
+    return "".join(
+        [f"M{first_point[0]} {first_point[1]}", *(f"H{x}V{y}" for x, y in later_points), f"H{_WIDTH}"]
     )
 
 
-def _legend_note(curve: Curve, chart: CurveChart) -> str:
-    values = [value for _, value in curve.points]
-    if len(values) < 2:
-        return _format_value(values[0], chart) if values else ""
+def _format_value(y_value: float, chart: CurveChart) -> str:
     if chart.resource:
-        return f"{_format_value(max(values), chart)} to {_format_value(min(values), chart)}"
-    return f"{_format_value(values[-1], chart)} at the end"
+        return format_resource_amount(chart.resource, int(y_value))
+    return f"{y_value:.0%}" if chart.percent else f"{y_value:g}"
+
+
+def _description(curve: Curve, chart: CurveChart) -> str:
+    y_values = [y_value for _, y_value in curve.points] or [0]
+    return f"{curve.label} from {_format_value(y_values[0], chart)}, at most {_format_value(max(y_values), chart)}"
+
+
+def _legend_note(curve: Curve, chart: CurveChart) -> str:
+    y_values = [y_value for _, y_value in curve.points]
+    if len(y_values) < 2:
+        return _format_value(y_values[0], chart) if y_values else ""
+    if chart.resource:
+        return f"{_format_value(max(y_values), chart)} to {_format_value(min(y_values), chart)}"
+    return f"{_format_value(y_values[-1], chart)} at the end"

@@ -14,13 +14,13 @@ _GOOD_COLORS: Final = (0, 1)
 
 def category_colors(good_flags: Sequence[bool]) -> list[int]:
     """Assign greens to good categories and other colors to the rest. Extra categories share the last color."""
-    good, bad = iter(_GOOD_COLORS), iter(range(len(_GOOD_COLORS), COLOR_COUNT))
-    return [next(good if is_good else bad, COLOR_COUNT - 1) for is_good in good_flags]
+    good_colors, bad_colors = iter(_GOOD_COLORS), iter(range(len(_GOOD_COLORS), COLOR_COUNT))
+    return [next(good_colors if is_good else bad_colors, COLOR_COUNT - 1) for is_good in good_flags]
 
 
-def legend_line(entries: Sequence[tuple[str, int, str]]) -> Markup:
+def legend_line(legend_entries: Sequence[tuple[str, int, str]]) -> Markup:
     """Render a one-line legend from (label, color, note) entries."""
-    parts = [
+    legend_items = [
         element(
             "span",
             element("span", class_=f"swatch k{color}"),
@@ -29,9 +29,9 @@ def legend_line(entries: Sequence[tuple[str, int, str]]) -> Markup:
             " ",
             class_="kind",
         )
-        for label, color, note in entries
+        for label, color, note in legend_entries
     ]
-    return element("p", *parts, class_="legend")
+    return element("p", *legend_items, class_="legend")
 
 
 def legend(label: str, color: int, note: str = "") -> Markup:

@@ -21,17 +21,23 @@ _GRAY: Final = 10
 def node_grid(grid: NodeGrid, *, with_node_ids: bool, node_suffix: str = "") -> Markup:
     """Render one square per node. In a small cluster, each shows its name without `node_suffix`."""
     hint = "Hover over a node, or use the arrow keys, to see its details."
-    names = [name for group in grid.groups for name, _ in group.nodes]
-    style = "grid named" if len(names) <= _MAX_NAMED else "grid"
-    cells = []
+    node_names = [node_name for group in grid.groups for node_name, _ in group.nodes]
+    css_class = "grid named" if len(node_names) <= _MAX_NAMED else "grid"
+    group_elements = []
     for group, color in zip(grid.groups, _group_colors(grid.groups), strict=True):
-        cells.append(legend(group.label, color, plural(len(group.nodes), "node")))
-        cells.append(_squares(group, color, style, node_suffix, with_node_ids=with_node_ids))
-    parts = [element("figcaption", sentence_case(grid.title))]
+        group_elements.append(legend(group.label, color, plural(len(group.nodes), "node")))
+        group_elements.append(_squares(group, color, css_class, node_suffix, with_node_ids=with_node_ids))
+    figure_elements = [element("figcaption", sentence_case(grid.title))]
     if grid.colorings or grid.shadings or grid.partitions:
-        parts += [_controls(), json_script("looks", msgspec.json.encode(_view_options(grid, names)))]
-    parts += [element("div", *cells, class_="cells"), element("p", hint, class_="told", aria_live="polite")]
-    return element("figure", *parts, class_="nodes")
+        figure_elements += [
+            _controls(),
+            json_script("looks", msgspec.json.encode(_view_options(grid, node_names))),
+        ]
+    figure_elements += [
+        element("div", *group_elements, class_="cells"),
+        element("p", hint, class_="told", aria_live="polite"),
+    ]
+    return element("figure", *figure_elements, class_="nodes")
 
 
 def _group_colors(groups: Sequence[NodeGroup]) -> list[int]:
@@ -39,76 +45,90 @@ def _group_colors(groups: Sequence[NodeGroup]) -> list[int]:
     return [_GRAY if group.is_neutral else next(colors) for group in groups]
 
 
-def _squares(group: NodeGroup, color: int, style: str, node_suffix: str, *, with_node_ids: bool) -> Markup:
+def _squares(
+    group: NodeGroup, color: int, css_class: str, node_suffix: str, *, with_node_ids: bool
+) -> Markup:
     squares = [
         element(
             "i",
-            *([name.removesuffix(node_suffix)] if "named" in style else []),
+            *([node_name.removesuffix(node_suffix)] if "named" in css_class else []),
             class_=f"k{color}",
-            id=node_id(name) if with_node_ids else None,
+            id=node_id(node_name) if with_node_ids else None,
             tabindex=-1 if index else 0,
             role="img",
-            aria_label=f"{name}: {tooltip or group.label}",
+            aria_label=f"{node_name}: {tooltip or group.label}",
         )
-        for index, (name, tooltip) in enumerate(group.nodes)
+        for index, (node_name, tooltip) in enumerate(group.nodes)
     ]
-    return element("div", *squares, class_=style, role="group", aria_label=group.label)
+    return element("div", *squares, class_=css_class, role="group", aria_label=group.label)
 
 
-def node_id(name: str) -> str:
+def node_id(node_name: str) -> str:
     """Return a node's element ID, for links such as `#node=n7`."""
-    return f"node={name}"
+    return f"node={node_name}"
 
 
 def _controls() -> Markup:
     """Render empty, hidden menus that figures.js fills and reveals."""
-    menus = [
-        element("label", f"{label} ", element("select", name=name))
-        for label, name in (("Color by", "colour"), ("Group by", "group"))
+    dropdown_menus = [
+        element("label", f"{label} ", element("select", name=menu_name))
+        for label, menu_name in (("Color by", "colour"), ("Group by", "group"))
     ]
-    return element("div", *menus, class_="controls", hidden="")
+    return element("div", *dropdown_menus, class_="controls", hidden="")
 
 
-def _view_options(grid: NodeGrid, names: list[str]) -> dict[str, Any]:
+def _view_options(grid: NodeGrid, node_names: list[str]) -> dict[str, Any]:
     """Build the color and grouping options for figures.js. Values are in the order of the squares."""
-    group_by_node = {name: index for index, group in enumerate(grid.groups) for name, _ in group.nodes}
-    schemes = [
+    group_by_node = {
+        node_name: index for index, group in enumerate(grid.groups) for node_name, _ in group.nodes
+    }
+    color_schemes = [
         (grid.grouped_by, [group.label for group in grid.groups], _group_colors(grid.groups), group_by_node)
     ]
-    schemes += [
+    color_schemes += [
         (
-            c.label,
-            [text for text, _ in c.categories],
-            category_colors([good for _, good in c.categories]),
-            dict(c.category_by_node),
+            coloring.label,
+            [text for text, _ in coloring.categories],
+            category_colors([is_desirable for _, is_desirable in coloring.categories]),
+            dict(coloring.category_by_node),
         )
-        for c in grid.colorings
+        for coloring in grid.colorings
     ]
-    colours: list[dict[str, Any]] = [
+    color_options: list[dict[str, Any]] = [
         {
             "label": label,
-            "kinds": list(zip(texts, colors, strict=True)),
-            "of": _in_square_order(by_node, names),
+            "kinds": list(zip(category_labels, colors, strict=True)),
+            "of": _in_square_order(value_by_node, node_names),
         }
-        for label, texts, colors, by_node in schemes
+        for label, category_labels, colors, value_by_node in color_schemes
     ]
-    colours += [
+    color_options += [
         {
-            "label": option.label,
+            "label": view_option.label,
             "shades": [
-                None if s is None else round(s, 3) for s in _in_square_order(option.fraction_by_node, names)
+                None if shade_fraction is None else round(shade_fraction, 3)
+                for shade_fraction in _in_square_order(view_option.fraction_by_node, node_names)
             ],
         }
-        for option in grid.shadings
+        for view_option in grid.shadings
     ]
-    parts = []
-    for option in grid.partitions:
-        values = sorted(set(option.group_by_node.values()))
-        index_by_value = {value: index for index, value in enumerate(values)}
-        by_node = {name: index_by_value[value] for name, value in option.group_by_node.items()}
-        parts.append({"label": option.label, "names": values, "of": _in_square_order(by_node, names)})
-    return {"colours": colours, "groups": parts}
+    grouping_options = []
+    for view_option in grid.partitions:
+        group_names = sorted(set(view_option.group_by_node.values()))
+        index_by_value = {group_name: index for index, group_name in enumerate(group_names)}
+        value_by_node = {
+            node_name: index_by_value[group_name]
+            for node_name, group_name in view_option.group_by_node.items()
+        }
+        grouping_options.append(
+            {
+                "label": view_option.label,
+                "names": group_names,
+                "of": _in_square_order(value_by_node, node_names),
+            }
+        )
+    return {"colours": color_options, "groups": grouping_options}
 
 
-def _in_square_order(by_node: Mapping[str, Any], names: Iterable[str]) -> list[Any]:
-    return [by_node.get(name) for name in names]
+def _in_square_order(value_by_node: Mapping[str, Any], node_names: Iterable[str]) -> list[Any]:
+    return [value_by_node.get(node_name) for node_name in node_names]

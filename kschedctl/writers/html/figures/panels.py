@@ -8,17 +8,24 @@ from kschedctl.writers.html.elements import Markup, element
 
 def panels(chart: PanelChart) -> Markup:
     """Render the cards side by side."""
-    cards = [_panel(panel) for panel in chart.panels]
+    panel_elements = [_panel(panel) for panel in chart.panels]
     return element(
-        "figure", element("figcaption", chart.title), element("div", *cards, class_="panels"), class_="all"
+        "figure",
+        element("figcaption", chart.title),
+        element("div", *panel_elements, class_="panels"),
+        class_="all",
     )
 
 
 def _panel(panel: Panel) -> Markup:
-    parts = [element("p", element("b", panel.title))]
+    panel_paragraphs = [element("p", element("b", panel.title))]
     if panel.told:
-        parts.append(element("p", panel.told, class_="dim"))
+        panel_paragraphs.append(element("p", panel.told, class_="dim"))
     for label, names in panel.entries:
-        chips = [element("span", name, class_="chip") for name in names]
-        parts.append(element("p", element("span", label, class_="where"), *chips, class_="entry"))
-    return element("div", *parts, class_=f"panel {panel.tone.value}{' chosen' if panel.chosen else ''}")
+        name_chips = [element("span", name, class_="chip") for name in names]
+        panel_paragraphs.append(
+            element("p", element("span", label, class_="where"), *name_chips, class_="entry")
+        )
+    return element(
+        "div", *panel_paragraphs, class_=f"panel {panel.tone.value}{' chosen' if panel.chosen else ''}"
+    )

@@ -21,41 +21,46 @@ _HINT: Final = "Hover over a row, or use the arrow keys, to see its events."
 
 def render_timeline(chart: TimelineChart) -> Markup:
     """Render the rows on a shared time axis."""
-    ends = (span.end for lane in chart.lanes for span in lane.spans)
-    duration = max(chart.seconds, *ends, 0.0) or 1.0
-    colors = _colors([tone for _, tone in chart.states])
-    used = {span.state for lane in chart.lanes for span in lane.spans}
-    rows = [
-        _row(lane, chart, colors, duration, is_first=index == 0) for index, lane in enumerate(chart.lanes)
+    span_end_times = (span.end for lane in chart.lanes for span in lane.spans)
+    duration = max(chart.seconds, *span_end_times, 0.0) or 1.0
+    colors = _state_colors([tone for _, tone in chart.states])
+    used_states = {span.state for lane in chart.lanes for span in lane.spans}
+    lane_rows = [
+        _render_lane(lane, chart, colors, duration, is_first=index == 0)
+        for index, lane in enumerate(chart.lanes)
     ]
-    scale = element("div", element("span"), x_axis(ticks(0, duration), "seconds"))
+    time_axis = element("div", element("span"), x_axis(ticks(0, duration), "seconds"))
     notes = [element("p", chart.note, class_="dim")] if chart.note else []
     return element(
         "figure",
         element("figcaption", chart.title),
         legend_line(
-            [(label, colors[index], "") for index, (label, _) in enumerate(chart.states) if index in used]
+            [
+                (label, colors[index], "")
+                for index, (label, _) in enumerate(chart.states)
+                if index in used_states
+            ]
         ),
         element("p", _HINT, class_="told", aria_live="polite"),
-        element("div", *rows, scale, class_="lanes"),
+        element("div", *lane_rows, time_axis, class_="lanes"),
         *notes,
         class_="story",
     )
 
 
-def _colors(tones: Sequence[Tone]) -> list[int]:
+def _state_colors(tones: Sequence[Tone]) -> list[int]:
     """Give each state a distinct color that suits its tone."""
     unused_colors = {tone: iter(colors) for tone, colors in _COLORS_BY_TONE.items()}
     return [next(unused_colors[tone], 10) for tone in tones]
 
 
-def _row(
+def _render_lane(
     lane: TimeLane, chart: TimelineChart, colors: Sequence[int], duration: float, *, is_first: bool
 ) -> Markup:
-    pieces = [element("rect", class_="track", width=_WIDTH, height=10)]
+    lane_rects = [element("rect", class_="track", width=_WIDTH, height=10)]
     for span in lane.spans:
         start, end = (_WIDTH * seconds / duration for seconds in (span.start, span.end))
-        pieces.append(
+        lane_rects.append(
             element(
                 "rect",
                 class_=f"k{colors[span.state]}",
@@ -64,7 +69,7 @@ def _row(
                 height=10,
             )
         )
-    pieces += [
+    lane_rects += [
         element(
             "rect",
             class_="mark-line",
@@ -74,14 +79,14 @@ def _row(
         )
         for seconds in dict.fromkeys(seconds for seconds, _ in lane.told)
     ]
-    picture = element(
-        "svg", *pieces, viewBox=f"0 0 {_WIDTH} 10", preserveAspectRatio="none", aria_hidden="true"
+    lane_svg = element(
+        "svg", *lane_rects, viewBox=f"0 0 {_WIDTH} 10", preserveAspectRatio="none", aria_hidden="true"
     )
     events_text = "; ".join(f"{seconds:g} s {text}" for seconds, text in lane.told)
     return element(
         "div",
         element("span", lane.label, class_="who"),
-        picture,
+        lane_svg,
         role="img",
         tabindex=0 if is_first else -1,
         aria_label=f"{lane.label}: {events_text}" if events_text else lane.label,

@@ -16,10 +16,10 @@ _Y_TICKS: Final = ((0, "0%"), (0.5, "50%"), (1, "100%"))
 
 def utilization_chart(chart: UtilizationStrips) -> Markup:
     """Render one plot per resource, from 0% to 100% of each node's allocatable."""
-    rows: list[Markup] = []
+    strip_figures: list[Markup] = []
     for strip in chart.strips:
         caption = element("figcaption", element("b", strip.label), f" {strip.told}")
-        rows.append(element("figure", caption, _strip(strip), class_="strip"))
+        strip_figures.append(element("figure", caption, _strip(strip), class_="strip"))
     legend = element(
         "p",
         element("span", class_="swatch after"),
@@ -30,36 +30,40 @@ def utilization_chart(chart: UtilizationStrips) -> Markup:
     )
     legends = [legend] if any(strip.before for strip in chart.strips) else []
     return element(
-        "figure", element("figcaption", chart.title), *legends, element("div", *rows), class_="strips"
+        "figure",
+        element("figcaption", chart.title),
+        *legends,
+        element("div", *strip_figures),
+        class_="strips",
     )
 
 
 def _strip(strip: UtilizationStrip) -> Markup:
-    nodes = max(len(strip.before), len(strip.after))
-    after, before = _step_path(strip.after, nodes), _step_path(strip.before, nodes)
-    shapes = [element("rect", class_="track", width=_WIDTH, height=_HEIGHT)]
-    if after:
-        shapes.append(element("path", class_="part", d=f"M0 {_HEIGHT}{after}V{_HEIGHT}Z"))
-    if before:
-        shapes.append(element("path", class_="line", d=f"M0 {_HEIGHT}{before}V{_HEIGHT}"))
-    picture = element(
+    node_count = max(len(strip.before), len(strip.after))
+    after_path, before_path = _step_path(strip.after, node_count), _step_path(strip.before, node_count)
+    svg_shapes = [element("rect", class_="track", width=_WIDTH, height=_HEIGHT)]
+    if after_path:
+        svg_shapes.append(element("path", class_="part", d=f"M0 {_HEIGHT}{after_path}V{_HEIGHT}Z"))
+    if before_path:
+        svg_shapes.append(element("path", class_="line", d=f"M0 {_HEIGHT}{before_path}V{_HEIGHT}"))
+    strip_svg = element(
         "svg",
-        *shapes,
+        *svg_shapes,
         viewBox=f"0 0 {_WIDTH} {_HEIGHT}",
         preserveAspectRatio="none",
         role="img",
         aria_label=f"{strip.label}: {strip.told}",
     )
-    return plot(picture, ticks(0, nodes), _Y_TICKS, "nodes")
+    return plot(strip_svg, ticks(0, node_count), _Y_TICKS, "nodes")
 
 
-def _step_path(shares: Sequence[float], nodes: int) -> str:
-    """Build a stepped SVG path on an axis of `nodes` nodes, merging equal neighbors."""
-    path, last = [], ""
-    width = _WIDTH / nodes if shares else 0.0
-    for index, share in enumerate(shares):
-        top = f"{_HEIGHT * (1 - min(max(share, 0.0), 1.0)):.1f}"
-        if top != last:
-            path.append(f"H{index * width:.1f}V{top}")
-            last = top
-    return "".join([*path, f"H{len(shares) * width:.0f}"]) if path else ""
+def _step_path(utilization_fractions: Sequence[float], node_count: int) -> str:
+    """Build a stepped SVG path on an axis of `node_count` nodes, merging equal neighbors."""
+    path_commands, previous_y = [], ""
+    width = _WIDTH / node_count if utilization_fractions else 0.0
+    for index, utilization_fraction in enumerate(utilization_fractions):
+        top_y = f"{_HEIGHT * (1 - min(max(utilization_fraction, 0.0), 1.0)):.1f}"
+        if top_y != previous_y:
+            path_commands.append(f"H{index * width:.1f}V{top_y}")
+            previous_y = top_y
+    return "".join([*path_commands, f"H{len(utilization_fractions) * width:.0f}"]) if path_commands else ""

@@ -41,71 +41,77 @@ from kschedctl.scheduler.framework.versions import DefaultPlugin
 
 _SPREAD_PLUGIN: Final = "PodTopologySpread"
 FIT_PLUGIN: Final = "NodeResourcesFit"
-_POLICY_FILTER_PLUGINS: Final = frozenset(name for names in FILTERS_BY_PREDICATE.values() for name in names)
+_POLICY_FILTER_PLUGINS: Final = frozenset(
+    name for priority_names in FILTERS_BY_PREDICATE.values() for name in priority_names
+)
 _POLICY_SCORE_PLUGINS: Final = frozenset(SCORE_PLUGIN_BY_PRIORITY.values()) | {FIT_PLUGIN}
 _FILTER_POINTS: Final = (ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER)
 _SCORE_POINTS: Final = (ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE)
 
 
 def build_profile(
-    filters: Collection[str],
-    scores: Mapping[str, int],
+    filter_plugins: Collection[str],
+    score_weights: Mapping[str, int],
     args: Mapping[str, JsonObject],
-    defaults: Sequence[DefaultPlugin],
-    points: PointsByPlugin,
+    default_plugins: Sequence[DefaultPlugin],
+    points_by_plugin: PointsByPlugin,
 ) -> JsonObject:
     """Build a profile as plain data.
 
     Args:
-        filters: The Filter plugins to enable.
-        scores: Weights by Score plugin.
+        filter_plugins: The Filter plugins to enable.
+        score_weights: Weights by Score plugin.
         args: Arguments by plugin.
-        defaults: The default plugins. Those with no Policy equivalent are left unchanged.
-        points: The extension points of each plugin.
+        default_plugins: The default plugins. Those with no Policy equivalent are left unchanged.
+        points_by_plugin: The extension points of each plugin.
     """
-    order = ("multiPoint", *(point.value for point in ExtensionPoint))
-    plugin_sets: dict[str, dict[str, list[dict[str, Any]]]] = {point: {} for point in order}
+    extension_point_order = ("multiPoint", *(point.value for point in ExtensionPoint))
+    plugin_sets: dict[str, dict[str, list[dict[str, Any]]]] = {point: {} for point in extension_point_order}
 
-    def add(point: str, list_name: str, entry: dict[str, Any]) -> None:
-        plugin_sets[point].setdefault(list_name, []).append(entry)
+    def add_plugin_entry(point: str, list_name: str, plugin_entry: dict[str, Any]) -> None:
+        plugin_sets[point].setdefault(list_name, []).append(plugin_entry)
 
-    for plugin in defaults:
-        name = plugin.name
-        if name not in _POLICY_FILTER_PLUGINS | _POLICY_SCORE_PLUGINS:
+    for plugin in default_plugins:
+        plugin_name = plugin.name
+        if plugin_name not in _POLICY_FILTER_PLUGINS | _POLICY_SCORE_PLUGINS:
             continue
-        if name not in filters and name not in scores:
-            add("multiPoint", "disabled", {"name": name})
+        if plugin_name not in filter_plugins and plugin_name not in score_weights:
+            add_plugin_entry("multiPoint", "disabled", {"name": plugin_name})
             continue
-        if name in scores and scores[name] != (plugin.weight or 1):
-            add("multiPoint", "enabled", {"name": name, "weight": scores[name]})
-        disabled_points = _FILTER_POINTS * (name in _POLICY_FILTER_PLUGINS - set(filters)) + _SCORE_POINTS * (
-            name in _POLICY_SCORE_PLUGINS - scores.keys()
-        )
+        if plugin_name in score_weights and score_weights[plugin_name] != (plugin.weight or 1):
+            add_plugin_entry(
+                "multiPoint", "enabled", {"name": plugin_name, "weight": score_weights[plugin_name]}
+            )
+        disabled_points = _FILTER_POINTS * (
+            plugin_name in _POLICY_FILTER_PLUGINS - set(filter_plugins)
+        ) + _SCORE_POINTS * (plugin_name in _POLICY_SCORE_PLUGINS - score_weights.keys())
         for point in disabled_points:
-            if point in points.get(name, ()):
-                add(point.value, "disabled", {"name": name})
+            if point in points_by_plugin.get(plugin_name, ()):
+                add_plugin_entry(point.value, "disabled", {"name": plugin_name})
     changed_sets = {point: plugin_set for point, plugin_set in plugin_sets.items() if plugin_set}
-    result: JsonObject = {"schedulerName": "default-scheduler", "plugins": changed_sets}
+    profile_config: JsonObject = {"schedulerName": "default-scheduler", "plugins": changed_sets}
     if args:
-        result["pluginConfig"] = [{"name": name, "args": dict(args[name])} for name in sorted(args)]
-    return result
+        profile_config["pluginConfig"] = [
+            {"name": plugin_name, "args": dict(args[plugin_name])} for plugin_name in sorted(args)
+        ]
+    return profile_config
 
 
 def translate_policy(
-    data: Mapping[str, Any], defaults: Sequence[DefaultPlugin], points: PointsByPlugin
+    raw_policy: Mapping[str, Any], default_plugins: Sequence[DefaultPlugin], points_by_plugin: PointsByPlugin
 ) -> Translation:
     """Translate a Policy to a configuration with one profile and the same extenders.
 
     Args:
-        data: The Policy.
-        defaults: The target version's default plugins.
-        points: The extension points of each plugin.
+        raw_policy: The Policy.
+        default_plugins: The target version's default plugins.
+        points_by_plugin: The extension points of each plugin.
 
     Raises:
         ConfigurationError: A value has the wrong type, or a predicate or priority is unknown.
     """
     try:
-        policy = msgspec.convert(data, LegacyPolicy)
+        policy = msgspec.convert(raw_policy, LegacyPolicy)
     except msgspec.ValidationError as error:
         raise ConfigurationError(f"invalid Policy: {error}") from error
     translator = _PolicyTranslator(policy)
@@ -114,7 +120,9 @@ def translate_policy(
     translator.translate_other_fields()
     configuration: JsonObject = {"apiVersion": API_VERSION, "kind": KIND}
     configuration["profiles"] = [
-        build_profile(translator.filters, translator.scores, translator.args, defaults, points)
+        build_profile(
+            translator.filters, translator.scores, translator.args, default_plugins, points_by_plugin
+        )
     ]
     if policy.extenders:
         configuration["extenders"] = [_translate_extender(extender) for extender in policy.extenders]
@@ -142,17 +150,19 @@ class _PolicyTranslator:
 
     def translate_predicates(self) -> None:
         """Translate the predicates."""
-        configured = self._policy.predicates
+        configured_predicates = self._policy.predicates
         predicates = (
-            [Predicate(name) for name in DEFAULT_PREDICATES] if configured is None else list(configured)
+            [Predicate(name) for name in DEFAULT_PREDICATES]
+            if configured_predicates is None
+            else list(configured_predicates)
         )
-        present, absent = list[str](), list[str]()
+        present_labels, absent_labels = list[str](), list[str]()
         for index, predicate in enumerate(predicates):
-            argument = predicate.argument
-            if argument is not None and argument.labels_presence is not None:
-                labels = argument.labels_presence
-                (present if labels.presence else absent).extend(labels.labels)
-            elif argument is not None and argument.service_affinity is not None:
+            predicate_argument = predicate.argument
+            if predicate_argument is not None and predicate_argument.labels_presence is not None:
+                labels_presence = predicate_argument.labels_presence
+                (present_labels if labels_presence.presence else absent_labels).extend(labels_presence.labels)
+            elif predicate_argument is not None and predicate_argument.service_affinity is not None:
                 self.messages.dropped_settings.append(
                     f"predicates[{index}] {predicate.name}: {REMOVED_PLUGINS['ServiceAffinity']}"
                 )
@@ -160,8 +170,8 @@ class _PolicyTranslator:
                 self._translate_predicate(predicate.name, index)
         for name in sorted(MANDATORY_PREDICATES):
             self.filters.update(FILTERS_BY_PREDICATE[name])
-        if present or absent:
-            self._translate_labels_presence(present, absent)
+        if present_labels or absent_labels:
+            self._translate_labels_presence(present_labels, absent_labels)
 
     def _translate_predicate(self, name: str, index: int) -> None:
         if name in FILTERS_BY_PREDICATE:
@@ -173,67 +183,76 @@ class _PolicyTranslator:
         else:
             raise ConfigurationError(f"predicates[{index}].name: unknown predicate {quote(name)}")
 
-    def _translate_labels_presence(self, present: list[str], absent: list[str]) -> None:
+    def _translate_labels_presence(self, present_labels: list[str], absent_labels: list[str]) -> None:
         """Translate `labelsPresence` to `addedAffinity`, provided that NodeAffinity is already a filter."""
         if "NodeAffinity" not in self.filters:
             self.messages.dropped_settings.append(
-                f"labelsPresence of {', '.join([*present, *absent])}: converting it requires NodeAffinity, which "
+                f"labelsPresence of {', '.join([*present_labels, *absent_labels])}: "
+                "converting it requires NodeAffinity, which "
                 "would also enforce the node selectors that this Policy ignores"
             )
             return
-        self.args["NodeAffinity"] = {"addedAffinity": label_affinity(present, absent)}
+        self.args["NodeAffinity"] = {"addedAffinity": label_affinity(present_labels, absent_labels)}
         self.messages.notes.append("labelsPresence was converted to NodeAffinity's addedAffinity")
 
     def translate_priorities(self) -> None:
         """Translate the priorities and their weights."""
-        configured = self._policy.priorities
+        configured_priorities = self._policy.priorities
         priorities = (
             [Priority(name, weight) for name, weight in DEFAULT_PRIORITIES.items()]
-            if configured is None
-            else list(configured)
+            if configured_priorities is None
+            else list(configured_priorities)
         )
-        names = {priority.name for priority in priorities}
+        priority_names = {priority.name for priority in priorities}
         for index, priority in enumerate(priorities):
             if priority.weight <= 0:
-                text = f"priorities[{index}].weight: {quote(priority.name)} should have a positive weight"
-                raise ConfigurationError(text)
+                error_message = (
+                    f"priorities[{index}].weight: {quote(priority.name)} should have a positive weight"
+                )
+                raise ConfigurationError(error_message)
             self._translate_priority(priority, f"priorities[{index}] {priority.name}")
-        if _SPREAD_PLUGIN in self.scores and not names & SELECTOR_SPREAD_PRIORITIES:
+        if _SPREAD_PLUGIN in self.scores and not priority_names & SELECTOR_SPREAD_PRIORITIES:
             self.args[_SPREAD_PLUGIN] = {"defaultingType": "List"}
-        if names & SELECTOR_SPREAD_PRIORITIES:
-            has_even_pods_spread = "EvenPodsSpreadPriority" in names
+        if priority_names & SELECTOR_SPREAD_PRIORITIES:
+            has_even_pods_spread = "EvenPodsSpreadPriority" in priority_names
             self._note_spreading(
-                sorted(names & SELECTOR_SPREAD_PRIORITIES)[0], keeps_own_weight=not has_even_pods_spread
+                sorted(priority_names & SELECTOR_SPREAD_PRIORITIES)[0],
+                keeps_own_weight=not has_even_pods_spread,
             )
 
-    def _note_spreading(self, name: str, *, keeps_own_weight: bool) -> None:
-        weight = "" if keeps_own_weight else " and the weight of EvenPodsSpreadPriority"
+    def _note_spreading(self, priority_name: str, *, keeps_own_weight: bool) -> None:
+        weight_note = "" if keeps_own_weight else " and the weight of EvenPodsSpreadPriority"
         self.messages.notes.append(
-            f"{name} was converted to PodTopologySpread with its default constraints{weight}"
+            f"{priority_name} was converted to PodTopologySpread with its default constraints{weight_note}"
         )
 
     def _translate_priority(self, priority: Priority, field_path: str) -> None:
-        name, argument = priority.name, priority.argument
-        ratio = None if argument is None else argument.requested_to_capacity_ratio_arguments
-        if argument is not None and argument.label_preference is not None:
+        priority_name, priority_argument = priority.name, priority.argument
+        ratio_arguments = (
+            None if priority_argument is None else priority_argument.requested_to_capacity_ratio_arguments
+        )
+        if priority_argument is not None and priority_argument.label_preference is not None:
             self.messages.dropped_settings.append(f"{field_path}: {REMOVED_PLUGINS['NodeLabel']}")
-        elif argument is not None and argument.service_anti_affinity is not None:
+        elif priority_argument is not None and priority_argument.service_anti_affinity is not None:
             self.messages.dropped_settings.append(f"{field_path}: {REMOVED_PLUGINS['ServiceAffinity']}")
-        elif ratio is not None or name in STRATEGY_BY_PRIORITY:
-            self._translate_resource_priority(priority, ratio, field_path)
-        elif name in SCORE_PLUGIN_BY_PRIORITY:
+        elif ratio_arguments is not None or priority_name in STRATEGY_BY_PRIORITY:
+            self._translate_resource_priority(priority, ratio_arguments, field_path)
+        elif priority_name in SCORE_PLUGIN_BY_PRIORITY:
             # EvenPodsSpreadPriority's weight overrides the weights of selector-based priorities.
-            if name not in SELECTOR_SPREAD_PRIORITIES or SCORE_PLUGIN_BY_PRIORITY[name] not in self.scores:
-                self.scores[SCORE_PLUGIN_BY_PRIORITY[name]] = priority.weight
-        elif name in REMOVED_PRIORITIES:
+            if (
+                priority_name not in SELECTOR_SPREAD_PRIORITIES
+                or SCORE_PLUGIN_BY_PRIORITY[priority_name] not in self.scores
+            ):
+                self.scores[SCORE_PLUGIN_BY_PRIORITY[priority_name]] = priority.weight
+        elif priority_name in REMOVED_PRIORITIES:
             self.messages.dropped_settings.append(
-                f"{field_path}: {REMOVED_PLUGINS[REMOVED_PRIORITIES[name]]}"
+                f"{field_path}: {REMOVED_PLUGINS[REMOVED_PRIORITIES[priority_name]]}"
             )
-        elif name != EQUAL_PRIORITY:
-            raise ConfigurationError(f"{field_path.split()[0]}.name: unknown priority {quote(name)}")
+        elif priority_name != EQUAL_PRIORITY:
+            raise ConfigurationError(f"{field_path.split()[0]}.name: unknown priority {quote(priority_name)}")
 
     def _translate_resource_priority(
-        self, priority: Priority, ratio: RatioArguments | None, field_path: str
+        self, priority: Priority, ratio_arguments: RatioArguments | None, field_path: str
     ) -> None:
         if FIT_PLUGIN in self.scores:
             self.messages.dropped_settings.append(
@@ -241,14 +260,21 @@ class _PolicyTranslator:
             )
             return
         self.scores[FIT_PLUGIN] = priority.weight
-        strategy = "RequestedToCapacityRatio" if ratio is not None else STRATEGY_BY_PRIORITY[priority.name]
-        scoring: JsonObject = {"type": strategy}
-        if ratio is not None:
-            scoring["resources"] = [{"name": r.name, "weight": r.weight or 1} for r in ratio.resources]
-            shape = [{"utilization": point.utilization, "score": point.score} for point in ratio.shape]
-            scoring["requestedToCapacityRatio"] = {"shape": shape}
+        strategy = (
+            "RequestedToCapacityRatio" if ratio_arguments is not None else STRATEGY_BY_PRIORITY[priority.name]
+        )
+        scoring_strategy: JsonObject = {"type": strategy}
+        if ratio_arguments is not None:
+            scoring_strategy["resources"] = [
+                {"name": ratio_resource.name, "weight": ratio_resource.weight or 1}
+                for ratio_resource in ratio_arguments.resources
+            ]
+            shape = [
+                {"utilization": point.utilization, "score": point.score} for point in ratio_arguments.shape
+            ]
+            scoring_strategy["requestedToCapacityRatio"] = {"shape": shape}
         if strategy != "LeastAllocated":
-            self.args[FIT_PLUGIN] = {"scoringStrategy": scoring}
+            self.args[FIT_PLUGIN] = {"scoringStrategy": scoring_strategy}
             self.messages.notes.append(
                 f"{field_path} was converted to the {strategy} strategy of NodeResourcesFit"
             )

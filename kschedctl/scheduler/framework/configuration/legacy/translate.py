@@ -30,8 +30,8 @@ def policy_text(data: Mapping[str, Any]) -> str | None:
     config_map_data = data.get("data")
     if data.get("kind") != "ConfigMap" or not isinstance(config_map_data, Mapping):
         return None
-    text = config_map_data.get(_POLICY_KEY)
-    return text if isinstance(text, str) else None
+    embedded_policy = config_map_data.get(_POLICY_KEY)
+    return embedded_policy if isinstance(embedded_policy, str) else None
 
 
 def translate(
@@ -60,9 +60,9 @@ def translate(
     )
 
 
-def _is_policy(data: Mapping[str, Any]) -> bool:
-    return data.get("kind") == _POLICY_KIND and data.get("apiVersion") in _POLICY_API_VERSIONS
+def _is_policy(raw_config: Mapping[str, Any]) -> bool:
+    return raw_config.get("kind") == _POLICY_KIND and raw_config.get("apiVersion") in _POLICY_API_VERSIONS
 
 
-def _is_beta(data: Mapping[str, Any]) -> bool:
-    return data.get("kind") == KIND and data.get("apiVersion") in _BETA_API_VERSIONS
+def _is_beta(raw_config: Mapping[str, Any]) -> bool:
+    return raw_config.get("kind") == KIND and raw_config.get("apiVersion") in _BETA_API_VERSIONS

@@ -54,9 +54,9 @@ IN_TREE_VOLUME_LIMIT_PLUGINS: Final = frozenset(
 """The removed plugins that NodeVolumeLimits fully replaces."""
 
 
-def label_affinity(present: list[str], absent: list[str]) -> JsonObject:
-    """Build an `addedAffinity` that requires the `present` node labels and forbids the `absent` ones."""
-    expressions = [{"key": key, "operator": "Exists"} for key in present]
-    expressions += [{"key": key, "operator": "DoesNotExist"} for key in absent]
+def label_affinity(present_labels: list[str], absent_labels: list[str]) -> JsonObject:
+    """Build an `addedAffinity` that requires the `present_labels` node labels and forbids the `absent_labels` ones."""
+    expressions = [{"key": label_key, "operator": "Exists"} for label_key in present_labels]
+    expressions += [{"key": label_key, "operator": "DoesNotExist"} for label_key in absent_labels]
     terms = [{"matchExpressions": expressions}]
     return {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
