@@ -13,9 +13,7 @@ def main(path: Path) -> int:
     if not text:
         print("== pip-audit: cannot reach its data")
         return 0
-    packages = [
-        one for one in json.loads(text)["dependencies"] if "editable" not in one.get("skip_reason", "")
-    ]
+    packages = [one for one in json.loads(text)["dependencies"] if "editable" not in one.get("skip_reason", "")]
     unknown = [one for one in packages if "skip_reason" in one]
     found = [(one, known) for one in packages for known in one.get("vulns", ())]
     for one, known in found:
@@ -23,9 +21,7 @@ def main(path: Path) -> int:
     if len(unknown) == len(packages):
         print(f"== pip-audit: cannot reach its data, of none of {len(packages)} packages")
     else:
-        print(
-            f"== pip-audit: {len(found)} vulnerabilities; {len(unknown)} of {len(packages)} packages without data"
-        )
+        print(f"== pip-audit: {len(found)} vulnerabilities; {len(unknown)} of {len(packages)} packages without data")
     return 1 if found else 0
 
 

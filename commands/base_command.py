@@ -31,11 +31,7 @@ def context_namespace(options: Mapping[str, Any]) -> str | None:
     has_connection_flags = any(
         options.get(option_name) for option_name in ("kubeconfig", "kube_context", "as_user", "as_groups")
     )
-    if (
-        "cluster" not in options
-        or options.get("scenario")
-        or (options["cluster"] and not has_connection_flags)
-    ):
+    if "cluster" not in options or options.get("scenario") or (options["cluster"] and not has_connection_flags):
         return None
     from kschedctl.live.kubeconfig import select_context
     from kschedctl.sources.namespacing import DefaultNamespace
@@ -62,9 +58,7 @@ class KubectlStyleCommand(TyperCommand):
 
     def normalize_args(self, args: Sequence[str]) -> list[str]:
         """Rewrite kubectl-style options for the parser."""
-        return normalize_kubectl_options(
-            args, [param for param in self.params if isinstance(param, TyperOption)]
-        )
+        return normalize_kubectl_options(args, [param for param in self.params if isinstance(param, TyperOption)])
 
     def collect_usage_pieces(self, ctx: Context) -> list[str]:
         """Return the parts of the usage line."""
@@ -73,20 +67,12 @@ class KubectlStyleCommand(TyperCommand):
 
     def help_sections(self, ctx: Context) -> dict[str, list[tuple[str, str]]]:
         """Return the help entries by heading, with common options first and advanced ones last."""
-        records_by_heading: dict[str, list[tuple[str, str]]] = {
-            "Arguments": [],
-            "Common options": [],
-            "Options": [],
-        }
+        records_by_heading: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Common options": [], "Options": []}
         for param in self.get_params(ctx):
             if (help_record := param.get_help_record(ctx)) is not None:
                 records_by_heading.setdefault(_help_heading(param), []).append(help_record)
         ordered_headings = sorted(records_by_heading, key=lambda heading: heading in _LAST_HEADINGS)
-        return {
-            heading: records_by_heading[heading]
-            for heading in ordered_headings
-            if records_by_heading[heading]
-        }
+        return {heading: records_by_heading[heading] for heading in ordered_headings if records_by_heading[heading]}
 
     def format_help(self, ctx: Context, formatter: HelpFormatter) -> None:
         """Print usage, description, examples and options. Examples are not wrapped, so they can be pasted."""
@@ -138,10 +124,7 @@ class KubectlStyleGroup(TyperGroup):
         """List the subcommands without truncating their summaries."""
         with formatter.section("Commands"):
             formatter.write_dl(
-                [
-                    (command_name, self.command_summary(ctx, command_name))
-                    for command_name in self.list_commands(ctx)
-                ]
+                [(command_name, self.command_summary(ctx, command_name)) for command_name in self.list_commands(ctx)]
             )
 
     def command_summary(self, ctx: Context, command_name: str) -> str:

@@ -14,9 +14,7 @@ from .messages import print_stderr
 
 def open_page(html_chunks: Iterable[str]) -> None:
     """Write a page to a temporary file and open it. The file is kept, because the browser reads it later."""
-    with NamedTemporaryFile(
-        "w", encoding="utf-8", prefix="kschedctl-", suffix=".html", delete=False
-    ) as html_file:
+    with NamedTemporaryFile("w", encoding="utf-8", prefix="kschedctl-", suffix=".html", delete=False) as html_file:
         html_file.writelines(html_chunks)
     if not webbrowser.open(Path(html_file.name).as_uri()):
         raise KschedError("cannot open a browser", hint=f"The report was saved to {html_file.name}.")

@@ -49,9 +49,7 @@ class TargetOptions(Struct, frozen=True):
 
     target: Annotated[
         int | None,
-        typer.Option(
-            "--target", metavar="N", help="Number of additional replicas that must fit.", show_default=False
-        ),
+        typer.Option("--target", metavar="N", help="Number of additional replicas that must fit.", show_default=False),
     ] = None
     shape: Annotated[
         list[str] | None,
@@ -121,9 +119,7 @@ def capacity(
     limit: Annotated[
         int, typer.Option("--limit", metavar="N", min=1, help="Stop counting at this number.")
     ] = DEFAULT_MAX_SETS,
-    pending: Annotated[
-        bool, typer.Option("--pending", help="Schedule the cluster's pending pods first.")
-    ] = False,
+    pending: Annotated[bool, typer.Option("--pending", help="Schedule the cluster's pending pods first.")] = False,
 ) -> int:
     """Count how many more replicas fit, and show what limits each node.
 
@@ -179,7 +175,6 @@ def _parse_proportions(argument_text: str) -> list[int]:
     ratio_terms = argument_text.split(":") if argument_text else []
     if not all(_PROPORTION_PATTERN.fullmatch(ratio_term) for ratio_term in ratio_terms):
         raise UsageError(
-            f"invalid --proportions {argument_text!r}",
-            hint="Use a ratio such as 3:1, in pod order, or 'replicas'.",
+            f"invalid --proportions {argument_text!r}", hint="Use a ratio such as 3:1, in pod order, or 'replicas'."
         )
     return [int(ratio_term) for ratio_term in ratio_terms]

@@ -39,9 +39,7 @@ class SimulationFields(ChangeSetFields):
 def _change_option(change_type: str, description: str) -> Any:
     change_kind = CHANGE_SYNTAXES[change_type]
     help_text = f"{description} Example: {change_kind.quoted_example}"
-    return typer.Option(
-        f"--{change_type}", metavar=change_kind.metavar.strip("'"), help=help_text, show_default=False
-    )
+    return typer.Option(f"--{change_type}", metavar=change_kind.metavar.strip("'"), help=help_text, show_default=False)
 
 
 class ChangeOptions(Struct, frozen=True):
@@ -59,31 +57,20 @@ class ChangeOptions(Struct, frozen=True):
     ] = None
     scale: Annotated[Texts, _change_option("scale", "Set the replica count of a workload.")] = None
     replicas: Annotated[
-        Texts,
-        _change_option(
-            "replicas", "Scale every workload that has an HPA or a KEDA ScaledObject to this bound."
-        ),
+        Texts, _change_option("replicas", "Scale every workload that has an HPA or a KEDA ScaledObject to this bound.")
     ] = None
     priority: Annotated[
         Texts, _change_option("priority", "Change the priority of a pod or a workload's pods in place.")
     ] = None
-    delete: Annotated[Texts, _change_option("delete", "Delete an object and, for a workload, its pods.")] = (
-        None
-    )
-    taint: Annotated[Texts, _change_option("taint", "Add a node taint, or remove it with a trailing -.")] = (
-        None
-    )
-    label: Annotated[Texts, _change_option("label", "Set a node label, or remove it with a trailing -.")] = (
-        None
-    )
+    delete: Annotated[Texts, _change_option("delete", "Delete an object and, for a workload, its pods.")] = None
+    taint: Annotated[Texts, _change_option("taint", "Add a node taint, or remove it with a trailing -.")] = None
+    label: Annotated[Texts, _change_option("label", "Set a node label, or remove it with a trailing -.")] = None
     patch: Annotated[
         Texts, _change_option("patch", "Apply JSON merge patches, matched by kind and metadata.name.")
     ] = None
     fail_mode: Annotated[
         FailMode,
-        typer.Option(
-            "--fail-mode", help="Whether failed nodes are deleted (gone) or stay tainted as unreachable."
-        ),
+        typer.Option("--fail-mode", help="Whether failed nodes are deleted (gone) or stay tainted as unreachable."),
     ] = FailMode.GONE
     rollout: Annotated[
         RolloutMode,
@@ -97,9 +84,7 @@ class ChangeOptions(Struct, frozen=True):
     def ordered_values(self, flag_order: Sequence[str]) -> list[tuple[str, str]]:
         """Return each change's kind and value in command-line order."""
         values_by_option = {
-            name: getattr(self, name) or []
-            for name in self.__struct_fields__
-            if _change_kind(name) in CHANGE_SYNTAXES
+            name: getattr(self, name) or [] for name in self.__struct_fields__ if _change_kind(name) in CHANGE_SYNTAXES
         }
         return [(_change_kind(name), text) for name, text in interleave_values(values_by_option, flag_order)]
 
@@ -113,18 +98,13 @@ class ChangeOptions(Struct, frozen=True):
         from kschedctl.whatif.changes.change_text import parse_change
 
         context = self._context(namespace)
-        return [
-            change for change_type, text in change_args for change in parse_change(change_type, text, context)
-        ]
+        return [change for change_type, text in change_args for change in parse_change(change_type, text, context)]
 
     def change_texts(self, change_args: Sequence[tuple[str, str]]) -> list[str]:
         """Describe the changes for the report."""
         from kschedctl.whatif.changes.change_text import describe_change_argument
 
-        return [
-            describe_change_argument(change_type, text, self._context(None))
-            for change_type, text in change_args
-        ]
+        return [describe_change_argument(change_type, text, self._context(None)) for change_type, text in change_args]
 
     def change_set(
         self, change_args: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None

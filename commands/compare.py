@@ -18,14 +18,7 @@ from .change_options import ChangeOptions
 from .errors import ExitCode
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
-from .options import (
-    AllowPreemption,
-    ClusterOptions,
-    ManifestOptions,
-    ReportOptions,
-    SchedulerOptions,
-    output_formats,
-)
+from .options import AllowPreemption, ClusterOptions, ManifestOptions, ReportOptions, SchedulerOptions, output_formats
 
 if TYPE_CHECKING:
     pass
@@ -66,15 +59,11 @@ class SecondRunOptions(Struct, frozen=True):
     to_version: Annotated[
         str | None,
         typer.Option(
-            "--to-version",
-            metavar="VERSION",
-            help="kube-scheduler version to compare with.",
-            show_default=False,
+            "--to-version", metavar="VERSION", help="kube-scheduler version to compare with.", show_default=False
         ),
     ] = None
     to_gates: Annotated[
-        str,
-        typer.Option("--to-feature-gates", metavar="A=true,B=false", help="Feature gates to compare with."),
+        str, typer.Option("--to-feature-gates", metavar="A=true,B=false", help="Feature gates to compare with.")
     ] = ""
 
     def cluster_options(self, first_run_options: ClusterOptions) -> ClusterOptions:
@@ -173,9 +162,7 @@ def compare(
             preemption=preemption,
         )
         stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
-        comparison_report = run_request(
-            first_cluster, second_cluster, request, stdin=stdin_bytes, observer=observer
-        )
+        comparison_report = run_request(first_cluster, second_cluster, request, stdin=stdin_bytes, observer=observer)
     emit_chunks(write_report([comparison_report], display_options(report)), report)
     verdict_exit_code = exit_code(comparison_report, report)
     return (

@@ -37,8 +37,7 @@ kschedctl completion powershell >> $PROFILE
 @app.command(cls=KubectlStyleCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
 def completion(
     shell: Annotated[
-        Shell,
-        typer.Argument(metavar="|".join(Shell), help="Shell to print the script for.", show_default=False),
+        Shell, typer.Argument(metavar="|".join(Shell), help="Shell to print the script for.", show_default=False)
     ],
 ) -> int:
     """Print a shell completion script."""

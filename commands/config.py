@@ -69,10 +69,7 @@ File = Annotated[
 ]
 
 
-LegacyFile = Annotated[
-    str,
-    typer.Argument(metavar="FILE", help="Legacy configuration file, or - for stdin."),
-]
+LegacyFile = Annotated[str, typer.Argument(metavar="FILE", help="Legacy configuration file, or - for stdin.")]
 
 
 VIEW_EXAMPLES = """
@@ -115,9 +112,7 @@ def view(options: ConfigurationOptions, output_options: ViewOutputOptions, file:
 @app.command(cls=KubectlStyleCommand, epilog=VALIDATE_EXAMPLES)
 @expand_option_groups
 def validate(
-    options: ConfigurationOptions,
-    report: Annotated[HtmlOutputOptions, output_formats(WRITERS)],
-    file: File = None,
+    options: ConfigurationOptions, report: Annotated[HtmlOutputOptions, output_formats(WRITERS)], file: File = None
 ) -> int:
     """Check whether kube-scheduler would start with a configuration.
 

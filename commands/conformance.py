@@ -47,15 +47,10 @@ def conformance(
             show_default="the bundled cases",
         ),
     ] = None,
-    emit: Annotated[
-        bool,
-        typer.Option("--emit", help="Print one JSON result per case instead of comparing."),
-    ] = False,
+    emit: Annotated[bool, typer.Option("--emit", help="Print one JSON result per case instead of comparing.")] = False,
     minimum: Annotated[
         float,
-        typer.Option(
-            "--min", metavar="PCT", min=0, max=100, help="Minimum agreement, in percent, for exit code 0."
-        ),
+        typer.Option("--min", metavar="PCT", min=0, max=100, help="Minimum agreement, in percent, for exit code 0."),
     ] = 100.0,
     show: Annotated[
         int, typer.Option("--show", metavar="N", min=0, help="Number of differences to show in full.")

@@ -51,9 +51,7 @@ def drain(
     nodes: Annotated[
         list[str] | None,
         typer.Argument(
-            metavar="[NODE|SELECTOR]...",
-            help="Node names, or label selectors such as zone=eu-1b.",
-            show_default=False,
+            metavar="[NODE|SELECTOR]...", help="Node names, or label selectors such as zone=eu-1b.", show_default=False
         ),
     ] = None,
     selector: Annotated[
@@ -62,26 +60,19 @@ def drain(
     ] = None,
     namespace: Namespace = None,
     replace: Annotated[
-        bool,
-        typer.Option("--replace", help="Simulate a node pool upgrade: replace the nodes batch by batch."),
+        bool, typer.Option("--replace", help="Simulate a node pool upgrade: replace the nodes batch by batch.")
     ] = False,
     max_surge: Annotated[
         str | None,
-        typer.Option(
-            "--max-surge", metavar="N[%]", help="Extra nodes for --replace; defaults to the platform's."
-        ),
+        typer.Option("--max-surge", metavar="N[%]", help="Extra nodes for --replace; defaults to the platform's."),
     ] = None,
     max_unavailable: Annotated[
         str | None,
         typer.Option(
-            "--max-unavailable",
-            metavar="N[%]",
-            help="Unavailable nodes for --replace; defaults to the platform's.",
+            "--max-unavailable", metavar="N[%]", help="Unavailable nodes for --replace; defaults to the platform's."
         ),
     ] = None,
-    force: Annotated[
-        bool, typer.Option("--force", help="Simulate deleting pods that have no controller.")
-    ] = False,
+    force: Annotated[bool, typer.Option("--force", help="Simulate deleting pods that have no controller.")] = False,
     pod_selector: Annotated[
         str, typer.Option("--pod-selector", metavar="SELECTOR", help="Evict only the pods with these labels.")
     ] = "",

@@ -85,8 +85,7 @@ def _report_missing_library(error: ModuleNotFoundError) -> bool:
     if library_name not in _OPTIONAL_LIBRARIES:
         return False
     print_stderr(
-        f"{_OPTIONAL_LIBRARIES[library_name]} needs the library {library_name}, which is not installed",
-        "error",
+        f"{_OPTIONAL_LIBRARIES[library_name]} needs the library {library_name}, which is not installed", "error"
     )
     print_stderr(f"pip install {library_name}", "hint")
     return True

@@ -58,10 +58,7 @@ class NodeOptions(Struct, frozen=True):
         ),
     ] = None
     versus: Annotated[
-        str,
-        typer.Option(
-            "--versus", metavar="A,B", help="Compare two nodes, plugin by plugin.", show_default=False
-        ),
+        str, typer.Option("--versus", metavar="A,B", help="Compare two nodes, plugin by plugin.", show_default=False)
     ] = ""
 
     def selected_nodes(self) -> NodeDetailSelection | None:
@@ -73,9 +70,7 @@ class NodeOptions(Struct, frozen=True):
             return NodeDetailSelection(node_name_patterns) if node_name_patterns else None
         first_node_name, comma, second_node_name = self.versus.partition(",")
         if not comma or not first_node_name or not second_node_name:
-            raise UsageError(
-                f"--versus expects two node names, got {self.versus!r}", hint="Use --versus A,B."
-            )
+            raise UsageError(f"--versus expects two node names, got {self.versus!r}", hint="Use --versus A,B.")
         return NodeDetailSelection(node_name_patterns, (first_node_name.strip(), second_node_name.strip()))
 
 
@@ -83,18 +78,12 @@ class SuggestionOptions(Struct, frozen=True):
     """Suggestion options."""
 
     suggest: Annotated[
-        bool,
-        typer.Option(
-            "--suggest", help="Search longer for fixes, include disruptive ones, and print commands."
-        ),
+        bool, typer.Option("--suggest", help="Search longer for fixes, include disruptive ones, and print commands.")
     ] = False
     costs: Annotated[
         Path | None,
         typer.Option(
-            "--costs",
-            readable=False,
-            metavar="FILE",
-            help="File that overrides the costs used to rank fixes.",
+            "--costs", readable=False, metavar="FILE", help="File that overrides the costs used to rank fixes."
         ),
     ] = None
 
@@ -103,9 +92,7 @@ class SuggestionOptions(Struct, frozen=True):
         from kschedctl.advice.costs import COSTS, parse_costs
         from kschedctl.sources.document import load_document
 
-        return (
-            COSTS if self.costs is None else parse_costs(load_document(str(self.costs)).data, str(self.costs))
-        )
+        return COSTS if self.costs is None else parse_costs(load_document(str(self.costs)).data, str(self.costs))
 
 
 @app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
@@ -154,15 +141,7 @@ def explain(
         from .versions import print_version_comparison
 
         version_results = explain_with_versions(
-            pods or [],
-            candidates,
-            cluster,
-            scheduler,
-            versions,
-            observer,
-            prepared_changes,
-            selector,
-            report.allowed,
+            pods or [], candidates, cluster, scheduler, versions, observer, prepared_changes, selector, report.allowed
         )
         return print_version_comparison(version_results, report)
     write_report = writer_for(WRITERS, report.output)
@@ -181,13 +160,9 @@ def explain(
             with_not_started=True,
             allowed=report.allowed,
         )
-        node_count = (
-            selected_pods.requests[0].cluster.session.cluster.nodes.count if selected_pods.requests else 0
-        )
+        node_count = selected_pods.requests[0].cluster.session.cluster.nodes.count if selected_pods.requests else 0
         search_limits = (
-            FULL_LIMITS
-            if suggestions.suggest
-            else default_limits_for(len(selected_pods.requests), node_count)
+            FULL_LIMITS if suggestions.suggest else default_limits_for(len(selected_pods.requests), node_count)
         )
         explanations = selected_pods.evaluate(
             partial(
@@ -199,9 +174,5 @@ def explain(
             )
         )
         return print_pod_results(
-            selected_pods,
-            chain(explanations, selected_pods.not_started),
-            write_report,
-            explain_headline,
-            report,
+            selected_pods, chain(explanations, selected_pods.not_started), write_report, explain_headline, report
         )

@@ -106,9 +106,7 @@ def load_clusters(
     with_autoscaling = _autoscaling_setup(scheduler)
     loaded_objects, cluster_sources = _load_objects(cluster, namespace, observer, base_config)
     clusters = [
-        with_autoscaling(Cluster.of(loaded_objects, cluster_sources, item, options)).with_allowed_caveats(
-            *allowed
-        )
+        with_autoscaling(Cluster.of(loaded_objects, cluster_sources, item, options)).with_allowed_caveats(*allowed)
         for item in config_per_version
     ]
     if len(cluster_sources) > len(cluster.cluster or ()) and (origin := loaded_objects.snapshots[-1].origin):
@@ -218,18 +216,13 @@ def read_scheduler_config(options: SchedulerOptions) -> WrittenScheduler:
         registry=IN_TREE.with_plugins(*map(load_plugin, options.plugin or ())),
         ignore_unknown=options.ignore_unknown_plugins,
     )
-    return replace(
-        scheduler_config, platform=options.platform, learn_mutations=not options.no_learn_mutations
-    )
+    return replace(scheduler_config, platform=options.platform, learn_mutations=not options.no_learn_mutations)
 
 
 def scheduling_options(options: SchedulerOptions, *, every_failure: bool = False) -> SchedulingOptions:
     """Return the settings for choices that kube-scheduler makes at random."""
     return SchedulingOptions(
-        tie_break=options.tie_break,
-        sampling=options.sampling,
-        seed=options.seed,
-        every_failure=every_failure,
+        tie_break=options.tie_break, sampling=options.sampling, seed=options.seed, every_failure=every_failure
     )
 
 

@@ -51,9 +51,7 @@ def normalize_kubectl_options(arguments: Sequence[str], options: Sequence[TyperO
     Raises:
         UsageError: A boolean flag has an invalid value.
     """
-    option_by_flag = {
-        flag_name: option for option in options for flag_name in (*option.opts, *option.secondary_opts)
-    }
+    option_by_flag = {flag_name: option for option in options for flag_name in (*option.opts, *option.secondary_opts)}
     end_of_options = list(arguments).index("--") if "--" in arguments else len(arguments)
     normalized_arguments: list[str] = []
     for argument in arguments[:end_of_options]:

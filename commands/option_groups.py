@@ -63,9 +63,7 @@ def _group_parameters(option_group: Any, type_hint: Any) -> list[inspect.Paramet
     heading = (inspect.getdoc(option_group) or "Options").splitlines()[0].rstrip(".")
     # `structs.fields` would evaluate all annotations again.
     default_by_field = dict(
-        zip(
-            reversed(option_group.__struct_fields__), reversed(option_group.__struct_defaults__), strict=False
-        )
+        zip(reversed(option_group.__struct_fields__), reversed(option_group.__struct_defaults__), strict=False)
     )
     return [
         inspect.Parameter(

@@ -34,18 +34,12 @@ def option_order(context: typer.Context) -> list[str]:
     return list(context.meta.get(_ORDER_KEY, []))
 
 
-def interleave_values(
-    values_by_option: Mapping[str, Sequence[V]], flag_order: Sequence[str]
-) -> list[tuple[str, V]]:
+def interleave_values(values_by_option: Mapping[str, Sequence[V]], flag_order: Sequence[str]) -> list[tuple[str, V]]:
     """Interleave the values of repeatable options in the order returned by `option_order`."""
     used_count_by_option: Counter[str] = Counter()
     ordered_values: list[tuple[str, V]] = []
     for option_name in flag_order:
-        if option_name in values_by_option and used_count_by_option[option_name] < len(
-            values_by_option[option_name]
-        ):
-            ordered_values.append(
-                (option_name, values_by_option[option_name][used_count_by_option[option_name]])
-            )
+        if option_name in values_by_option and used_count_by_option[option_name] < len(values_by_option[option_name]):
+            ordered_values.append((option_name, values_by_option[option_name][used_count_by_option[option_name]]))
             used_count_by_option[option_name] += 1
     return ordered_values

@@ -35,8 +35,7 @@ Kubeconfig = Annotated[
     ),
 ]
 KubeContext = Annotated[
-    str | None,
-    typer.Option("--context", metavar="NAME", help="Kubeconfig context of the live cluster."),
+    str | None, typer.Option("--context", metavar="NAME", help="Kubeconfig context of the live cluster.")
 ]
 AsUser = Annotated[str | None, typer.Option("--as", metavar="USER", help="User to impersonate.")]
 AsGroups = Annotated[
@@ -70,8 +69,7 @@ Effects = Annotated[
     EffectsModel,
     typer.Option(
         "--effects",
-        help="Whether evicted pods terminate while scheduling continues (in-flight) or disappear at once "
-        "(immediate).",
+        help="Whether evicted pods terminate while scheduling continues (in-flight) or disappear at once (immediate).",
     ),
 ]
 AllowPreemption = Annotated[
@@ -84,10 +82,7 @@ Timeline = Annotated[bool, typer.Option("--timeline", help="Include a timeline o
 Headrooms = Annotated[
     list[str] | None,
     typer.Option(
-        "--headroom",
-        metavar="cpu=10%",
-        help="Capacity to keep free on every node; repeatable.",
-        show_default=False,
+        "--headroom", metavar="cpu=10%", help="Capacity to keep free on every node; repeatable.", show_default=False
     ),
 ]
 Filename = Annotated[
@@ -123,12 +118,7 @@ Recursive = Annotated[bool, typer.Option("--recursive", "-R", help="Read manifes
 Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Print only the verdict.")]
 Debug = Annotated[bool, typer.Option("--debug", hidden=True, help="Print a traceback for internal errors.")]
 DryRun = Annotated[
-    bool,
-    typer.Option(
-        "--dry-run",
-        help="Accepted for kubectl compatibility; always enabled.",
-        show_default=False,
-    ),
+    bool, typer.Option("--dry-run", help="Accepted for kubectl compatibility; always enabled.", show_default=False)
 ]
 
 
@@ -142,8 +132,7 @@ Plugins = Annotated[
     ),
 ]
 IgnoreUnknownPlugins = Annotated[
-    bool,
-    typer.Option("--ignore-unknown-plugins", help="Skip unknown plugins in the scheduler configuration."),
+    bool, typer.Option("--ignore-unknown-plugins", help="Skip unknown plugins in the scheduler configuration.")
 ]
 
 
@@ -217,10 +206,7 @@ class ManifestOptions(Struct, frozen=True):
     recursive: Recursive = False
     namespace: Namespace = None
     all_namespaces: Annotated[
-        bool,
-        typer.Option(
-            "--all-namespaces", "-A", help="Select pods in all namespaces, even if a namespace is set."
-        ),
+        bool, typer.Option("--all-namespaces", "-A", help="Select pods in all namespaces, even if a namespace is set.")
     ] = False
 
     def paths(self, arguments: Iterable[str] | None = None) -> list[str]:
@@ -280,11 +266,7 @@ class SchedulerOptions(Struct, frozen=True):
         ),
     ] = Sampling.OFF
     allow_extenders: Annotated[
-        bool,
-        typer.Option(
-            "--allow-extenders",
-            help="Call the HTTP extenders in the scheduler configuration.",
-        ),
+        bool, typer.Option("--allow-extenders", help="Call the HTTP extenders in the scheduler configuration.")
     ] = False
     extender_recording: Annotated[
         Path | None,
@@ -356,9 +338,9 @@ class OutputOptions(Struct, frozen=True):
     """Output options."""
 
     output: Annotated[Format, typer.Option("--output", "-o")] = Format.TABLE
-    no_color: Annotated[
-        bool, typer.Option("--no-color", help="Disable color. Setting NO_COLOR does the same.")
-    ] = False
+    no_color: Annotated[bool, typer.Option("--no-color", help="Disable color. Setting NO_COLOR does the same.")] = (
+        False
+    )
     quiet: Quiet = False
     debug: Debug = False
 
@@ -389,9 +371,7 @@ class ReportOptions(HtmlOutputOptions, frozen=True):
     strict_caveats: Annotated[
         bool, typer.Option("--strict-caveats", help="Exit with code 2 if a caveat could change the verdict.")
     ] = False
-    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Print additional notes to stderr.")] = (
-        False
-    )
+    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Print additional notes to stderr.")] = False
     allow_caveat: Annotated[
         list[str] | None,
         typer.Option("--allow-caveat", metavar="ID", help="Accept this blocker or unknown; repeatable."),
@@ -414,10 +394,9 @@ class ReportOptions(HtmlOutputOptions, frozen=True):
 class TimingOptions(Struct, frozen=True):
     """Profiling options."""
 
-    timings: Annotated[
-        bool,
-        typer.Option("--timings", help="Print plugin timings by extension point to stderr."),
-    ] = False
+    timings: Annotated[bool, typer.Option("--timings", help="Print plugin timings by extension point to stderr.")] = (
+        False
+    )
     metrics_file: Annotated[
         Path | None,
         typer.Option(

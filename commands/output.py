@@ -22,12 +22,7 @@ from .streams import use_utf8
 W = TypeVar("W")
 _TERMINAL_FORMATS: Final = (Format.TABLE, Format.WIDE)
 """Formats that follow the encoding of the terminal. All others are UTF-8."""
-_EXIT_CODES: Final = {
-    "yes": ExitCode.YES,
-    "no": ExitCode.NO,
-    "undecided": ExitCode.FAILED,
-    "error": ExitCode.FAILED,
-}
+_EXIT_CODES: Final = {"yes": ExitCode.YES, "no": ExitCode.NO, "undecided": ExitCode.FAILED, "error": ExitCode.FAILED}
 _MAX_WIDTH: Final = 1_000
 """Maximum table width. A larger COLUMNS would only add padding."""
 _QUIET_WIDTH: Final = 100_000
@@ -64,8 +59,7 @@ def display_options(options: OutputOptions) -> DisplayOptions:
     return DisplayOptions(
         width=_QUIET_WIDTH if options.quiet else width,
         color=use_color and os.environ.get("TERM") != "dumb",
-        unicode=options.output not in _TERMINAL_FORMATS
-        or (sys.stdout.encoding or "").lower().startswith("utf"),
+        unicode=options.output not in _TERMINAL_FORMATS or (sys.stdout.encoding or "").lower().startswith("utf"),
         quiet=options.quiet,
         now=datetime.now(UTC),
         allowed_caveats=tuple(options.allow_caveat or ())
@@ -108,9 +102,7 @@ class ReportedAnswers:
         """
         result, is_blocked = worst_answer(self._answers), any(caveat.blocks for caveat in self._caveats)
         verdict_exit_code = ExitCode.NO if is_blocked and result != "error" else _EXIT_CODES[result]
-        unevaluated_messages = dict.fromkeys(
-            caveat.message for caveat in self._caveats if caveat.code == "not-judged"
-        )
+        unevaluated_messages = dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == "not-judged")
         for text in unevaluated_messages:
             print_stderr(text, "error" if verdict_exit_code is ExitCode.FAILED else "warning")
         if unevaluated_messages:

@@ -64,11 +64,7 @@ class PriceOptions(Struct, frozen=True):
     max_cost: Annotated[
         float | None,
         typer.Option(
-            "--max-cost",
-            metavar="PRICE",
-            min=0,
-            help="Maximum hourly cost of the new nodes.",
-            show_default=False,
+            "--max-cost", metavar="PRICE", min=0, help="Maximum hourly cost of the new nodes.", show_default=False
         ),
     ] = None
     trials: Annotated[
@@ -117,10 +113,7 @@ class ShrinkOptions(Struct, frozen=True):
     keep: Annotated[
         list[str] | None,
         typer.Option(
-            "--keep",
-            metavar="NODE|SELECTOR",
-            help="Nodes that --shrink must keep; repeatable.",
-            show_default=False,
+            "--keep", metavar="NODE|SELECTOR", help="Nodes that --shrink must keep; repeatable.", show_default=False
         ),
     ] = None
 
@@ -139,9 +132,7 @@ def plan(
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     manifests: Annotated[
         list[str] | None,
-        typer.Argument(
-            metavar="[FILE]...", help="Manifests of additional workloads to plan for.", show_default=False
-        ),
+        typer.Argument(metavar="[FILE]...", help="Manifests of additional workloads to plan for.", show_default=False),
     ] = None,
     ignore_pending: IgnorePending = False,
 ) -> int:

@@ -63,9 +63,7 @@ class SelectedPods(Struct, frozen=True):
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""
         requests = [*self.requests, *self.resizes]
         return (
-            _LazyResults(requests, evaluate_pod)
-            if self.pending
-            else [evaluate_pod(request) for request in requests]
+            _LazyResults(requests, evaluate_pod) if self.pending else [evaluate_pod(request) for request in requests]
         )
 
 
@@ -122,14 +120,10 @@ def select_pods(
         timings=timings,
         allowed=allowed,
     )
-    loaded_cluster = changes.apply_to(
-        loaded_cluster, manifest_options.namespace, has_manifests=bool(manifest_paths)
-    )
+    loaded_cluster = changes.apply_to(loaded_cluster, manifest_options.namespace, has_manifests=bool(manifest_paths))
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     if selector:
-        return _selection_for_pods(
-            loaded_cluster, _select_by_label(loaded_cluster, selector, manifest_options)
-        )
+        return _selection_for_pods(loaded_cluster, _select_by_label(loaded_cluster, selector, manifest_options))
     if not manifest_paths and not object_references:
         namespace = explicit_namespace(namespace)
         pending_requests = requests_for_pending_pods(loaded_cluster, namespace)
@@ -142,9 +136,7 @@ def select_pods(
             raise namespace_error
         return SelectedPods(pending_requests, pending=True, not_started=not_started, resizes=resize_requests)
     return SelectedPods(
-        _pod_requests(
-            loaded_cluster, manifest_paths, object_references, namespace, sys.stdin.buffer, observer
-        )
+        _pod_requests(loaded_cluster, manifest_paths, object_references, namespace, sys.stdin.buffer, observer)
     )
 
 
@@ -189,9 +181,7 @@ def explain_with_versions(
         ]
     if not manifest_paths and not object_references:
         namespace = explicit_namespace(namespace)
-        pending_requests = pending_requests_by_version(
-            (first_version_cluster, second_version_cluster), namespace
-        )
+        pending_requests = pending_requests_by_version((first_version_cluster, second_version_cluster), namespace)
         if (
             not pending_requests[0]
             and (namespace_error := _wrong_namespace_error(first_version_cluster, namespace)) is not None
@@ -201,22 +191,12 @@ def explain_with_versions(
     stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
     requests = [
         _pod_requests(
-            version_cluster,
-            manifest_paths,
-            object_references,
-            namespace,
-            BytesIO(stdin_bytes),
-            version_observer,
+            version_cluster, manifest_paths, object_references, namespace, BytesIO(stdin_bytes), version_observer
         )
-        for version_cluster, version_observer in (
-            (first_version_cluster, observer),
-            (second_version_cluster, SILENT),
-        )
+        for version_cluster, version_observer in ((first_version_cluster, observer), (second_version_cluster, SILENT))
     ]
     api_changes = (
-        manifest_api_changes(
-            (first_version_cluster, second_version_cluster), manifest_paths, namespace, stdin_bytes
-        )
+        manifest_api_changes((first_version_cluster, second_version_cluster), manifest_paths, namespace, stdin_bytes)
         if manifest_paths
         else []
     )
@@ -243,8 +223,7 @@ def _pod_requests(
         loaded_cluster, manifest_paths, namespace=namespace, stdin=stdin, observer=observer
     )
     resolved_references = [
-        resolve_reference(loaded_cluster.objects, argument_text, namespace)
-        for argument_text in object_references
+        resolve_reference(loaded_cluster.objects, argument_text, namespace) for argument_text in object_references
     ]
     return requests + [
         request_for_existing(
@@ -274,9 +253,7 @@ def _select_by_label(cluster: Cluster, selector: str, manifest_options: Manifest
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     label_selector = Selector(parse_selector(selector))
     session = cluster.session
-    not_started = [
-        pod_record for pod_record in session.cluster.pods.records if is_not_started(pod_record.pod)
-    ]
+    not_started = [pod_record for pod_record in session.cluster.pods.records if is_not_started(pod_record.pod)]
     for pod_records in (session.pending(), not_started, session.cluster.pods.records):
         if pods := [
             pod_record
@@ -286,17 +263,13 @@ def _select_by_label(cluster: Cluster, selector: str, manifest_options: Manifest
             return pods
     if namespace is None:
         raise UsageError(f"no pods match {selector!r}")
-    raise UsageError(
-        f"no pods match {selector!r} in namespace {namespace}", hint="Use -A to search all namespaces."
-    )
+    raise UsageError(f"no pods match {selector!r} in namespace {namespace}", hint="Use -A to search all namespaces.")
 
 
 def _selection_for_pods(cluster: Cluster, pods: Sequence[PodRecord]) -> SelectedPods:
     """Explain equivalent pending pods once, and running pods one by one."""
     is_pending = not pods[0].pod.node_name
-    equivalent_pod_groups = (
-        group_equivalent_pods(cluster.session, pods) if is_pending else [[pod] for pod in pods]
-    )
+    equivalent_pod_groups = group_equivalent_pods(cluster.session, pods) if is_pending else [[pod] for pod in pods]
     requests = [
         PodEvaluationRequest(cluster, first_pod, cluster.place, equivalent_pods=equivalent_pods)
         for first_pod, *equivalent_pods in equivalent_pod_groups
@@ -335,10 +308,7 @@ def print_pod_results(
         first_request, overview_headline = selection.requests[0], headline(overview)
         summary = first_request.cluster_summary
         if first_request.cluster.autoscales and (scale_up := first_request.simulate_scale_up()):
-            summary, overview_headline = (
-                scale_up.summarize(summary),
-                f"{overview_headline} (with autoscaling)",
-            )
+            summary, overview_headline = (scale_up.summarize(summary), f"{overview_headline} (with autoscaling)")
         leading_documents = [overview_document(overview, overview_headline, summary)]
     outcome_recorder = _OutcomeRecorder(pod_reports, ReportedAnswers())
     emit_chunks(write_report(outcome_recorder, display_options(report), leading_documents), report)

@@ -91,9 +91,7 @@ def preempt(
         with_free_capacity = (report.includes_node_details or not report.quiet) and not selected_pods.pending
         preemption_reports = selected_pods.evaluate(partial(evaluate_preemption, rooms=with_free_capacity))
         if graph is None:
-            return print_pod_results(
-                selected_pods, preemption_reports, write_report, preempt_headline, report
-            )
+            return print_pod_results(selected_pods, preemption_reports, write_report, preempt_headline, report)
         from kschedctl.reports.preempt.graph import record_preemption_graph
 
         with record_preemption_graph(graph) as record_in_graph:

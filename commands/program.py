@@ -65,10 +65,7 @@ def _main(
 def root_command() -> LazyGroup:
     """Build the root command."""
     app = typer.Typer(
-        rich_markup_mode=None,
-        pretty_exceptions_enable=False,
-        add_completion=False,
-        context_settings=HELP_SETTINGS,
+        rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False, context_settings=HELP_SETTINGS
     )
     app.callback(cls=LazyGroup)(_main)
     root_group = typer.main.get_group(app)
@@ -121,9 +118,7 @@ def _skip_freeing_memory() -> None:
     are finalized as usual.
     """
     package_prefixes = ("kschedctl.", "msgspec.", "numpy.", "rich.", "typer.", "yaml.")
-    modules = [
-        module for name, module in list(sys.modules.items()) if name.startswith(package_prefixes) and module
-    ]
+    modules = [module for name, module in list(sys.modules.items()) if name.startswith(package_prefixes) and module]
     retained_objects: list[object] = [vars(module).copy() for module in modules]
     retained_objects.append(retained_objects)
     gc.freeze()

@@ -26,12 +26,7 @@ def progress_observer(options: ReportOptions) -> Iterator[Observer]:
     from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-    progress_columns = (
-        TextColumn("{task.description}"),
-        BarColumn(),
-        MofNCompleteColumn(),
-        TimeElapsedColumn(),
-    )
+    progress_columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*progress_columns, console=Console(stderr=True), transient=True) as progress_bars:
         yield _ProgressBars(progress_bars, message_observer)
 

@@ -58,17 +58,13 @@ class ReplayOptions(Struct, frozen=True):
     queue: Annotated[
         QueueMode,
         typer.Option(
-            "--queue",
-            help="Queue all pods at once, or replay their arrival times and report how long they wait.",
+            "--queue", help="Queue all pods at once, or replay their arrival times and report how long they wait."
         ),
     ] = QueueMode.AT_ONCE
     arrivals: Annotated[
         str | None,
         typer.Option(
-            "--arrivals",
-            metavar="FILE",
-            help="Arrivals manifest or CSV file to replay.",
-            show_default=False,
+            "--arrivals", metavar="FILE", help="Arrivals manifest or CSV file to replay.", show_default=False
         ),
     ] = None
     until: Annotated[
@@ -91,16 +87,15 @@ class ReplayOptions(Struct, frozen=True):
 class SimulationFlags(Struct, frozen=True):
     """Simulation options."""
 
-    single_pass: Annotated[
-        bool, typer.Option("--single-pass", help="Try each pod once, without requeuing it.")
-    ] = False
+    single_pass: Annotated[bool, typer.Option("--single-pass", help="Try each pod once, without requeuing it.")] = (
+        False
+    )
     preemption: AllowPreemption = True
     ignore_pending: IgnorePending = False
     effects: Effects = EffectsModel.IN_FLIGHT
     timeline: Timeline = False
     detail: Annotated[
-        bool,
-        typer.Option("--detail", help="Include each pod's filter results and scores in JSON or YAML output."),
+        bool, typer.Option("--detail", help="Include each pod's filter results and scores in JSON or YAML output.")
     ] = False
 
 
@@ -117,16 +112,14 @@ def simulate(
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,
     manifests: Annotated[
-        list[str] | None,
-        typer.Argument(metavar="[FILE]...", help="Manifests to apply first.", show_default=False),
+        list[str] | None, typer.Argument(metavar="[FILE]...", help="Manifests to apply first.", show_default=False)
     ] = None,
     scenario: Annotated[
         str | None,
         typer.Option(
             "--scenario",
             metavar="FILE",
-            help="Take the cluster, manifests and changes from a scenario file. Use gate to check its "
-            "expectations.",
+            help="Take the cluster, manifests and changes from a scenario file. Use gate to check its expectations.",
             show_default=False,
         ),
     ] = None,
@@ -177,13 +170,9 @@ def simulate(
             request = request.over(question_of(loaded_scenario))
         if versions is not None:
             stdin = sys.stdin.buffer.read() if "-" in (*manifest_paths, replay.arrivals) else b""
-            version_results = simulate_in_versions(
-                (loaded_clusters[0], loaded_clusters[1]), request, stdin, observer
-            )
+            version_results = simulate_in_versions((loaded_clusters[0], loaded_clusters[1]), request, stdin, observer)
             return print_version_comparison([version_results], report)
-        simulation_report = run_request(
-            loaded_clusters[0], request, stdin=sys.stdin.buffer, observer=observer
-        )
+        simulation_report = run_request(loaded_clusters[0], request, stdin=sys.stdin.buffer, observer=observer)
         if timings is not None:
             timings.pending = pending_by_queue(simulation_report)
     emit_chunks(write_report([simulation_report], display_options(report)), report)
@@ -207,8 +196,7 @@ def _load_scenario(path: str | None) -> Scenario | None:
     scenarios = load_scenarios([path], sys.stdin.buffer)
     if len(scenarios) > 1:
         raise UsageError(
-            f"{path} contains {len(scenarios)} scenarios, expected one",
-            hint="Use kschedctl gate to run all of them.",
+            f"{path} contains {len(scenarios)} scenarios, expected one", hint="Use kschedctl gate to run all of them."
         )
     return scenarios[0]
 

@@ -52,14 +52,11 @@ app = typer.Typer(
 )
 
 Inputs = Annotated[
-    list[str],
-    typer.Argument(metavar="PATH...", help="Snapshots, files, directories or archives; - for stdin."),
+    list[str], typer.Argument(metavar="PATH...", help="Snapshots, files, directories or archives; - for stdin.")
 ]
 OutputFile = Annotated[
     str,
-    typer.Option(
-        "--output", "-o", metavar="FILE", help="The file to write, gzipped if it ends in .gz; - for stdout."
-    ),
+    typer.Option("--output", "-o", metavar="FILE", help="The file to write, gzipped if it ends in .gz; - for stdout."),
 ]
 KeepAnnotations = Annotated[
     list[str] | None,
@@ -225,9 +222,7 @@ def convert(
     output: OutputFile = "-",
     to: Annotated[
         ConversionTarget | None,
-        typer.Option(
-            help="Output form. Default: a List for a snapshot, otherwise a snapshot.", show_default=False
-        ),
+        typer.Option(help="Output form. Default: a List for a snapshot, otherwise a snapshot.", show_default=False),
     ] = None,
     keep_annotations: KeepAnnotations = None,
     debug: Debug = False,
@@ -262,11 +257,7 @@ def rbac(output_options: ViewOutputOptions) -> int:
 
     from .output import emit
 
-    renderer_by_format = {
-        Format.YAML: role.role_yaml,
-        Format.JSON: role.role_json,
-        Format.TABLE: role.role_table,
-    }
+    renderer_by_format = {Format.YAML: role.role_yaml, Format.JSON: role.role_json, Format.TABLE: role.role_table}
     emit(renderer_by_format[output_options.output](cluster_role()))
     return ExitCode.YES
 
@@ -289,9 +280,7 @@ def check_redaction(options: RedactOptions, output: str, keep_annotations: Seque
         UsageError: The options conflict.
     """
     if keep_annotations and options.redact is not None:
-        raise UsageError(
-            "--keep-annotation cannot be used with --redact: annotation values may contain names"
-        )
+        raise UsageError("--keep-annotation cannot be used with --redact: annotation values may contain names")
     if options.names_to is not None and options.redact is not Redact.NAMES:
         raise UsageError("--names-to requires --redact names")
     if options.names_to is not None and os.path.realpath(options.names_to) == os.path.realpath(output):

@@ -70,9 +70,7 @@ def _encoding(stream: TextIO) -> str:
 def _wrap_stream(stream: TextIO | None, stream_type: type[_FailSafeStream], descriptor: int) -> TextIO:
     if stream is None:
         os.dup2(os.open(os.devnull, os.O_RDONLY), descriptor)  # writing fails, as it does on a closed stream
-        return io.TextIOWrapper(
-            io.BufferedWriter(stream_type(descriptor, "w", closefd=False)), encoding="utf-8"
-        )
+        return io.TextIOWrapper(io.BufferedWriter(stream_type(descriptor, "w", closefd=False)), encoding="utf-8")
     buffer = getattr(stream, "buffer", None)
     raw_stream = getattr(buffer, "raw", buffer)
     if type(raw_stream) is not io.FileIO:

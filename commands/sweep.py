@@ -58,9 +58,7 @@ class ProcessOptions(Struct, frozen=True):
             show_default="one per CPU, after the first second",
         ),
     ] = None
-    backend: Annotated[Backend, typer.Option("--backend", help="Backend that runs the workers.")] = (
-        Backend.LOKY
-    )
+    backend: Annotated[Backend, typer.Option("--backend", help="Backend that runs the workers.")] = Backend.LOKY
 
     @property
     def workers(self) -> Workers:
@@ -72,17 +70,13 @@ class ProcessOptions(Struct, frozen=True):
 class HeatMapOptions(Struct, frozen=True):
     """Heat map options."""
 
-    rows: Annotated[
-        str | None, typer.Option("--rows", metavar="AXIS", help="Sweep axis to use for rows.")
-    ] = None
+    rows: Annotated[str | None, typer.Option("--rows", metavar="AXIS", help="Sweep axis to use for rows.")] = None
     columns: Annotated[
         str | None, typer.Option("--columns", metavar="AXIS", help="Sweep axis to use for columns.")
     ] = None
     show: Annotated[
         str,
-        typer.Option(
-            "--show", metavar="METRIC", help="Value to show: pending, evictions, or a resource such as cpu."
-        ),
+        typer.Option("--show", metavar="METRIC", help="Value to show: pending, evictions, or a resource such as cpu."),
     ] = "pending"
 
 
@@ -98,19 +92,14 @@ def sweep(
     plan: Annotated[
         bool,
         typer.Option(
-            "--plan",
-            help="Print the number of scenarios and the estimated work instead of running the sweep.",
+            "--plan", help="Print the number of scenarios and the estimated work instead of running the sweep."
         ),
     ] = False,
     results: Annotated[
         Path | None,
-        typer.Option(
-            "--results", readable=False, metavar="FILE", help="Save each result to this file as JSON Lines."
-        ),
+        typer.Option("--results", readable=False, metavar="FILE", help="Save each result to this file as JSON Lines."),
     ] = None,
-    resume: Annotated[
-        bool, typer.Option("--resume", help="Reuse the results already in the --results file.")
-    ] = False,
+    resume: Annotated[bool, typer.Option("--resume", help="Reuse the results already in the --results file.")] = False,
     ignore_pending: IgnorePending = False,
 ) -> int:
     """Run a grid of scenarios, such as the loss of each node or zone.

@@ -69,9 +69,7 @@ def _with_safe_text(value: Any) -> Any:
     if type(value) is str:
         return safe_text(value)
     if isinstance(value, msgspec.Struct):
-        return type(value)(
-            **{name: _with_safe_text(getattr(value, name)) for name in value.__struct_fields__}
-        )
+        return type(value)(**{name: _with_safe_text(getattr(value, name)) for name in value.__struct_fields__})
     if isinstance(value, dict):
         return {_with_safe_text(key): _with_safe_text(item) for key, item in value.items()}
     if isinstance(value, list | tuple):

@@ -73,9 +73,7 @@ def failing_group_fixes(
     first = next((pod for pod in pods if full_name(pod) in equivalent), pods[0])
     for fix in advice.fixes:
         result, _ = apply_suggestion(objects, first, fix)
-        asked = [
-            apply_suggestion(objects, pod, fix)[1] if full_name(pod) in equivalent else pod for pod in pods
-        ]
+        asked = [apply_suggestion(objects, pod, fix)[1] if full_name(pod) in equivalent else pod for pod in pods]
         session = _session([typed(obj) for obj in result], like)
         made = [with_manifest(msgspec.convert(pod, Pod), pod) for pod in asked]
         with evaluate_pod(session, made[0], made) as decision:
@@ -144,11 +142,7 @@ def selected_node(objects: Sequence[Data], pod: Data, like: Session, **more: Any
     with evaluate_pod(session, with_manifest(candidate, pod)) as result:
         if isinstance(result, AdmissionRejection):
             return None
-        if (
-            result.outcome is Outcome.UNSCHEDULABLE
-            and result.preemption
-            and result.preemption.nominated is not None
-        ):
+        if result.outcome is Outcome.UNSCHEDULABLE and result.preemption and result.preemption.nominated is not None:
             return evict_and_retry(session.scheduler, result).selected_node
         return result.selected_node
 

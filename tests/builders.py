@@ -214,9 +214,7 @@ def victims(decision: Decision) -> dict[str, list[str]]:
     """Map each preemption candidate node to the names of its victims."""
     assert decision.preemption is not None
     names, records = decision.cluster.nodes.names, decision.cluster.pods.records
-    return {
-        names[row]: [records[v].name for v in c.victims] for row, c in decision.preemption.candidates.items()
-    }
+    return {names[row]: [records[v].name for v in c.victims] for row, c in decision.preemption.candidates.items()}
 
 
 def old(path: str) -> Any:

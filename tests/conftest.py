@@ -30,9 +30,7 @@ def pytest_configure(config):
 
     A job that a shell starts in the background ignores interrupts, and so would they.
     """
-    config.addinivalue_line(
-        "markers", "sampled(name='seed'): without --full, run a third of this parameter's values"
-    )
+    config.addinivalue_line("markers", "sampled(name='seed'): without --full, run a third of this parameter's values")
     gc.set_threshold(20_000, 10, 100)
     # A failed suggestion search fails a test that runs the program in a subprocess, too.
     os.environ["PYTHONWARNINGS"] = "error:internal error"
@@ -44,9 +42,7 @@ def pytest_addoption(parser):
     parser.addoption(
         "--regenerate", action="store_true", help="rewrite stored outputs and schemas instead of comparing"
     )
-    parser.addoption(
-        "--worlds", type=int, help="number of random clusters for the tests of equivalent-pod caches"
-    )
+    parser.addoption("--worlds", type=int, help="number of random clusters for the tests of equivalent-pod caches")
     parser.addoption("--full", action="store_true", help="run the slow seeded tests at their full size")
 
 

@@ -52,9 +52,7 @@ def make(kind: type[T], name: str, namespace: str = "", **fields: Any) -> T:
     return msgspec.convert({"metadata": metadata, **fields}, kind)
 
 
-def node(
-    name: str, labels: dict[str, str] | None = None, allocatable: Raw | None = None, **spec: Any
-) -> Node:
+def node(name: str, labels: dict[str, str] | None = None, allocatable: Raw | None = None, **spec: Any) -> Node:
     status = {"allocatable": allocatable or {}}
     return make(Node, name, meta={"labels": labels or {}}, spec=spec, status=status)
 
@@ -90,9 +88,7 @@ def resource_slice(
 ) -> ResourceSlice:
     where = {} if on is None else {"nodeName": on}
     rank = {"name": pool, "generation": generation, "resourceSliceCount": count}
-    return make(
-        ResourceSlice, name, spec={"driver": driver, "pool": rank, "devices": offered, **where, **spec}
-    )
+    return make(ResourceSlice, name, spec={"driver": driver, "pool": rank, "devices": offered, **where, **spec})
 
 
 def device_class(name: str = "any", *expressions: str, **spec: Any) -> DeviceClass:
@@ -158,9 +154,7 @@ def pod(name: str, *claims: str, containers: list[Raw] | None = None, **fields: 
     return AdmittedPod(made.metadata, made.spec, made.status, "", made)
 
 
-def ledger(
-    *objects: ResourceSlice | ResourceClaim | DeviceClass, features: Features = IN_1_36
-) -> ClaimTracker:
+def ledger(*objects: ResourceSlice | ResourceClaim | DeviceClass, features: Features = IN_1_36) -> ClaimTracker:
     """Build a ledger from the objects. The DeviceClass `any` is always included."""
     classes = [o for o in objects if isinstance(o, DeviceClass)]
     offered = DeviceInventory(
@@ -185,9 +179,7 @@ def allocation_summary(allocator: Allocator, where: Node, *claims: ResourceClaim
         case NoSolution(invalid):
             return "invalid pools" if invalid else "none"
         case DeviceSolution():
-            return [
-                taken for result in cycle.allocation_results(outcome, where) for taken in devices_of(result)
-            ]
+            return [taken for result in cycle.allocation_results(outcome, where) for taken in devices_of(result)]
 
 
 def devices_of(result: AllocationResult) -> list[str]:

@@ -40,9 +40,7 @@ def group(
     }
 
 
-def composite(
-    name: str, min_groups: int | None = None, *, key: str = "", parent: str = "", **spec: Any
-) -> Data:
+def composite(name: str, min_groups: int | None = None, *, key: str = "", parent: str = "", **spec: Any) -> Data:
     """Build a CompositePodGroup. `min_groups` and `key` work as in `group`, but apply to child groups."""
     policy: Data = {"basic": {}} if min_groups is None else {"gang": {"minGroupCount": min_groups}}
     return {

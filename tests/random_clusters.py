@@ -36,9 +36,7 @@ def random_objects(rng: random.Random, nodes: int) -> Iterator[Data]:
         data = random_pod(rng, f"old{i}", terminating=rng.random() < 0.2)
         yield data | {"spec": data["spec"] | {"nodeName": f"n{i}"}}
     yield pod("waits", nominated="n1", priority=100, cpu="1", labels={"app": "web"})
-    yield pod(
-        "waits-too", nominated="n2", priority=5, labels={"app": "api"}, affinity=_anti(_term("api", HOST))
-    )
+    yield pod("waits-too", nominated="n2", priority=5, labels={"app": "api"}, affinity=_anti(_term("api", HOST)))
 
 
 def random_pod(rng: random.Random, name: str, *, terminating: bool = False) -> Data:
@@ -102,9 +100,7 @@ def _apart_in_zones(app: str, other: str) -> Data:
 
 
 def _together(app: str, other: str) -> Data:
-    return {
-        "affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [_term(app, ZONE)]}}
-    }
+    return {"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [_term(app, ZONE)]}}}
 
 
 def _prefers(app: str, other: str) -> Data:

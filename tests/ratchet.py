@@ -18,9 +18,7 @@ KNOWN_MESSAGE_AGREEMENT: Final[dict[str, tuple[float, str]]] = {
 """Like `KNOWN_AGREEMENT`, for the error messages of the pods that the API server rejects."""
 
 
-def verdict(
-    category: str, agreeing: int, pods: int, table: Mapping[str, tuple[float, str]] = KNOWN_AGREEMENT
-) -> str:
+def verdict(category: str, agreeing: int, pods: int, table: Mapping[str, tuple[float, str]] = KNOWN_AGREEMENT) -> str:
     """Describe how a category's agreement differs from the table, or return "" if it matches."""
     expected, _ = table.get(category, (100.0, ""))
     result = cut_percent(agreeing, pods)

@@ -55,9 +55,7 @@ def bare_node(name: str, labels: Mapping[str, str]) -> Node:
     return msgspec.convert({"metadata": {"name": name, "labels": dict(labels)}, "status": status}, Node)
 
 
-def storage_class(
-    name: str, provisioner: str = "csi.example.com", *, wait: bool = True, **top: Any
-) -> StorageClass:
+def storage_class(name: str, provisioner: str = "csi.example.com", *, wait: bool = True, **top: Any) -> StorageClass:
     """Build a StorageClass, by default with WaitForFirstConsumer."""
     mode = "WaitForFirstConsumer" if wait else "Immediate"
     data = {"metadata": {"name": name}, "provisioner": provisioner, "volumeBindingMode": mode}
@@ -137,9 +135,7 @@ def volume(
     if handle:
         full["csi"] = {"driver": driver, "volumeHandle": handle}
     metadata = {"name": name, "labels": dict(labels or {})} | (meta or {})
-    return msgspec.convert(
-        {"metadata": metadata, "spec": full | spec, "status": {"phase": phase}}, PersistentVolume
-    )
+    return msgspec.convert({"metadata": metadata, "spec": full | spec, "status": {"phase": phase}}, PersistentVolume)
 
 
 def csi_node(name: str, migrated: str = "", **limits: int | None) -> CsiNode:

@@ -42,9 +42,7 @@ def test_explain_returns_node_ties_and_source_location():
 
 
 def test_version_and_feature_gates_configure_the_scheduler():
-    cluster = Cluster.load(
-        TIE, scheduler=scheduler_of(version="1.34", gates={"StorageCapacityScoring": True})
-    )
+    cluster = Cluster.load(TIE, scheduler=scheduler_of(version="1.34", gates={"StorageCapacityScoring": True}))
     (answer,) = explain(cluster, ANY)
     assert answer.scheduler.version == "1.34"
     assert answer.scheduler.feature_gates == {"StorageCapacityScoring": True}

@@ -25,10 +25,7 @@ REQUIRED = {requirement.name: requirement for requirement in map(Requirement, PR
 )
 def test_cel_library_is_required_only_on_platforms_with_a_wheel(platform, has_wheel):
     keys = ("platform_python_implementation", "python_version", "sys_platform", "platform_machine")
-    assert (
-        REQUIRED["cel-expr-python"].marker.evaluate(dict(zip(keys, platform.split(), strict=True)))
-        is has_wheel
-    )
+    assert REQUIRED["cel-expr-python"].marker.evaluate(dict(zip(keys, platform.split(), strict=True))) is has_wheel
 
 
 def test_plan_needs_no_extra_and_extras_keep_their_names():

@@ -47,9 +47,7 @@ def files(tmp_path, monkeypatch):
     Path("trainer.yaml").write_text(candidate)
     Path("release").mkdir()
     Path("release/pod.yaml").write_text(yaml.safe_dump(pod("worker", cpu="1")))
-    Path("scheduler.yaml").write_text(
-        yaml.safe_dump({"apiVersion": SCHEDULER, "kind": "KubeSchedulerConfiguration"})
-    )
+    Path("scheduler.yaml").write_text(yaml.safe_dump({"apiVersion": SCHEDULER, "kind": "KubeSchedulerConfiguration"}))
     own = {"apiVersion": SCHEDULER, "kind": "KubeSchedulerConfiguration", "profiles": [PROFILE]}
     Path("own-plugin.yaml").write_text(yaml.safe_dump(own))
     Path("scenarios.yaml").write_text(yaml.safe_dump(SCENARIO))
@@ -61,9 +59,7 @@ def run(code):
     return names
 
 
-@pytest.mark.parametrize(
-    ("name", "cls", "instance_only"), [("pod", AdmittedPod, []), ("node", NodeInfo, ["node"])]
-)
+@pytest.mark.parametrize(("name", "cls", "instance_only"), [("pod", AdmittedPod, []), ("node", NodeInfo, ["node"])])
 def test_plugin_docs_list_every_pod_and_node_attribute(name, cls, instance_only):
     public = {attribute for attribute in [*dir(cls), *instance_only] if not attribute.startswith("_")}
     assert set(re.findall(rf"`{name}\.(\w+)", PLUGIN_PAGE)) == public

@@ -51,9 +51,7 @@ def installed(tmp_path_factory):
     return folder
 
 
-@pytest.mark.parametrize(
-    "start", [("-m", "kschedctl"), ("-c", "from kschedctl.commands.main import run; run()")]
-)
+@pytest.mark.parametrize("start", [("-m", "kschedctl"), ("-c", "from kschedctl.commands.main import run; run()")])
 def test_cli_runs_from_installed_layout(installed, tmp_path, start):
     fixture = ROOT / "fixtures/quickstart"
     result = subprocess.run(
@@ -72,9 +70,7 @@ def test_cli_runs_from_installed_layout(installed, tmp_path, start):
         text=True,
         check=False,
     )
-    assert (result.returncode, result.stdout) == (0, "✓ shop/web-5 can be scheduled on worker-5\n"), (
-        result.stderr
-    )
+    assert (result.returncode, result.stdout) == (0, "✓ shop/web-5 can be scheduled on worker-5\n"), result.stderr
 
 
 def test_installs_only_the_kschedctl_top_level_package(installed):

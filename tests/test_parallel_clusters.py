@@ -144,16 +144,12 @@ def test_local_cluster_listens_on_loopback(backend):
     processes = [psutil.Process(), *psutil.Process().children(recursive=True)]
     pids = {process.pid for process in processes}
     listening = {c.laddr.ip for c in psutil.net_connections() if c.pid in pids and c.status == "LISTEN"}
-    assert not any(
-        word.endswith("dashboard.py") for p in processes if p.status() != "zombie" for word in p.cmdline()
-    )
+    assert not any(word.endswith("dashboard.py") for p in processes if p.status() != "zombie" for word in p.cmdline())
     assert list(results) == []
     assert {ip.removeprefix("::ffff:") for ip in listening} == {"127.0.0.1"}
 
 
-@pytest.mark.parametrize(
-    ("backend", "scheme"), [(Backend.DASK, "tcp"), pytest.param(Backend.RAY, "ray", marks=RAY)]
-)
+@pytest.mark.parametrize(("backend", "scheme"), [(Backend.DASK, "tcp"), pytest.param(Backend.RAY, "ray", marks=RAY)])
 def test_unreachable_dask_or_ray_cluster_raises_worker_error(backend, scheme, monkeypatch):
     monkeypatch.setattr(f"kschedctl.parallel.{backend}_backend.CONNECT_TIMEOUT", 0.2)
     with socket.socket() as reserved:

@@ -88,11 +88,7 @@ def test_public_class_names_are_unique():
 def uses_of_the_process(tree):
     """Yield the names that code uses to write to a stream, read the environment or exit."""
     for part in ast.walk(tree):
-        if (
-            isinstance(part, ast.Call)
-            and isinstance(part.func, ast.Name)
-            and part.func.id in ("print", "exit")
-        ):
+        if isinstance(part, ast.Call) and isinstance(part.func, ast.Name) and part.func.id in ("print", "exit"):
             yield part.func.id
         if isinstance(part, ast.Attribute) and isinstance(part.value, ast.Name):
             name = f"{part.value.id}.{part.attr}"

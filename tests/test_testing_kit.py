@@ -50,9 +50,7 @@ class FlakyFilter:
 
     def __call__(self, state, rows):
         self.asked += 1
-        return Verdicts.reject(
-            np.full(len(rows), self.asked % 2 == 0), Code.UNSCHEDULABLE, "node(s) were tired"
-        )
+        return Verdicts.reject(np.full(len(rows), self.asked % 2 == 0), Code.UNSCHEDULABLE, "node(s) were tired")
 
 
 FLAKY_FILTER = FlakyFilter()
@@ -66,10 +64,7 @@ def pods_of_app(pod, cluster):
     return PreFilterResult(
         np.array(
             [
-                sum(
-                    cluster.pods.records[other].pod.labels.get("app") == "web"
-                    for other in cluster.usage.pods[row]
-                )
+                sum(cluster.pods.records[other].pod.labels.get("app") == "web" for other in cluster.usage.pods[row])
                 for row in range(cluster.nodes.count)
             ]
         )
@@ -79,9 +74,7 @@ def pods_of_app(pod, cluster):
 @pytest.mark.parametrize(
     ("made", "problem"),
     [
-        pytest.param(
-            plugin(P.FILTER), "the spec lists filter, but the class has no filter", id="nothing to call"
-        ),
+        pytest.param(plugin(P.FILTER), "the spec lists filter, but the class has no filter", id="nothing to call"),
         pytest.param(
             plugin(P.FILTER, base=NodePlugin),
             "the spec lists filter, but the class has no filter_node",

@@ -27,9 +27,7 @@ def as_empty_dir(situation: FixContext, use: ClaimUse) -> Iterator[FixStep]:
 def as_empty_dirs(places: tuple[int, ...], situation: FixContext) -> FixStep:
     """Replace the volumes at the given indexes with emptyDirs."""
     names = {index: situation.pod.spec.volumes[index].name for index in places}
-    patch = PodPatch(
-        tuple(replace_op({"name": names[i], "emptyDir": {}}, "spec", "volumes", i) for i in places)
-    )
+    patch = PodPatch(tuple(replace_op({"name": names[i], "emptyDir": {}}, "spec", "volumes", i) for i in places))
     text = f"Use an emptyDir for volume {' and '.join(names.values())}"
     return FixStep("new-claim", text, (patch,), cost_factor=1.5 * len(names), dedup_key="emptyDir")
 
@@ -47,9 +45,7 @@ def free_claims(situation: FixContext, use: ClaimUse, catalog: StorageCatalog) -
         claim.name
         for key, claim in sorted(catalog.claims.items())
         if key.namespace == use.key.namespace and key not in mounted and not users.pods_using(key)
-        if not (
-            claim.metadata.controller or claim.metadata.deletion_timestamp or claim.status.phase == "Lost"
-        )
+        if not (claim.metadata.controller or claim.metadata.deletion_timestamp or claim.status.phase == "Lost")
     ]
     for name in unused[:2]:
         text, topic = f"Mount PVC {name} instead of {use.key.name}", f"another claim for {use.volume}"

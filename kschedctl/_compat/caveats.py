@@ -135,9 +135,7 @@ def texts_of(changes: Any, change_texts: Sequence[str] | None) -> Sequence[str]:
     return [describe_change(change) for change in changes] if change_texts is None else change_texts
 
 
-def caveats_of(
-    cluster: Any, configuration: Any, headers: Any = (), *, extenders_called: bool = False
-) -> list[Caveat]:
+def caveats_of(cluster: Any, configuration: Any, headers: Any = (), *, extenders_called: bool = False) -> list[Caveat]:
     loaded = Cluster(
         [*cluster.nodes.objects, *(r.pod.source for r in cluster.pods.records if r.pod.source)], configuration
     )
@@ -149,15 +147,11 @@ def absent_kinds_caveats(
 ) -> list[Caveat]:
     session = _part(scheduler=scheduler, cluster=cluster)
     return _all(
-        kinds.absent_kinds(
-            _part(cluster=_part(absent=absent), session=session, pods=list(pods), effects=effects)
-        )
+        kinds.absent_kinds(_part(cluster=_part(absent=absent), session=session, pods=list(pods), effects=effects))
     )
 
 
-def candidate_caveats(
-    found: Any = None, objects: Any = (), *, manifests: Any = None
-) -> list[tuple[Caveat, ...]]:
+def candidate_caveats(found: Any = None, objects: Any = (), *, manifests: Any = None) -> list[tuple[Caveat, ...]]:
     candidates, cluster = found or manifests, Cluster(objects, scheduler_of())
     applied = AppliedObjects(cluster.input, ManifestSet(candidates.other_objects), candidates)
     shared = cluster.caveats(applied)
@@ -181,9 +175,7 @@ def made_up_caveats(decision: Any) -> list[Caveat]:
 
 def practical_outcome(answer: Any) -> str:
     codes = {caveat.code for caveat in answer.cluster.caveats if caveat.may_change_answer}
-    return (
-        REFUSED if REFUSED_BY_QUOTA in codes else NOWHERE if "made-up-node" in codes else str(answer.outcome)
-    )
+    return REFUSED if REFUSED_BY_QUOTA in codes else NOWHERE if "made-up-node" in codes else str(answer.outcome)
 
 
 def unread_versions_caveats(skipped: Any) -> list[Caveat]:
@@ -201,9 +193,7 @@ def custom_pods_caveat(release: ManifestSet) -> Caveat | None:
 def left_out_caveat(directories: Sequence[str], *, of_cluster: bool = False) -> Caveat | None:
     if not directories:
         return None
-    note = (
-        skipped_directories_note(directories) if of_cluster else skipped_directories_note(directories, "-R")
-    )
+    note = skipped_directories_note(directories) if of_cluster else skipped_directories_note(directories, "-R")
     return caveat_of(cluster_input.note_finding(note))
 
 
@@ -221,9 +211,7 @@ def empty_cluster_caveat(cluster: Any, *, pods_absent: bool) -> Caveat | None:
 
 
 def multi_attach_caveat(pod: Any, node: int, cluster: Any, users: Any = None) -> Caveat | None:
-    conflict = (
-        (users or ClaimUsers(cluster)).attached_elsewhere(pod, node) if node < cluster.nodes.count else None
-    )
+    conflict = (users or ClaimUsers(cluster)).attached_elsewhere(pod, node) if node < cluster.nodes.count else None
     return caveat_of(volumes.multi_attach(pod, node, cluster, *conflict)) if conflict else None
 
 

@@ -76,16 +76,12 @@ def _old_attribute(module: ModuleType, name: str) -> Any:
     if name == "__all__" and not vars(module).get("__file__"):
         return _public_names(old)
     # `from package import submodule` asks for the attribute before it imports the submodule.
-    is_forwarded = not name.startswith("_") and not PathFinder.find_spec(
-        name, vars(module).get("__path__", [])
-    )
+    is_forwarded = not name.startswith("_") and not PathFinder.find_spec(name, vars(module).get("__path__", []))
     location = locate(old, name) if is_forwarded else None
     if location is None:
         raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
     warnings.warn(
-        f"{_released_path(old)}.{name} is deprecated{_replacement(*location)}",
-        DeprecationWarning,
-        stacklevel=2,
+        f"{_released_path(old)}.{name} is deprecated{_replacement(*location)}", DeprecationWarning, stacklevel=2
     )
     return getattr(*location)
 
@@ -117,9 +113,7 @@ class _Finder:
         if module not in _MODULES and module not in _PACKAGES:
             return None
         spec = PathFinder.find_spec(fullname, path, target)
-        if (
-            spec is None or spec.loader is None
-        ):  # No loader: a leftover directory, such as one with a __pycache__.
+        if spec is None or spec.loader is None:  # No loader: a leftover directory, such as one with a __pycache__.
             return ModuleSpec(fullname, cast(Any, _StandInLoader()), is_package=module in _PACKAGES)
         if module in _MODULES:
             spec.loader = cast(Any, _ForwardingLoader(spec.loader))

@@ -31,8 +31,6 @@ def check_models(catalogue: NodeTypeCatalog, world: ApiState) -> None:
     raise_all(problems)
 
 
-def init_removal_search(
-    self: RemovalSearch, session: Session, workload_of: object, *args: Any, **kwargs: Any
-) -> None:
+def init_removal_search(self: RemovalSearch, session: Session, workload_of: object, *args: Any, **kwargs: Any) -> None:
     """Search in a simulation of the session."""
     RemovalSearch.__init__(self, Simulator.attach(session), *args, **kwargs)

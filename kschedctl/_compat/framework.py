@@ -15,9 +15,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, args_validation, decode, load
-from kschedctl.scheduler.framework.configuration.inconsistencies import (
-    inconsistencies as inconsistencies_with,
-)
+from kschedctl.scheduler.framework.configuration.inconsistencies import inconsistencies as inconsistencies_with
 from kschedctl.scheduler.framework.configuration.plugin_args import NodeResourcesFitArgs
 from kschedctl.scheduler.framework.configuration.profile import Profile
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint, PointsByPlugin
@@ -31,13 +29,7 @@ from kschedctl.scheduler.plugins.registry import IN_TREE
 
 V1_34: Final = parse_version("1.34")
 V1_36: Final = parse_version("1.36")
-_SPEC_FIELDS: Final = (
-    "reads",
-    "keeps_scores",
-    "has_row_state",
-    "filter_state_missing",
-    "score_state_missing",
-)
+_SPEC_FIELDS: Final = ("reads", "keeps_scores", "has_row_state", "filter_state_missing", "score_state_missing")
 _Plugins = Mapping[str, type[AnyPlugin]]
 
 
@@ -52,9 +44,7 @@ def scheduler_configuration(*args: Any, **fields: Any) -> SchedulerConfiguration
     """Build a configuration with the in-tree plugins."""
     added = ("registry", "ignored_plugins", "percentage_of_placements_to_score")
     names = [name for name in SchedulerConfiguration.__struct_fields__ if name not in added]
-    return SchedulerConfiguration(
-        registry=IN_TREE, **dict(zip(names[: len(args)], args, strict=True)), **fields
-    )
+    return SchedulerConfiguration(registry=IN_TREE, **dict(zip(names[: len(args)], args, strict=True)), **fields)
 
 
 def decode_configuration(data: Mapping[str, Any], version: Version) -> object:
@@ -118,12 +108,8 @@ def _with_spec(name: str, plugin: type[AnyPlugin]) -> type[AnyPlugin]:
     """Build a plugin's `spec` from the class attributes that preceded it."""
     if "spec" in vars(plugin):
         return plugin
-    base = getattr(
-        plugin, "spec", PluginSpec(name=name, points=IN_TREE.points.get(name, frozenset(ExtensionPoint)))
-    )
-    spec = replace(
-        base, name=name, **{key: getattr(plugin, key) for key in _SPEC_FIELDS if hasattr(plugin, key)}
-    )
+    base = getattr(plugin, "spec", PluginSpec(name=name, points=IN_TREE.points.get(name, frozenset(ExtensionPoint))))
+    spec = replace(base, name=name, **{key: getattr(plugin, key) for key in _SPEC_FIELDS if hasattr(plugin, key)})
     return type(plugin.__name__, (plugin,), {"spec": spec, "__module__": plugin.__module__})
 
 
@@ -132,9 +118,7 @@ def choose(self: Scheduler, pod: PodRecord, totals: Ints, feasible: Ints, names:
     return self._policy.choose(pod, np.flatnonzero(totals == totals.max()), feasible, names)
 
 
-def pod_requests_with_status(
-    spec: PodSpec, status: PodStatus, *, in_place_pod_level: bool
-) -> pod_requests.Resources:
+def pod_requests_with_status(spec: PodSpec, status: PodStatus, *, in_place_pod_level: bool) -> pod_requests.Resources:
     """Return a running pod's requests."""
     return pod_requests.pod_requests_with_status(spec, status, pod_requests.ResizeRules(in_place_pod_level))
 

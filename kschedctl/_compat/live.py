@@ -49,21 +49,14 @@ def credentials_of(
     """Run a credential plugin in `directory` and return its result as kubeconfig user fields."""
     try:
         plugin = msgspec.convert({k: v for k, v in settings.items() if v}, ExecEntry)
-        entry = msgspec.convert(
-            {k: v for k, v in cluster.items() if v and k != "certificate-authority"}, ClusterEntry
-        )
+        entry = msgspec.convert({k: v for k, v in cluster.items() if v and k != "certificate-authority"}, ClusterEntry)
     except msgspec.ValidationError as error:
         raise ClusterError(f"invalid exec or cluster entry: {error}", hint="correct the kubeconfig") from None
     status = ExecRunner(entry, SecretMask(), seconds, interactive, interactive, directory).run(plugin)
     if status.token:
         return {"token": status.token}
-    return _certificate_entry(
-        str(status.client_certificate_data).encode(), str(status.client_key_data).encode()
-    )
+    return _certificate_entry(str(status.client_certificate_data).encode(), str(status.client_key_data).encode())
 
 
 def _certificate_entry(certificate: bytes, key: bytes) -> dict[str, str]:
-    return {
-        "client-certificate-data": b64encode(certificate).decode(),
-        "client-key-data": b64encode(key).decode(),
-    }
+    return {"client-certificate-data": b64encode(certificate).decode(), "client-key-data": b64encode(key).decode()}

@@ -56,13 +56,6 @@ class MemberOrder:
         unready = {pod_ordinal(other.name): other.pod.name for other in unscheduled}
         for ordinal, record in numbered(self._session, owner.namespace, owner.name):
             pod = record.pod.source
-            if (
-                pod
-                and ordinal in desired_ordinals(owner)
-                and cluster.pods.node[record.id] >= 0
-                and not is_ready(pod)
-            ):
-                unready[ordinal] = (
-                    f"{pod.name}, which is {'terminating' if pod.is_terminating else 'not ready'}"
-                )
+            if pod and ordinal in desired_ordinals(owner) and cluster.pods.node[record.id] >= 0 and not is_ready(pod):
+                unready[ordinal] = f"{pod.name}, which is {'terminating' if pod.is_terminating else 'not ready'}"
         return next((unready[first] for first in sorted(unready) if first < pod_ordinal(task.name)), "")

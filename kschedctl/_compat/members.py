@@ -31,17 +31,13 @@ origins = property(lambda self: {pod_key(t.pod): t.origin for t in self.tracked_
 keeps_claims = False  # a replacement pod now gets its own claims
 
 
-def create_pods(
-    self: ApiState, pods: Iterable[Pod], origin: PodOrigin = PodOrigin.NEW, batch: object = None
-) -> None:
+def create_pods(self: ApiState, pods: Iterable[Pod], origin: PodOrigin = PodOrigin.NEW, batch: object = None) -> None:
     """Request pods."""
     for pod in pods:
         self.create_pod(pod, origin)
 
 
-def recreate(
-    self: ApiState, pod: Pod, origin: PodOrigin = PodOrigin.DISPLACED, name: str | None = None
-) -> None:
+def recreate(self: ApiState, pod: Pod, origin: PodOrigin = PodOrigin.DISPLACED, name: str | None = None) -> None:
     """Request the replacement of a pod, in place of any pod of the same name."""
     new = replacement_pod(pod, name, replacement_pods.template_node_name(pod, self.find))
     if (existing := self.find(Pod, new.name, new.namespace)) is not None:
@@ -101,9 +97,7 @@ def fatal(
 ) -> list[FatalFailure]:
     """Return the failures that a cluster does not survive. One that cannot be tested is fatal to all `tasks`."""
     return [
-        replace(failure, failed=(failure.skip_reason,), pending=tuple(tasks))
-        if failure.skip_reason
-        else failure
+        replace(failure, failed=(failure.skip_reason,), pending=tuple(tasks)) if failure.skip_reason else failure
         for failure in self.fatal_failures(Simulator.attach(session))
     ]
 

@@ -63,9 +63,7 @@ def _accepting_old_fields(struct: type, is_old: IsOldCall, target: str) -> type:
         return _adapter(target)(*args, **kwargs)
 
     meta = type(base.__name__, (base,), {"__call__": call})
-    subclass: type = meta(
-        struct.__name__, (struct,), {"__module__": struct.__module__, "__doc__": struct.__doc__}
-    )
+    subclass: type = meta(struct.__name__, (struct,), {"__module__": struct.__module__, "__doc__": struct.__doc__})
     return subclass
 
 

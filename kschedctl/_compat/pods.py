@@ -167,9 +167,7 @@ class Placing:
             message = result.decision.event or result.decision.message
             cluster.undo_to(mark)
             return PlacementAnswer(name, result.decision.outcome, None, message, (), *diagnoses[:1])
-        victims = (
-            [cluster.pods.records[pod] for pod in result.preempted.unique_victims] if result.preempted else []
-        )
+        victims = [cluster.pods.records[pod] for pod in result.preempted.unique_victims] if result.preempted else []
         for victim in victims:
             self._names.leave(victim)
         self._names.come_back(record)

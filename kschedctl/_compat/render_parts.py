@@ -48,10 +48,7 @@ indented = terminal._indented
 
 def _terminal(blocks: Iterable[Block], look: DisplayOptions, wide: bool = False) -> list[Any]:
     medium, inner = OutputMedium.WIDE if wide else OutputMedium.TABLE, replace(look, width=look.width - 2)
-    parts = (
-        terminal._render_block(block, inner, medium, set())
-        for block in blocks_for_medium(list(blocks), medium)
-    )
+    parts = (terminal._render_block(block, inner, medium, set()) for block in blocks_for_medium(list(blocks), medium))
     return [part for part in parts if part is not None]
 
 
@@ -92,30 +89,20 @@ def left_out(count: int, noun: str) -> list[Any]:
 
 
 def table_or_lines(
-    titles: Sequence[str],
-    rows: Sequence[Sequence[str]],
-    line: Callable[[Sequence[str]], str],
-    look: DisplayOptions,
+    titles: Sequence[str], rows: Sequence[Sequence[str]], line: Callable[[Sequence[str]], str], look: DisplayOptions
 ) -> Any:
     """Draw a table, or the `line` of each row if it is too wide."""
     columns = [Column(title, CellKind.NAME) for title in titles]
-    return indented(
-        _one(Table(columns, [Row(r, told=line(r).splitlines()) for r in rows], limits=UNLIMITED), look)
-    )
+    return indented(_one(Table(columns, [Row(r, told=line(r).splitlines()) for r in rows], limits=UNLIMITED), look))
 
 
-def background_parts(
-    found: Sequence[BackgroundReport], *, most_rows: int, most_notes: int | None = None
-) -> list[Any]:
+def background_parts(found: Sequence[BackgroundReport], *, most_rows: int, most_notes: int | None = None) -> list[Any]:
     """Draw the data behind plugin results."""
     parts = []
     for report in found:
         shown = replace(report, rows=report.rows[:most_rows], notes=report.notes[:most_notes])
         omitted = len(report.rows) + len(report.notes) - len(shown.rows) - len(shown.notes)
-        parts += [
-            *_spaced([explain._background_section(shown)], DisplayOptions()),
-            *left_out(omitted, "line"),
-        ]
+        parts += [*_spaced([explain._background_section(shown)], DisplayOptions()), *left_out(omitted, "line")]
     return parts
 
 
@@ -127,18 +114,12 @@ def problem_lines(report: Explanation) -> list[Any]:
 
 
 def stacked(
-    reports: Iterable[Explanation],
-    look: DisplayOptions,
-    body: Callable[[Explanation, DisplayOptions], list[Any]],
+    reports: Iterable[Explanation], look: DisplayOptions, body: Callable[[Explanation, DisplayOptions], list[Any]]
 ) -> Iterator[str]:
     """Yield each report's verdict and header, followed by its `body`."""
     for report in reports:
-        head = terminal.table_pieces(
-            [replace(explain.document(report, DocumentContext(look.now)), blocks=())], look
-        )
-        yield "".join(head) + (
-            "" if look.quiet else f"{terminal.render_to_string(body(report, look), look)}\n"
-        )
+        head = terminal.table_pieces([replace(explain.document(report, DocumentContext(look.now)), blocks=())], look)
+        yield "".join(head) + ("" if look.quiet else f"{terminal.render_to_string(body(report, look), look)}\n")
 
 
 def overview_text(overview: PendingOverview, headline: str, form: Format, look: DisplayOptions) -> str:
@@ -150,10 +131,7 @@ def overview_text(overview: PendingOverview, headline: str, form: Format, look: 
     }.get(form)
     columns = [Column("reason"), Column("count", CellKind.NUMBER), Column("pods")]
     rows = [Row([reason.text, reason.pods, reason.pods_text]) for reason in overview.reasons]
-    verdict, blocks = (
-        Headline(Tone.NO if rows else Tone.YES, headline),
-        [Table(columns, rows)] if rows else [],
-    )
+    verdict, blocks = (Headline(Tone.NO if rows else Tone.YES, headline), [Table(columns, rows)] if rows else [])
     return "".join(write([ReportDocument(verdict, blocks=blocks, is_summary=True)], look)) if write else ""
 
 
@@ -169,12 +147,7 @@ def reason_table(report: Explanation, look: DisplayOptions) -> Any:
 
 
 def why_table(
-    title: str,
-    reasons: Sequence[NodeReason],
-    look: DisplayOptions,
-    *,
-    wide: bool = False,
-    total: int | None = None,
+    title: str, reasons: Sequence[NodeReason], look: DisplayOptions, *, wide: bool = False, total: int | None = None
 ) -> Any:
     """Draw reasons with their nodes."""
     return _one(ReasonsTable.single_group(title, reasons, total), look, wide)
@@ -188,9 +161,7 @@ class ReasonSection(Struct, frozen=True):
     message: str
 
 
-def sectioned_why_table(
-    title: str, sections: Sequence[ReasonSection], look: DisplayOptions, *, wide: bool
-) -> Any:
+def sectioned_why_table(title: str, sections: Sequence[ReasonSection], look: DisplayOptions, *, wide: bool) -> Any:
     """Draw several groups of reasons."""
     groups = [ReasonsForPods(s.title(None), s.title(look.width // 2), s.reasons, s.message) for s in sections]
     return _one(ReasonsTable(title, groups), look, wide)
@@ -227,15 +198,10 @@ def bar(load: Load | None, look: DisplayOptions) -> str:
 
 
 def table(
-    columns: Sequence[str],
-    rows: Sequence[Sequence[str]],
-    align: Sequence[str] = (),
-    strong: int | None = None,
+    columns: Sequence[str], rows: Sequence[Sequence[str]], align: Sequence[str] = (), strong: int | None = None
 ) -> str:
     """Return a Markdown table. `strong` is the index of a row to highlight."""
-    kinds = [
-        CellKind.NUMBER if side == "right" else CellKind.TEXT for side in align or ["left"] * len(columns)
-    ]
+    kinds = [CellKind.NUMBER if side == "right" else CellKind.TEXT for side in align or ["left"] * len(columns)]
     titles = [Column(title, kind, keep_title_case=True) for title, kind in zip(columns, kinds, strict=True)]
     return markdown._table(
         Table(titles, [Row(r, is_highlighted=i == strong) for i, r in enumerate(rows)], limits=UNLIMITED)

@@ -88,9 +88,7 @@ class Runner:
     def retire(self, pods: Iterable[int]) -> None:
         """Keep pods from being recreated if they are preempted."""
         records = self.session.cluster.pods.records
-        self._simulator.api_state.outdated_pods.update(
-            (records[pod].namespace, records[pod].name) for pod in pods
-        )
+        self._simulator.api_state.outdated_pods.update((records[pod].namespace, records[pod].name) for pod in pods)
 
     def take_off(self, pod: int) -> None:
         """Delete a pod without a replacement."""
@@ -108,9 +106,7 @@ class Runner:
 
     def successor(self, pod: int) -> TrackedPod | None:
         """Return the replacement of an evicted or preempted pod, if any."""
-        deletion = self._deletions.get(pod) or next(
-            (e.deletion for e in self.evictions if e.record.id == pod), None
-        )
+        deletion = self._deletions.get(pod) or next((e.deletion for e in self.evictions if e.record.id == pod), None)
         return deletion.replacement if deletion else None
 
     def _delete(self, pod: int, origin: PodOrigin | None) -> None:
@@ -201,10 +197,7 @@ class ReplayRunner(InFlight):
         tells: bool = False,
     ) -> None:
         Runner.__init__(
-            self,
-            session,
-            partial(ReplayLoop, replay),
-            ReportingOptions(inspect, inspect_all, tells, observer),
+            self, session, partial(ReplayLoop, replay), ReportingOptions(inspect, inspect_all, tells, observer)
         )
 
 

@@ -67,9 +67,7 @@ def _passes(name: str, position: int = 0, types: tuple[type, ...] = ()) -> IsOld
 
 
 def _passes_object_with(attribute: str, position: int, name: str) -> IsOldCall:
-    return lambda args, kwargs: (
-        name in kwargs or (len(args) > position and hasattr(args[position], attribute))
-    )
+    return lambda args, kwargs: name in kwargs or (len(args) > position and hasattr(args[position], attribute))
 
 
 def _has_old_plugins(args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
@@ -90,10 +88,7 @@ def _renamed(old: str, new: str) -> tuple[IsOldCall, str]:
 
 OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     "admission.context": {
-        "AdmissionContext.of": (
-            lambda args, kwargs: not (args[1:] or kwargs.get("gates")),
-            "validation:context_of",
-        ),
+        "AdmissionContext.of": (lambda args, kwargs: not (args[1:] or kwargs.get("gates")), "validation:context_of"),
         "AdmissionContext": (
             lambda args, kwargs: isinstance(args[0], Mapping) if args else "gates" not in kwargs,
             "validation:admission_context",
@@ -104,10 +99,7 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     },
     "admission.validation.affinity": _validators("affinity"),
     "admission.validation.containers": {
-        "validate_containers": (
-            _passes_object_with("containers", 0, "spec"),
-            "validation:validate_containers",
-        )
+        "validate_containers": (_passes_object_with("containers", 0, "spec"), "validation:validate_containers")
     },
     "admission.validation.labels": _validators("labels", "label_selector", "value_count"),
     "admission.validation.resource_claims": _validators("resource_claims"),
@@ -144,18 +136,13 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     "scheduler.cycle.schedule_one": {
         "Scheduler.__init__": (_passes("plugins", 3, (Mapping,)), "framework:init_scheduler")
     },
-    "simulation.api_state": {
-        "ApiState.create": (_passes_object_with("__iter__", 1, "pods"), "members:create_pods")
-    },
+    "simulation.api_state": {"ApiState.create": (_passes_object_with("__iter__", 1, "pods"), "members:create_pods")},
     "sources.redaction.names": {
         f"{owner}.derived": (_passes("prefix", 3, (str,)), "members:derived")
         for owner in ("NameCollector", "NameReplacer")
     },
     "whatif.node_planning.removal_search": {
-        "RemovalSearch.__init__": (
-            _passes_object_with("scheduler", 1, "session"),
-            "fleet:init_removal_search",
-        )
+        "RemovalSearch.__init__": (_passes_object_with("scheduler", 1, "session"), "fleet:init_removal_search")
     },
 }
 """Module -> function, method or struct -> the test for an old call, and `module:adapter` or `old=new` keywords."""

@@ -65,9 +65,7 @@ def fatal_losses(
     workers: Workers = IN_PROCESS,
 ) -> Iterator[FatalFailure]:
     """Yield the failures that a cluster does not survive."""
-    survival = (
-        FailureTolerance(nodes=at_once) if unit is FailureUnit.NODES else FailureTolerance(zones=at_once)
-    )
+    survival = FailureTolerance(nodes=at_once) if unit is FailureUnit.NODES else FailureTolerance(zones=at_once)
     return survival.fatal_failures(Simulator.attach(session), observer, workers)
 
 
@@ -106,9 +104,7 @@ def settled_objects(world: ApiState, cluster: object) -> list[TopLevel]:
     """Return the objects at the end of a simulation, without unbound pods."""
     world.commit_claims()
     return [
-        obj
-        for obj in world.objects_except(world.uncreated_pods)
-        if not isinstance(obj, Pod) or obj.spec.node_name
+        obj for obj in world.objects_except(world.uncreated_pods) if not isinstance(obj, Pod) or obj.spec.node_name
     ]
 
 

@@ -8,12 +8,7 @@ from kschedctl._compat.rollouts import OldPod
 from kschedctl._compat.runners import Runner
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.controllers.node_drainer import (
-    DrainAction,
-    DrainOptions,
-    NodeDrainer,
-    PodOnDrainedNode,
-)
+from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions, NodeDrainer, PodOnDrainedNode
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.controllers.workloads import _new_rollout
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
@@ -25,9 +20,7 @@ from kschedctl.workloads import Workload
 class Roll:
     """Replaces `old` pods with `new` ones by the workload's strategy. Settle the runner after each step."""
 
-    def __init__(
-        self, runner: Runner, workload: Workload, new: Sequence[TrackedPod], old: Sequence[OldPod]
-    ) -> None:
+    def __init__(self, runner: Runner, workload: Workload, new: Sequence[TrackedPod], old: Sequence[OldPod]) -> None:
         self._runner, self._world = runner, runner._simulator.api_state
         self._tasks = {task.pod.name: task for task in new}
         self._rollout = _new_rollout(self._world, workload, [task.pod for task in new])
@@ -53,9 +46,7 @@ class Roll:
             self._world.delete_pod(pod, self._runner._shutdown)
 
 
-def roll(
-    simulator: Runner, workload: Workload, new: Sequence[TrackedPod], old: Sequence[OldPod]
-) -> RolloutResult:
+def roll(simulator: Runner, workload: Workload, new: Sequence[TrackedPod], old: Sequence[OldPod]) -> RolloutResult:
     """Run a rollout to its end."""
     rollout = Roll(simulator, workload, new, old)
     while rollout.step():

@@ -140,9 +140,7 @@ def validate_resource_claims(path: str, claims: Sequence[PodResourceClaim]) -> P
     return resource_claims.validate_resource_claims(_field(path, claims), Field(""))
 
 
-def validate_container_resources(
-    path: str, resources: ResourceRequirements, pod_claims: Collection[str]
-) -> Problems:
+def validate_container_resources(path: str, resources: ResourceRequirements, pod_claims: Collection[str]) -> Problems:
     """Validate a container's resources."""
     return _resources.validate_container_resources(_field(path, resources), pod_claims, _GATES)
 

@@ -33,12 +33,7 @@ from kschedctl.admission.priority import priority_problems, resolve_priority
 from kschedctl.admission.rejection import AdmissionRejection, FieldProblem
 from kschedctl.admission.runtime_class import apply_runtime_class
 from kschedctl.admission.tolerations import with_default_tolerations
-from kschedctl.admission.validation.document import (
-    manifest_metadata,
-    metadata_document,
-    name_document,
-    pod_document,
-)
+from kschedctl.admission.validation.document import manifest_metadata, metadata_document, name_document, pod_document
 from kschedctl.admission.validation.metadata import (
     spec_relevant_annotations,
     validate_object_name,
@@ -80,9 +75,7 @@ class AdmissionChain:
         # Replicas follow each other and share their parts, so comparing is cheaper than encoding.
         if self._last_admitted is not None and self._last_admitted[0] == spec:
             return AdmittedPod(pod.metadata, self._last_admitted[1], pod.status, pod.spec.node_name, pod)
-        admitted_spec = self._existing_specs.get(
-            _encode(spec)
-        )  # the whole key, unless the spec uses label keys
+        admitted_spec = self._existing_specs.get(_encode(spec))  # the whole key, unless the spec uses label keys
         if admitted_spec is not None:
             self._last_admitted = spec, admitted_spec
         else:
@@ -162,9 +155,7 @@ class AdmissionChain:
         else:
             spec = with_runtime_class
         spec = self._with_merged_label_keys(spec, pod, skip_merged=False)
-        problems += validate_pod(
-            pod_document(pod.metadata, spec, self.context.gates), spec, self.context.gates
-        )
+        problems += validate_pod(pod_document(pod.metadata, spec, self.context.gates), spec, self.context.gates)
         if not problems:
             problems += limit_range_problems(spec, limit_ranges)
         if problems:
@@ -179,9 +170,7 @@ class AdmissionChain:
 
     def _with_merged_label_keys(self, spec: PodSpec, pod: Pod, *, skip_merged: bool) -> PodSpec:
         merges_spread = self.context.gates.merge_spread_selectors
-        return merge_label_keys(
-            spec, pod.metadata.labels, skip_merged=skip_merged, merges_spread=merges_spread
-        )
+        return merge_label_keys(spec, pod.metadata.labels, skip_merged=skip_merged, merges_spread=merges_spread)
 
     def _intern_spec(self, spec: PodSpec) -> PodSpec:
         return self._interned_specs.setdefault(_encode(spec), spec)
@@ -196,13 +185,7 @@ class AdmissionChain:
         if isinstance(spec, ManifestPodSpec):
             document_key = _document_key(spec.written.get("spec"))
         return _encode(
-            (
-                _spec_cache_key(without_manifest(spec), pod),
-                pod.namespace,
-                pod_name_key,
-                annotations,
-                document_key,
-            )
+            (_spec_cache_key(without_manifest(spec), pod), pod.namespace, pod_name_key, annotations, document_key)
         )
 
 

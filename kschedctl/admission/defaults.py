@@ -30,9 +30,7 @@ NAMESPACE_NAME_LABEL = "kubernetes.io/metadata.name"
 T = TypeVar("T")
 
 
-def default_pod_spec(
-    spec: PodSpec, *, pod_level_resources: bool = True, pod_level_limits: bool = False
-) -> PodSpec:
+def default_pod_spec(spec: PodSpec, *, pod_level_resources: bool = True, pod_level_limits: bool = False) -> PodSpec:
     """Apply the API defaults to a pod spec.
 
     Args:
@@ -41,9 +39,7 @@ def default_pod_spec(
         pod_level_limits: The PodLevelResourcesFixDefaulting feature gate.
     """
     containers = tuple(_default_container(container, spec.host_network) for container in spec.containers)
-    init_containers = tuple(
-        _default_container(container, spec.host_network) for container in spec.init_containers
-    )
+    init_containers = tuple(_default_container(container, spec.host_network) for container in spec.init_containers)
     spec = replace(
         spec,
         scheduler_name=spec.scheduler_name or DEFAULT_SCHEDULER,
@@ -53,9 +49,7 @@ def default_pod_spec(
     )
     if spec.resources is None:
         return spec
-    pod_resources = (
-        _default_pod_resources(spec, spec.resources, pod_level_limits) if pod_level_resources else None
-    )
+    pod_resources = _default_pod_resources(spec, spec.resources, pod_level_limits) if pod_level_resources else None
     return replace(spec, resources=pod_resources)
 
 
@@ -77,10 +71,7 @@ def default_namespace(namespace: Namespace) -> Namespace:
 
 def with_defaults(explicit_values: Mapping[str, T], defaults: Mapping[str, T]) -> dict[str, T]:
     """Return the entries, and the defaults for the keys that are missing."""
-    return {
-        **explicit_values,
-        **{key: value for key, value in defaults.items() if key not in explicit_values},
-    }
+    return {**explicit_values, **{key: value for key, value in defaults.items() if key not in explicit_values}}
 
 
 def _default_container(container: Container, host_network: bool) -> Container:
@@ -105,9 +96,7 @@ def _default_pod_resources(
     """Default pod-level requests and limits from the containers' values."""
     requests, limits = pod_resources.requests, pod_resources.limits
     if requests or limits:
-        container_sums = container_totals(
-            spec, lambda container: parse_quantities(container.resources.limits)
-        )
+        container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
         hugepage_limits = {
             name: str(quantity)
             for name, quantity in container_sums.items()

@@ -62,7 +62,5 @@ def infer_gates(objects: Iterable[TopLevel]) -> dict[str, str]:
         for field, gate, is_set in _GATED_FIELDS_BY_KIND.get(type(obj), ()):
             if gate not in evidence_by_gate and is_set(obj):
                 kind = KIND_BY_TYPE[type(obj)]
-                evidence_by_gate[gate] = (
-                    f"{kind.kind} {obj.full_name if kind.namespaced else obj.name} has {field}"
-                )
+                evidence_by_gate[gate] = f"{kind.kind} {obj.full_name if kind.namespaced else obj.name} has {field}"
     return evidence_by_gate

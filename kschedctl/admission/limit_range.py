@@ -64,10 +64,7 @@ def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> l
                     limit_item, parse_quantities(resources.requests), parse_quantities(resources.limits)
                 )
         elif limit_item.type == "Pod":
-            requests, limits = (
-                container_totals(spec, _container_requests),
-                container_totals(spec, _container_limits),
-            )
+            requests, limits = (container_totals(spec, _container_requests), container_totals(spec, _container_limits))
             if spec.resources is not None:
                 requests |= parse_quantities(spec.resources.requests)
                 limits |= parse_quantities(spec.resources.limits)
@@ -84,16 +81,12 @@ def pvc_limit_range_problem(claim: PersistentVolumeClaim, limit_ranges: Sequence
         if limit_item.type == "PersistentVolumeClaim"
     ):
         for resource_name, requested_size in parse_quantities(claim.spec.resources.requests).items():
-            if resource_name in limit_item.min and requested_size < parse_quantity(
-                limit_item.min[resource_name]
-            ):
+            if resource_name in limit_item.min and requested_size < parse_quantity(limit_item.min[resource_name]):
                 return (
                     f"minimum {resource_name} usage per {limit_item.type} is "
                     f"{limit_item.min[resource_name]}, but request is {requested_size}"
                 )
-            if resource_name in limit_item.max and requested_size > parse_quantity(
-                limit_item.max[resource_name]
-            ):
+            if resource_name in limit_item.max and requested_size > parse_quantity(limit_item.max[resource_name]):
                 return (
                     f"maximum {resource_name} usage per {limit_item.type} is "
                     f"{limit_item.max[resource_name]}, but request is {requested_size}"

@@ -22,10 +22,7 @@ def has_label_keys(spec: PodSpec) -> bool:
         term.match_label_keys or term.mismatch_label_keys
         for affinity in affinities
         if affinity is not None
-        for term in (
-            *affinity.required,
-            *(weighted_term.pod_affinity_term for weighted_term in affinity.preferred),
-        )
+        for term in (*affinity.required, *(weighted_term.pod_affinity_term for weighted_term in affinity.preferred))
     )
 
 
@@ -64,21 +61,16 @@ def _merge_constraint(
 def _merge_affinity(affinity: Affinity, labels: Mapping[str, str], skip_merged: bool) -> Affinity:
     return replace(
         affinity,
-        pod_affinity=affinity.pod_affinity
-        and _merge_pod_affinity(affinity.pod_affinity, labels, skip_merged),
+        pod_affinity=affinity.pod_affinity and _merge_pod_affinity(affinity.pod_affinity, labels, skip_merged),
         pod_anti_affinity=affinity.pod_anti_affinity
         and _merge_pod_affinity(affinity.pod_anti_affinity, labels, skip_merged),
     )
 
 
-def _merge_pod_affinity(
-    pod_affinity: PodAffinity, labels: Mapping[str, str], skip_merged: bool
-) -> PodAffinity:
+def _merge_pod_affinity(pod_affinity: PodAffinity, labels: Mapping[str, str], skip_merged: bool) -> PodAffinity:
     required_terms = tuple(_merge_term(term, labels, skip_merged) for term in pod_affinity.required)
     preferred_terms = tuple(
-        replace(
-            weighted_term, pod_affinity_term=_merge_term(weighted_term.pod_affinity_term, labels, skip_merged)
-        )
+        replace(weighted_term, pod_affinity_term=_merge_term(weighted_term.pod_affinity_term, labels, skip_merged))
         for weighted_term in pod_affinity.preferred
     )
     return PodAffinity(
@@ -104,9 +96,7 @@ def _label_requirements(
     merged_keys = set[str]()
     if merged_selector is not None:
         merged_keys = {
-            expression.key
-            for expression in merged_selector.match_expressions
-            if expression.operator == operator
+            expression.key for expression in merged_selector.match_expressions if expression.operator == operator
         }
     return [
         LabelSelectorRequirement(key=key, operator=operator, values=(labels[key],))

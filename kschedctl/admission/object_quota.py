@@ -55,8 +55,7 @@ class ObjectUsage:
                 quota, used_amounts, {name: max(added_usage.get(name, ZERO), ZERO) for name in used_amounts}
             ):
                 amounts_text = (
-                    f"{exceeded_entry.used} of {exceeded_entry.hard} used, "
-                    f"{exceeded_entry.requested} requested"
+                    f"{exceeded_entry.used} of {exceeded_entry.hard} used, {exceeded_entry.requested} requested"
                 )
                 if not self._usage_outside_input(quota, exceeded_entry.name).is_zero:
                     amounts_text += "; its status counts objects that are not in the input"
@@ -64,9 +63,7 @@ class ObjectUsage:
         return ""
 
     def _usage_outside_input(self, quota: ResourceQuota, name: str) -> Quantity:
-        return max(
-            ZERO, parse_quantity(quota.status.used.get(name, "0")) - self._initial_usage.get(name, ZERO)
-        )
+        return max(ZERO, parse_quantity(quota.status.used.get(name, "0")) - self._initial_usage.get(name, ZERO))
 
 
 def _add_usage_delta(

@@ -27,18 +27,13 @@ def new_group_problems(
 
     match group:
         case PodGroup():
-            group, priority_problem = (
-                admit_pod_group(group, context),
-                _priority_problem(group, "pod group", context),
-            )
+            group, priority_problem = (admit_pod_group(group, context), _priority_problem(group, "pod group", context))
         case CompositePodGroup():
             priority_problem = _priority_problem(group, "composite pod group", context)
             group = admit_composite_pod_group(group, context)
         case _:
             priority_problem = None
-    return (
-        (priority_problem,) if priority_problem is not None else tuple(group_problems(group, context.gates))
-    )
+    return (priority_problem,) if priority_problem is not None else tuple(group_problems(group, context.gates))
 
 
 def _priority_problem(
@@ -86,9 +81,7 @@ def admit_composite_pod_group(group: CompositePodGroup, context: AdmissionContex
 
 def _with_resolved_priority(spec: Spec, context: AdmissionContext) -> Spec:
     if not context.gates.groups.priority:
-        return replace(
-            spec, disruption_mode=None, priority_class_name="", priority=None, preemption_policy=None
-        )
+        return replace(spec, disruption_mode=None, priority_class_name="", priority=None, preemption_policy=None)
     priority_class = _priority_class(spec, context)
     priority = spec.priority
     if priority is None:

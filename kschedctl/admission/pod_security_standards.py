@@ -43,9 +43,7 @@ def _baseline_violations(spec: Field, containers: Sequence[Field]) -> Iterator[s
         if security_context["privileged"].value:
             yield "privileged=false"
         added_capabilities = security_context["capabilities"]["add"].strings
-        yield from (
-            f"no capability {name}" for name in added_capabilities if name not in _BASELINE_CAPABILITIES
-        )
+        yield from (f"no capability {name}" for name in added_capabilities if name not in _BASELINE_CAPABILITIES)
         for profile_field in ("seccompProfile", "appArmorProfile"):
             if security_context[profile_field]["type"].text == "Unconfined":
                 yield f"no Unconfined {profile_field}"

@@ -24,9 +24,7 @@ def resolve_priority(spec: PodSpec, context: AdmissionContext) -> PodSpec:
         priority_class = context.default_priority_class
     if priority_class is None:
         return replace(
-            spec,
-            priority=spec.priority or 0,
-            preemption_policy=_policy_or_default(spec, DEFAULT_PREEMPTION_POLICY),
+            spec, priority=spec.priority or 0, preemption_policy=_policy_or_default(spec, DEFAULT_PREEMPTION_POLICY)
         )
     return replace(
         spec,
@@ -46,16 +44,10 @@ def priority_problems(spec: PodSpec, context: AdmissionContext) -> list[FieldPro
         return []
     if priority_class is None:
         problem_text = f"no PriorityClass with name {class_name} was found"
-        return [
-            FieldProblem(
-                "spec.priorityClassName", problem_text, missing_object_hint("PriorityClass", class_name)
-            )
-        ]
+        return [FieldProblem("spec.priorityClassName", problem_text, missing_object_hint("PriorityClass", class_name))]
     problems = []
     if spec.priority is not None and spec.priority != priority_class.value:
-        problem_text = _conflict_message(
-            f"the integer value of priority ({spec.priority})", str(priority_class.value)
-        )
+        problem_text = _conflict_message(f"the integer value of priority ({spec.priority})", str(priority_class.value))
         problems.append(FieldProblem("spec.priority", problem_text))
     class_policy = _class_preemption_policy(priority_class)
     if spec.preemption_policy is not None and spec.preemption_policy != class_policy:

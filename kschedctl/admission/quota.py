@@ -49,9 +49,7 @@ class QuotaShortage(Struct, frozen=True):
     def formatted_amounts(self) -> tuple[str, str, str]:
         """`hard_limit`, `used_amount` and `requested_amount`, formatted for display."""
         resource = (
-            self.name.partition(".")[2]
-            if self.name.startswith((_LIMITS_PREFIX, _REQUESTS_PREFIX))
-            else self.name
+            self.name.partition(".")[2] if self.name.startswith((_LIMITS_PREFIX, _REQUESTS_PREFIX)) else self.name
         )
         hard_limit, used_amount, requested_amount = (
             format_resource_amount(resource, to_resource_units(resource, amount))
@@ -66,17 +64,10 @@ def matches_scopes(quota: ResourceQuota, pod: AdmittedPod) -> bool:
     scope_requirements = [(scope, "Exists", ()) for scope in spec.scopes]
     expressions: Any = spec.scope_selector.get("matchExpressions") or ()
     scope_requirements += [
-        (
-            expression.get("scopeName", ""),
-            expression.get("operator", ""),
-            tuple(expression.get("values") or ()),
-        )
+        (expression.get("scopeName", ""), expression.get("operator", ""), tuple(expression.get("values") or ()))
         for expression in expressions
     ]
-    return all(
-        _pod_matches_scope(pod.spec, scope, operator, values)
-        for scope, operator, values in scope_requirements
-    )
+    return all(_pod_matches_scope(pod.spec, scope, operator, values) for scope, operator, values in scope_requirements)
 
 
 def _pod_matches_scope(spec: PodSpec, scope: str, operator: str, values: tuple[str, ...]) -> bool:
@@ -157,9 +148,7 @@ def missing_required_resources(quota: ResourceQuota, spec: PodSpec) -> Iterator[
         ):
             continue
         is_limit = entry_name.startswith(_LIMITS_PREFIX)
-        if pod_resources is not None and resource in (
-            pod_resources.limits if is_limit else pod_resources.requests
-        ):
+        if pod_resources is not None and resource in (pod_resources.limits if is_limit else pod_resources.requests):
             continue
         for container in (*spec.init_containers, *spec.containers):
             declared_resources = container.resources.limits if is_limit else container.resources.requests
@@ -177,11 +166,7 @@ def pod_usage(entry_name: str, spec: PodSpec) -> Quantity:
         if spec.resources is not None:
             limits.update(parse_quantities(spec.resources.limits))
         limit = limits.get(resource := entry_name.removeprefix(_LIMITS_PREFIX), ZERO)
-        return (
-            limit + parse_quantity(spec.overhead.get(resource, "0"))
-            if spec.overhead and limit != ZERO
-            else limit
-        )
+        return limit + parse_quantity(spec.overhead.get(resource, "0")) if spec.overhead and limit != ZERO else limit
     if entry_name.startswith(_REQUESTS_PREFIX):
         return pod_requests(spec).get(entry_name.removeprefix(_REQUESTS_PREFIX), ZERO)
     return (
@@ -217,10 +202,7 @@ def first_exceeded_entry(
             entry_name
         ] > parse_quantity(raw_quantity):
             return QuotaShortage(
-                entry_name,
-                parse_quantity(raw_quantity),
-                used_by_entry[entry_name],
-                requested_by_entry[entry_name],
+                entry_name, parse_quantity(raw_quantity), used_by_entry[entry_name], requested_by_entry[entry_name]
             )
     return None
 

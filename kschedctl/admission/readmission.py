@@ -31,9 +31,7 @@ def readmit(pod: Pod, template: PodSpec | None, context: AdmissionContext) -> Po
         # A value above today's default may come from a webhook, so it is lowered only if it would be rejected.
         for allow_lowering in (False, True):
             spec = _with_current_defaults(spec, template, limit_ranges, allow_lowering=allow_lowering)
-            if not (
-                violations := list(_requests_above_limits(spec)) or limit_range_problems(spec, limit_ranges)
-            ):
+            if not (violations := list(_requests_above_limits(spec)) or limit_range_problems(spec, limit_ranges)):
                 break
         problems += violations
     if problems:
@@ -84,8 +82,7 @@ def _with_current_defaults(
         return replace(container, resources=replace(existing_resources, requests=requests, limits=limits))
 
     containers, init_containers = (
-        tuple(map(update_container, container_list))
-        for container_list in (spec.containers, spec.init_containers)
+        tuple(map(update_container, container_list)) for container_list in (spec.containers, spec.init_containers)
     )
     return replace(spec, containers=containers, init_containers=init_containers)
 

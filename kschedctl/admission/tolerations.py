@@ -22,9 +22,7 @@ def with_default_tolerations(tolerations: Sequence[Toleration]) -> tuple[Tolerat
     """
     tolerated_keys = {t.key for t in tolerations if t.effect in ("", _NO_EXECUTE)}
     default_tolerations = [
-        Toleration(
-            key=key, operator="Exists", effect=_NO_EXECUTE, toleration_seconds=_DEFAULT_TOLERATION_SECONDS
-        )
+        Toleration(key=key, operator="Exists", effect=_NO_EXECUTE, toleration_seconds=_DEFAULT_TOLERATION_SECONDS)
         for key in _DEFAULT_TOLERATED_KEYS
         if key not in tolerated_keys and "" not in tolerated_keys
     ]
@@ -72,11 +70,7 @@ def _is_superset(superset: Toleration, subset: Toleration) -> bool:
         return False
     if superset.operator == "Exists":
         return True
-    return (
-        superset.operator in ("", "Equal")
-        and subset.operator in ("", "Equal")
-        and superset.value == subset.value
-    )
+    return superset.operator in ("", "Equal") and subset.operator in ("", "Equal") and superset.value == subset.value
 
 
 def _lasts_as_long(superset: Toleration, subset: Toleration) -> bool:

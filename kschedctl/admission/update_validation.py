@@ -17,9 +17,7 @@ def update_problem(old_object: TopLevel, new_object: TopLevel) -> str:
         if new_value is not None and old_fields.get(field_path) not in (None, new_value):
             return f"{field_path} is immutable"
     if isinstance(old_object, PersistentVolumeClaim) and isinstance(new_object, PersistentVolumeClaim):
-        old_size, new_size = (
-            claim.spec.resources.requests.get("storage") for claim in (old_object, new_object)
-        )
+        old_size, new_size = (claim.spec.resources.requests.get("storage") for claim in (old_object, new_object))
         # A request that is still above the capacity only takes back a failed expansion.
         if (
             old_size
@@ -35,18 +33,12 @@ def update_problem(old_object: TopLevel, new_object: TopLevel) -> str:
 def strategy_problem(old_object: TopLevel | None, new_object: TopLevel) -> str:
     """Say which fields of a workload's update strategy conflict. Return "" if none do."""
     if isinstance(new_object, Deployment | StatefulSet):
-        strategy = (
-            new_object.spec.strategy
-            if isinstance(new_object, Deployment)
-            else new_object.spec.update_strategy
-        )
+        strategy = new_object.spec.strategy if isinstance(new_object, Deployment) else new_object.spec.update_strategy
         if strategy and strategy.rolling_update and strategy.type in ("Recreate", "OnDelete"):
             return f"rollingUpdate may not be specified when the strategy is {strategy.type}"
     elif (rolling_update := _daemon_set_rolling_update(new_object)).max_surge not in (None, 0, "0%"):
         max_unavailable = (
-            _daemon_set_rolling_update(old_object)
-            if rolling_update.max_unavailable is None
-            else rolling_update
+            _daemon_set_rolling_update(old_object) if rolling_update.max_unavailable is None else rolling_update
         ).max_unavailable
         if max_unavailable not in (0, "0%"):
             return "maxSurge may not be set when maxUnavailable is non-zero; set maxUnavailable: 0"
@@ -69,9 +61,7 @@ def _immutable_fields(obj: TopLevel) -> dict[str, object]:
                 "spec.selector": obj.spec.selector,
                 "spec.serviceName": obj.spec.service_name or None,
                 "spec.podManagementPolicy": obj.spec.pod_management_policy or None,
-                "spec.volumeClaimTemplates": list(
-                    map(_comparable_claim_template, obj.spec.volume_claim_templates)
-                ),
+                "spec.volumeClaimTemplates": list(map(_comparable_claim_template, obj.spec.volume_claim_templates)),
             }
         case PersistentVolumeClaim():
             return {
@@ -89,10 +79,7 @@ def _immutable_fields(obj: TopLevel) -> dict[str, object]:
 
 def _comparable_claim_template(claim: PersistentVolumeClaim) -> object:
     spec = claim.spec
-    storage_requests, volume_mode = (
-        parse_quantities(spec.resources.requests),
-        spec.volume_mode or "Filesystem",
-    )
+    storage_requests, volume_mode = (parse_quantities(spec.resources.requests), spec.volume_mode or "Filesystem")
     return (
         claim.name,
         claim.metadata.labels,

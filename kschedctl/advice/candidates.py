@@ -129,9 +129,7 @@ class CandidateGenerator:
         node_generators = _generators_for(plugin_names - self._fix_context.pod_dependent_plugins)
         pod_plugins = sorted(plugin_names & self._fix_context.pod_dependent_plugins)
         pod_generators = [
-            fix_generator
-            for fix_generator in _generators_for(pod_plugins)
-            if fix_generator not in node_generators
+            fix_generator for fix_generator in _generators_for(pod_plugins) if fix_generator not in node_generators
         ]
         strategies = [self._candidates_per_filter([*pod_generators, *node_generators], node_rows)]
         if pod_plugins:
@@ -146,17 +144,11 @@ class CandidateGenerator:
                 if (combined_steps := _consistent_steps(fix_steps)) is not None:
                     yield combined_steps
 
-    def _eviction_candidates(
-        self, plugin_names: Collection[str], node_rows: Ints, max_fixes: int
-    ) -> list[FixSteps]:
-        fix_steps = eviction_fixes(
-            self._fix_context, node_rows, plugin_names, allow_scale_down=self._allow_disruptive
-        )
+    def _eviction_candidates(self, plugin_names: Collection[str], node_rows: Ints, max_fixes: int) -> list[FixSteps]:
+        fix_steps = eviction_fixes(self._fix_context, node_rows, plugin_names, allow_scale_down=self._allow_disruptive)
         return [(step,) for step in islice(fix_steps, max_fixes)]
 
-    def _candidates_per_filter(
-        self, generators: Collection[_FixGenerator], node_rows: Ints
-    ) -> list[list[FixSteps]]:
+    def _candidates_per_filter(self, generators: Collection[_FixGenerator], node_rows: Ints) -> list[list[FixSteps]]:
         """List the candidates per filter. A PVC change may also resolve an attach limit."""
         candidates_by_generator = {
             fix_generator: list(islice(fix_generator(self._fix_context, node_rows), _MAX_CANDIDATES))
@@ -188,6 +180,4 @@ def _consistent_steps(fix_steps: FixSteps) -> FixSteps | None:
     if len(node_rows) > 1 or not fix_steps:
         return None
     step_by_text = {step.text: step for step in fix_steps}
-    return tuple(
-        sorted(step_by_text.values(), key=lambda c: not any(isinstance(edit, PodPatch) for edit in c.edits))
-    )
+    return tuple(sorted(step_by_text.values(), key=lambda c: not any(isinstance(edit, PodPatch) for edit in c.edits)))

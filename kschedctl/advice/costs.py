@@ -70,19 +70,14 @@ def parse_costs(raw_costs: Any, source_name: str) -> Mapping[str, float]:
     for fix_kind, cost in raw_costs.items():
         if fix_kind not in COSTS:
             raise UsageError(
-                f"{source_name}: unknown fix kind {fix_kind!r}",
-                hint=f"Valid kinds: {', '.join(sorted(COSTS))}.",
+                f"{source_name}: unknown fix kind {fix_kind!r}", hint=f"Valid kinds: {', '.join(sorted(COSTS))}."
             )
         if isinstance(cost, bool) or not isinstance(cost, (int, float)) or not 0 <= cost < float("inf"):
-            raise UsageError(
-                f"{source_name}: the cost of {fix_kind} is {cost!r}; expected a number of at least 0"
-            )
+            raise UsageError(f"{source_name}: the cost of {fix_kind} is {cost!r}; expected a number of at least 0")
     return {**COSTS, **raw_costs}
 
 
-def cheapest_first(
-    candidate_lists: Sequence[Sequence[FixSteps]], costs: Mapping[str, float]
-) -> Iterator[FixSteps]:
+def cheapest_first(candidate_lists: Sequence[Sequence[FixSteps]], costs: Mapping[str, float]) -> Iterator[FixSteps]:
     """Lazily yield every combination of one entry from each part, cheapest first."""
     if not all(candidate_lists):
         return
@@ -109,9 +104,7 @@ def cheapest_first(
                 heappush(
                     combination_heap,
                     (
-                        total_cost
-                        - sorted_cost_lists[i][position][0]
-                        + sorted_cost_lists[i][position + 1][0],
+                        total_cost - sorted_cost_lists[i][position][0] + sorted_cost_lists[i][position + 1][0],
                         next_positions,
                     ),
                 )

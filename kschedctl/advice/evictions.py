@@ -50,16 +50,13 @@ def eviction_risk(verifier: FixVerifier, verification: Verification) -> Risk | N
     if api_state.workload_of(verifier.pod) in stranded_workloads or _violates_pdb(api_state, evicted_pods):
         return None
     owners_still_serving = {
-        pod.metadata.owner_references
-        for pod in pods
-        if pod.full_name not in target_node_by_pod and is_healthy(pod)
+        pod.metadata.owner_references for pod in pods if pod.full_name not in target_node_by_pod and is_healthy(pod)
     }
     if (
         stranded_workloads
         or len(evicted_pods) > _MAX_MOVES
         or not all(
-            _is_stateless(pod) and pod.metadata.owner_references in owners_still_serving
-            for pod in evicted_pods
+            _is_stateless(pod) and pod.metadata.owner_references in owners_still_serving for pod in evicted_pods
         )
     ):
         return Risk.DISRUPTIVE

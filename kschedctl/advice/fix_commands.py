@@ -74,8 +74,7 @@ class PatchTarget(Struct, frozen=True):
         if patches is None:
             return None
         return [
-            [{**operation, "path": template_pointer + operation["path"]} for operation in patch]
-            for patch in patches
+            [{**operation, "path": template_pointer + operation["path"]} for operation in patch] for patch in patches
         ]
 
     def can_apply(self, suggestion: Suggestion) -> bool:
@@ -94,9 +93,7 @@ class PatchTarget(Struct, frozen=True):
             return any(operations)
         return self.target.kind == "Pod" and not all(map(_is_allowed_pod_update, operations))
 
-    def commands(
-        self, suggestion: Suggestion, target: Reference, operations: list[Operation]
-    ) -> Iterator[str]:
+    def commands(self, suggestion: Suggestion, target: Reference, operations: list[Operation]) -> Iterator[str]:
         """Yield the commands that patch or recreate a pod or workload in the cluster."""
         # A Job's template is immutable, and the API server rejects a copy of a live Job (the selector holds the
         # old UID), so `kubectl replace --force` would only delete it.
@@ -144,9 +141,7 @@ def patch_target_for_pod(pod: PodRecord | Pod, ownership: Ownership) -> PatchTar
     direct_owner = ownership.workload(ownership.owner_chain(unbound_pod)[0])
     if direct_owner is not None and embedded_template_path(direct_owner) is not None:
         custom_resource = custom_resource_reference(direct_owner)
-        templates = (
-            {} if custom_resource.is_synthesized else {custom_resource: template_document(direct_owner)}
-        )
+        templates = {} if custom_resource.is_synthesized else {custom_resource: template_document(direct_owner)}
         return PatchTarget(custom_resource, pod=to_document(unbound_pod), templates=templates)
     workload = next(filter(None, map(ownership.workload, reversed(ownership.owner_chain(unbound_pod)))), None)
     top_owner, root_owner = workload or unbound_pod, ownership.root_owner(unbound_pod)
@@ -194,9 +189,7 @@ def fix_commands(suggestion: Suggestion, patch_target: PatchTarget) -> list[str]
             commands.append(step.command)
     for target in patch_target.targets:
         operations: list[Operation] = [
-            patch_operation
-            for patch in patch_target.patches(suggestion, target) or ()
-            for patch_operation in patch
+            patch_operation for patch in patch_target.patches(suggestion, target) or () for patch_operation in patch
         ]
         if patch_target.file is None:
             commands += patch_target.commands(suggestion, target, operations)

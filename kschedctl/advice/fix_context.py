@@ -207,9 +207,7 @@ def as_unbound_pod(pod: Pod | PodRecord) -> Pod:
     source_pod = pod.pod.source
     assert source_pod is not None
     return (
-        replace(source_pod, spec=replace(source_pod.spec, node_name=""))
-        if source_pod.spec.node_name
-        else source_pod
+        replace(source_pod, spec=replace(source_pod.spec, node_name="")) if source_pod.spec.node_name else source_pod
     )
 
 

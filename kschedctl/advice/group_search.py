@@ -88,21 +88,15 @@ def group_suggestions(
             (member.pod for member in group_result.members if member.tried and member.node is None), None
         )
         gated_member = next((member for member in members if member.spec.scheduling_gates), None)
-        failing_member = next(
-            (member for member in members if member.full_name == failed_member_name), gated_member
-        )
-        verifier = GroupVerifier(
-            session, failing_member or required_pod, members, required_pod, pending_records
-        )
+        failing_member = next((member for member in members if member.full_name == failed_member_name), gated_member)
+        verifier = GroupVerifier(session, failing_member or required_pod, members, required_pod, pending_records)
         new_generator = partial(
             CandidateGenerator,
             costs=costs,
             closed_nodes=frozenset(closed_nodes),
             allow_disruptive=search_limits.allow_disruptive,
         )
-        candidates = (
-            _candidate_fixes(verifier, group_result, members, new_generator) if failing_member else ([], [])
-        )
+        candidates = _candidate_fixes(verifier, group_result, members, new_generator) if failing_member else ([], [])
         fixes = _verified_fixes(
             verifier, group_result, candidates, replace(search_limits, max_trials=max_trials), costs
         )
@@ -156,9 +150,7 @@ def _candidate_fixes(
             return [], []
         context = FixContext(session, verifier.pod, decision, _bound_pod_ids(session) - bound_before)
         fixes = [
-            fix
-            for fix in new_generator(context).for_any_node()
-            if all(c.kind not in _EXCLUDED_KINDS for c in fix)
+            fix for fix in new_generator(context).for_any_node() if all(c.kind not in _EXCLUDED_KINDS for c in fix)
         ]
         fixes += _combine_across_nodes(fixes)
         for domain, domain_rows in best_domains(context, group_summary):

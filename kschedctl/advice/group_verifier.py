@@ -51,11 +51,7 @@ class GroupVerifier(FixVerifier):
     @property
     def equivalent_pods(self) -> list[Pod]:
         """The pods that a change applies to."""
-        return [
-            member
-            for member, member_document in self._members
-            if member_document["spec"] == self._original_spec
-        ]
+        return [member for member, member_document in self._members if member_document["spec"] == self._original_spec]
 
     def _place_pod(self, pod: Pod, *, allow_preemption: bool) -> Verification | None:
         for pod_record in self._replaced_records:
@@ -70,16 +66,12 @@ class GroupVerifier(FixVerifier):
             or not (node := group_result.member_node(required_pod.full_name))
         ):
             return None
-        node_by_member = {
-            member.pod: member.node for member in group_result.members if member.node is not None
-        }
+        node_by_member = {member.pod: member.node for member in group_result.members if member.node is not None}
         for member_record in NewPods(self.session).enter(
             [member for member in members if member.full_name in node_by_member]
         ):
             if isinstance(member_record, PodRecord):
-                cluster.assume(
-                    member_record.id, cluster.nodes.row_of[node_by_member[member_record.full_name]]
-                )
+                cluster.assume(member_record.id, cluster.nodes.row_of[node_by_member[member_record.full_name]])
         return Verification(
             node, tuple(dict.fromkeys(node_by_member.values())), group_result.victims, unscheduled_replicas=0
         )

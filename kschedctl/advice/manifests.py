@@ -17,8 +17,4 @@ class ManifestFiles(Struct, frozen=True):
 
     def can_patch(self, file: str) -> bool:
         """Return whether `kubectl patch --local` can read the input again and would patch only one object."""
-        return (
-            file not in self.multi_object_files
-            and file != "stdin"
-            and not file.startswith(("/dev/", "/proc/"))
-        )
+        return file not in self.multi_object_files and file != "stdin" and not file.startswith(("/dev/", "/proc/"))

@@ -94,12 +94,9 @@ def _candidate_fix_lists(
     if pdb_state.desired_healthy >= pdb_state.expected_pods > 1:
         operations = [] if pdb.spec.min_available is None else [remove_op("spec", "minAvailable")]
         fix_text = (
-            f"Change PDB {pdb_state.name} to maxUnavailable: "
-            f"1{' instead of minAvailable' if operations else ''}"
+            f"Change PDB {pdb_state.name} to maxUnavailable: 1{' instead of minAvailable' if operations else ''}"
         )
-        relax_fixes = [
-            _CandidateFix("pdb", fix_text, pdb, [*operations, add_op(1, "spec", "maxUnavailable")])
-        ]
+        relax_fixes = [_CandidateFix("pdb", fix_text, pdb, [*operations, add_op(1, "spec", "maxUnavailable")])]
     if pdb_state.healthy >= pdb_state.expected_pods:
         return [[*scale_fixes, *relax_fixes]]
     fix_text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {pdb_state.name}"
@@ -109,28 +106,18 @@ def _candidate_fix_lists(
     )
     # The policy is the narrower change, but on its own it leaves a PDB that blocks the next drain.
     note = "this also unblocks drains when all pods are ready, with one replica down at a time"
-    return [
-        [policy_fix, *scale_fixes],
-        [msgspec.structs.replace(candidate, note=note) for candidate in relax_fixes],
-    ]
+    return [[policy_fix, *scale_fixes], [msgspec.structs.replace(candidate, note=note) for candidate in relax_fixes]]
 
 
 def _absolute_min_available_fixes(api_state: ApiState, pdb_state: PdbState) -> Iterator[_CandidateFix]:
     """Restate a rule that needs a replica count as the minAvailable that it means for the current pods."""
     pdb, spec = pdb_state.source, pdb_state.source.spec
     pods = api_state.candidate_pods(pdb.namespace, pdb_state.selector).values()
-    selected_pod_count = sum(
-        pdb_state.selects(pod) and not (pod.is_terminal or pod.is_terminating) for pod in pods
-    )
+    selected_pod_count = sum(pdb_state.selects(pod) and not (pod.is_terminal or pod.is_terminating) for pod in pods)
     if spec.max_unavailable is None:
-        min_available, operations = (
-            scaled_value(spec.min_available or 0, selected_pod_count, round_up=True),
-            [],
-        )
+        min_available, operations = (scaled_value(spec.min_available or 0, selected_pod_count, round_up=True), [])
     else:
-        min_available = selected_pod_count - scaled_value(
-            spec.max_unavailable, selected_pod_count, round_up=True
-        )
+        min_available = selected_pod_count - scaled_value(spec.max_unavailable, selected_pod_count, round_up=True)
         operations = [remove_op("spec", "maxUnavailable")]
     if 0 < min_available < selected_pod_count:  # 0 would remove the protection
         fix_text = (
@@ -138,9 +125,7 @@ def _absolute_min_available_fixes(api_state: ApiState, pdb_state: PdbState) -> I
             f"{min_available}{' instead of maxUnavailable' * bool(operations)}"
         )
         note = f"a fixed number suits the current {selected_pod_count} pods, so update it when their count changes"
-        yield _CandidateFix(
-            "pdb", fix_text, pdb, [*operations, add_op(min_available, "spec", "minAvailable")], note
-        )
+        yield _CandidateFix("pdb", fix_text, pdb, [*operations, add_op(min_available, "spec", "minAvailable")], note)
 
 
 def _is_singleton(deployment: Deployment) -> bool:
@@ -151,17 +136,10 @@ def _is_singleton(deployment: Deployment) -> bool:
     return has_data or (uses_recreate and replica_count(deployment) == 1)
 
 
-def _scale_up_fixes(
-    api_state: ApiState, deployment: Deployment, extra_replicas: int
-) -> Iterator[_CandidateFix]:
+def _scale_up_fixes(api_state: ApiState, deployment: Deployment, extra_replicas: int) -> Iterator[_CandidateFix]:
     new_replica_count = (replica_count(deployment) or 0) + extra_replicas
-    bounds_by_workload = bounds_by_target(
-        [*api_state.all(HorizontalPodAutoscaler), *api_state.all(ScaledObject)]
-    )
-    replica_bounds, scale_target = (
-        bounds_by_workload.get(workload_key(deployment)),
-        (deployment, new_replica_count),
-    )
+    bounds_by_workload = bounds_by_target([*api_state.all(HorizontalPodAutoscaler), *api_state.all(ScaledObject)])
+    replica_bounds, scale_target = (bounds_by_workload.get(workload_key(deployment)), (deployment, new_replica_count))
     if replica_bounds is None:
         fix_text = f"Scale Deployment {deployment.full_name} to {new_replica_count} replicas"
         yield _CandidateFix(
@@ -174,9 +152,7 @@ def _scale_up_fixes(
     elif (
         new_replica_count <= replica_bounds.maximum and not replica_bounds.paused
     ):  # the autoscaler would undo a change to `replicas`
-        min_replicas_field = (
-            "minReplicaCount" if isinstance(replica_bounds.source, ScaledObject) else "minReplicas"
-        )
+        min_replicas_field = "minReplicaCount" if isinstance(replica_bounds.source, ScaledObject) else "minReplicas"
         fix_text = (
             f"Raise {min_replicas_field} of {type(replica_bounds.source).__name__} "
             f"{replica_bounds.source.full_name} to {new_replica_count}"
@@ -224,18 +200,11 @@ def _replacement_nodes(
 
 
 def _to_pdb_fix(fix: _CandidateFix, pdb_state: PdbState, nodes: list[str]) -> PdbFix:
-    target, owner = (
-        Reference(type(fix.obj).__name__, fix.obj.namespace, fix.obj.name),
-        fix.obj.metadata.controller,
-    )
+    target, owner = (Reference(type(fix.obj).__name__, fix.obj.namespace, fix.obj.name), fix.obj.metadata.controller)
     command = "" if owner else kubectl.patch(target, fix.operations)
     fix_step = FixStep(
         fix.kind, fix.text, (ObjectPatch(target, tuple(fix.operations)),), command=command, note=fix.note
     )
     return PdbFix(
-        pdb_state.name,
-        fix_step,
-        target,
-        nodes,
-        f"{owner.kind} {owner.name}" if owner else deployment_source(fix.obj),
+        pdb_state.name, fix_step, target, nodes, f"{owner.kind} {owner.name}" if owner else deployment_source(fix.obj)
     )

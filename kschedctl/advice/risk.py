@@ -20,10 +20,7 @@ class Risk(IntEnum):
 
 RISK_BY_KIND: Final[Mapping[str, tuple[Risk, str]]] = {
     "wait": (Risk.SAFE, "no change is needed"),
-    "autoscale": (
-        Risk.SAFE,
-        "no action is needed. Without --autoscale, only existing nodes count for the verdict",
-    ),
+    "autoscale": (Risk.SAFE, "no action is needed. Without --autoscale, only existing nodes count for the verdict"),
     "pool-limit": (Risk.TRADE_OFF, "adds cost"),
     "uncordon": (Risk.TRADE_OFF, "opens it to all pods, so first find out why it is cordoned"),
     "node-repair": (Risk.SAFE, "the taint is removed once that is resolved"),
@@ -46,10 +43,7 @@ RISK_BY_KIND: Final[Mapping[str, tuple[Risk, str]]] = {
     "label-node": (Risk.TRADE_OFF, "other pods will rely on the label, so it must be true"),
     "min-count": (Risk.TRADE_OFF, "the group can start with fewer pods"),
     "topology-key": (Risk.TRADE_OFF, "the pods may be farther apart"),
-    "profile": (
-        Risk.TRADE_OFF,
-        "the current profile's placement rules no longer apply, so check why it has them",
-    ),
+    "profile": (Risk.TRADE_OFF, "the current profile's placement rules no longer apply, so check why it has them"),
     "claim": (Risk.TRADE_OFF, "the PVC binds to that volume"),
     "storage-class": (Risk.TRADE_OFF, "performance and price may differ"),
     "volume-limit": (Risk.DISRUPTIVE, "volumes fail to attach unless the instance type supports it"),

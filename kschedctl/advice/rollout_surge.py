@@ -47,12 +47,7 @@ def blocking_old_pods(blocked_pod: BlockedPod) -> OldPods | None:
     objects = blocked_pod.session.cluster.objects
     ownership = Ownership([*objects.all(Deployment).values(), *objects.all(ReplicaSet).values()])
     owner_key = next(
-        (
-            owner_key
-            for owner_key in ownership.owner_chain(pod)
-            if owner_key.kind in ("Deployment", "DaemonSet")
-        ),
-        None,
+        (owner_key for owner_key in ownership.owner_chain(pod) if owner_key.kind in ("Deployment", "DaemonSet")), None
     )
     if owner_key is None:
         return None
@@ -60,9 +55,7 @@ def blocking_old_pods(blocked_pod: BlockedPod) -> OldPods | None:
     node = _node_if_pods_removed(blocked_pod, old_pods) if old_pods else None
     if node is None:
         return None
-    return OldPods(
-        owner_key, ownership.workload(owner_key), *_smallest_blocking_set(blocked_pod, old_pods, node)
-    )
+    return OldPods(owner_key, ownership.workload(owner_key), *_smallest_blocking_set(blocked_pod, old_pods, node))
 
 
 def pod_revision(pod: Pod) -> tuple[str, str]:
@@ -71,9 +64,7 @@ def pod_revision(pod: Pod) -> tuple[str, str]:
     return owner.name if owner else "", pod.metadata.labels.get("controller-revision-hash", "")
 
 
-def _old_pods(
-    blocked_pod: BlockedPod, pod: Pod, owner_key: WorkloadKey, ownership: Ownership
-) -> list[PodRecord]:
+def _old_pods(blocked_pod: BlockedPod, pod: Pod, owner_key: WorkloadKey, ownership: Ownership) -> list[PodRecord]:
     """List the workload's bound pods from earlier revisions than `pod`."""
     pod_table = blocked_pod.session.cluster.pods
     workload_pods = [
@@ -84,9 +75,7 @@ def _old_pods(
         and owner_key in ownership.owner_chain(source_pod)
     ]
     revision = pod_revision(pod)
-    if blocked_pod.in_cluster and all(
-        pod_revision(source_pod) != revision for _, source_pod in workload_pods
-    ):
+    if blocked_pod.in_cluster and all(pod_revision(source_pod) != revision for _, source_pod in workload_pods):
         return []  # one more replica of a workload that is not being rolled out
     other_revision_pods = [
         pod_record
@@ -95,9 +84,7 @@ def _old_pods(
     ]
     workload, replica_set = ownership.workload(owner_key), ownership.workload(ownership.owner_chain(pod)[0])
     if isinstance(workload, Deployment) and isinstance(replica_set, ReplicaSet):
-        return (
-            other_revision_pods if is_same_template(workload.spec.template, replica_set.spec.template) else []
-        )
+        return other_revision_pods if is_same_template(workload.spec.template, replica_set.spec.template) else []
     creation_timestamp = pod.metadata.creation_timestamp
     return [
         r

@@ -63,22 +63,14 @@ def suggest_fixes(
     workload_verifier = WorkloadVerifier(
         verifier, context.ownership, workload_progress or WorkloadProgress(), limits.max_scheduled_pods
     )
-    candidates = CandidateGenerator(
-        context, costs, frozenset(closed_nodes), allow_disruptive=limits.allow_disruptive
-    )
-    return FixSearch(verifier, limits, costs, workload_verifier=workload_verifier).run(
-        candidates.for_any_node()
-    )
+    candidates = CandidateGenerator(context, costs, frozenset(closed_nodes), allow_disruptive=limits.allow_disruptive)
+    return FixSearch(verifier, limits, costs, workload_verifier=workload_verifier).run(candidates.for_any_node())
 
 
-def suggestions_for_rejected(
-    session: Session, pod: Pod, workload_progress: WorkloadProgress
-) -> list[Suggestion]:
+def suggestions_for_rejected(session: Session, pod: Pod, workload_progress: WorkloadProgress) -> list[Suggestion]:
     """Return a verified fix for a pod that admission rejects because of a misspelled class name."""
     typo_steps = tuple(class_typo_fixes(pod, session.cluster))
-    if not typo_steps or (
-        session.scheduler.transport is not None and session.scheduler.configuration.extenders
-    ):
+    if not typo_steps or (session.scheduler.transport is not None and session.scheduler.configuration.extenders):
         return []
     verifier = FixVerifier(session, pod)
     return FixSearch(
@@ -97,21 +89,14 @@ def _calls_extenders(session: Session, decision: Decision) -> bool:
 
 
 def suggestions_for_node(
-    session: Session,
-    pod: Pod | PodRecord,
-    decision: Decision,
-    node_row: int,
-    *,
-    costs: Mapping[str, float] = COSTS,
+    session: Session, pod: Pod | PodRecord, decision: Decision, node_row: int, *, costs: Mapping[str, float] = COSTS
 ) -> list[Suggestion]:
     """Return fixes that make one node feasible. Another node may still score higher."""
     if _calls_extenders(session, decision):
         return []
     unbound_pod = as_unbound_pod(pod)
     candidates = CandidateGenerator(FixContext(session, unbound_pod, decision), costs)
-    search = FixSearch(
-        FixVerifier(session, unbound_pod), DEFAULT_LIMITS, costs, session.cluster.nodes.names[node_row]
-    )
+    search = FixSearch(FixVerifier(session, unbound_pod), DEFAULT_LIMITS, costs, session.cluster.nodes.names[node_row])
     return search.run(candidates.for_node(node_row))
 
 
@@ -127,9 +112,7 @@ def preferences_for_node(
     ):
         verification = verifier.verify(steps)
         if verification is not None and verification.node == node.name:
-            fixes.append(
-                Suggestion(verifier.compose_steps(steps), fix_cost(steps), verification, highest_risk(steps))
-            )
+            fixes.append(Suggestion(verifier.compose_steps(steps), fix_cost(steps), verification, highest_risk(steps)))
     return fixes
 
 
@@ -160,22 +143,15 @@ class FixSearch:
         search_limits, verifier = self._search_limits, self._verifier
         fixes = {
             _dedup_key(steps): self._to_suggestion(steps, verification, Risk.SAFE)
-            for steps, verification in (
-                self._workload_verifier.rollout_fixes() if self._workload_verifier else ()
-            )
+            for steps, verification in (self._workload_verifier.rollout_fixes() if self._workload_verifier else ())
         }
         ranked_candidates = [
-            (
-                (highest_risk(candidate) is Risk.DISRUPTIVE, fix_cost(candidate, self._cost_by_fix_kind)),
-                candidate,
-            )
+            ((highest_risk(candidate) is Risk.DISRUPTIVE, fix_cost(candidate, self._cost_by_fix_kind)), candidate)
             for candidate in candidates
         ]
         for rank, steps in sorted(ranked_candidates, key=lambda ranked_candidate: ranked_candidate[0]):
             complete_fixes = {
-                dedup_key: fix
-                for dedup_key, fix in fixes.items()
-                if not fix.verification.unscheduled_replicas
+                dedup_key: fix for dedup_key, fix in fixes.items() if not fix.verification.unscheduled_replicas
             }
             if sum(_fix_rank(fix) <= rank for fix in complete_fixes.values()) >= search_limits.max_fixes:
                 break
@@ -185,9 +161,7 @@ class FixSearch:
                 _includes_steps(steps, known_fix.changes) for known_fix in complete_fixes.values()
             ):
                 continue
-            if (search_limits.allow_disruptive or not rank[0]) and (
-                fix := self._verify_candidate(steps)
-            ) is not None:
+            if (search_limits.allow_disruptive or not rank[0]) and (fix := self._verify_candidate(steps)) is not None:
                 dedup_key = _dedup_key(tuple(step for step in fix.changes if step.kind != "rollout"))
                 fixes[dedup_key] = min(
                     fixes.get(dedup_key, fix),
@@ -195,15 +169,10 @@ class FixSearch:
                     key=lambda known_fix: known_fix.verification.unscheduled_replicas or 0,
                 )
         ordered_fixes = sorted(fixes.values(), key=_fix_rank)
-        if any(
-            not fix.verification.unscheduled_replicas and fix.risk is not Risk.DISRUPTIVE
-            for fix in ordered_fixes
-        ):
+        if any(not fix.verification.unscheduled_replicas and fix.risk is not Risk.DISRUPTIVE for fix in ordered_fixes):
             ordered_fixes = [fix for fix in ordered_fixes if not fix.verification.unscheduled_replicas]
         return [
-            fix
-            for fix in ordered_fixes
-            if not any(self._supersedes(other_fix, fix) for other_fix in ordered_fixes)
+            fix for fix in ordered_fixes if not any(self._supersedes(other_fix, fix) for other_fix in ordered_fixes)
         ][: search_limits.max_fixes]
 
     def _supersedes(self, other_fix: Suggestion, fix: Suggestion) -> bool:
@@ -215,8 +184,7 @@ class FixSearch:
             not self._search_limits.allow_disruptive and other_fix.cost < fix.cost,
         )
         if is_cheaper and (
-            fix_kind in ("spread-drop", "pod-limit")
-            or fix_kind == other_fix.changes[0].kind == "spread-relax"
+            fix_kind in ("spread-drop", "pod-limit") or fix_kind == other_fix.changes[0].kind == "spread-relax"
         ):
             return True
         return len(other_fix.changes) < len(fix.changes) and _includes_steps(fix.changes, other_fix.changes)
@@ -224,18 +192,14 @@ class FixSearch:
     def _verify_candidate(self, steps: FixSteps) -> Suggestion | None:
         """Check a candidate for one pod, then for the pods that it evicts, then for the whole workload."""
         verification = self._verifier.verify(steps, allow_preemption=steps[0].kind == "priority")
-        if verification is None or (
-            self._required_node is not None and self._required_node not in verification.nodes
-        ):
+        if verification is None or (self._required_node is not None and self._required_node not in verification.nodes):
             return None
         steps, verification = self._drop_unneeded_steps(steps, verification)
         risk = eviction_risk(self._verifier, verification)
         if risk is None or (risk is Risk.DISRUPTIVE and not self._search_limits.allow_disruptive):
             return None
         verified_fix = (
-            self._workload_verifier.verify(steps, verification)
-            if self._workload_verifier
-            else (steps, verification)
+            self._workload_verifier.verify(steps, verification) if self._workload_verifier else (steps, verification)
         )
         if verified_fix is None or (
             highest_risk(verified_fix[0]) is Risk.DISRUPTIVE and not self._search_limits.allow_disruptive
@@ -251,9 +215,7 @@ class FixSearch:
             max(risk, highest_risk(steps)),
         )
 
-    def _drop_unneeded_steps(
-        self, steps: FixSteps, verification: Verification
-    ) -> tuple[FixSteps, Verification]:
+    def _drop_unneeded_steps(self, steps: FixSteps, verification: Verification) -> tuple[FixSteps, Verification]:
         """Drop unnecessary changes."""
         for step in steps if len(steps) > 1 else ():
             fewer_steps = tuple(other_step for other_step in steps if other_step is not step)

@@ -31,15 +31,11 @@ class SearchLimits(Struct, frozen=True):
         affordable_trials = _MAX_GROUP_WORK // trial_cost
         if self is FULL_LIMITS:
             return min(2 * self.max_trials, max(_MIN_GROUP_TRIALS, 8 * affordable_trials))
-        return (
-            0 if affordable_trials < _MIN_GROUP_TRIALS // 2 else min(2 * self.max_trials, affordable_trials)
-        )
+        return 0 if affordable_trials < _MIN_GROUP_TRIALS // 2 else min(2 * self.max_trials, affordable_trials)
 
 
 DEFAULT_LIMITS: Final = SearchLimits()
-FULL_LIMITS: Final = SearchLimits(
-    max_fixes=10, max_trials=160, max_scheduled_pods=40_000, allow_disruptive=True
-)
+FULL_LIMITS: Final = SearchLimits(max_fixes=10, max_trials=160, max_scheduled_pods=40_000, allow_disruptive=True)
 
 _MAX_POD_NODE_PAIRS: Final = 20_000
 _PLACEMENT_COST: Final = 200

@@ -22,9 +22,7 @@ _SET_BY_ADMISSION = frozenset({"/spec/priority", "/spec/preemptionPolicy"})
 """Fields that admission sets, so that a template may not have them."""
 
 
-def translate_patches(
-    patches: Sequence[Sequence[Operation]], pod: Any, template: Any
-) -> list[list[Operation]] | None:
+def translate_patches(patches: Sequence[Sequence[Operation]], pod: Any, template: Any) -> list[list[Operation]] | None:
     """Translate a pod's patches for its template, or return None if the template lacks a patched entry.
 
     Admission and controllers add tolerations and volumes to a pod, so list indexes can differ.
@@ -37,9 +35,7 @@ def translate_patches(
             for operation in patch:
                 is_optional = operation["op"] == "remove" and operation["path"] in _SET_BY_ADMISSION
                 if not is_optional or split_pointer(operation["path"])[-1] in template_copy.get("spec", ()):
-                    translated_patches[-1].append(
-                        _translate_operation(operation, pod_document, template_copy)
-                    )
+                    translated_patches[-1].append(_translate_operation(operation, pod_document, template_copy))
                     apply_operation(template_copy, translated_patches[-1][-1])
                 apply_operation(pod_document, operation)
     except LookupError:
@@ -60,10 +56,7 @@ def _translate_operation(operation: Operation, pod: Any, template: Any) -> Opera
         )
     if operation["op"] != "remove" and (last_token == "-" or not isinstance(pod_value, list)):
         return add_with_parents(template, operation["value"], *path_tokens, last_token)
-    return {
-        **operation,
-        "path": pointer(*path_tokens, _index_in_template(last_token, pod_value, template_value)),
-    }
+    return {**operation, "path": pointer(*path_tokens, _index_in_template(last_token, pod_value, template_value))}
 
 
 def _index_in_template(path_token: str, pod_value: Any, template_value: Any) -> str | int:

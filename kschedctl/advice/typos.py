@@ -25,6 +25,4 @@ def closest_name(name: str, known_names: Collection[str]) -> str | None:
         and _DISTINGUISHING_PARTS.findall(known_name.lower()) == distinguishing_parts
     }
     close_matches = get_close_matches(name.lower(), similar_names, 2, 0.8)
-    return similar_names.get(name.lower()) or (
-        similar_names[close_matches[0]] if len(close_matches) == 1 else None
-    )
+    return similar_names.get(name.lower()) or (similar_names[close_matches[0]] if len(close_matches) == 1 else None)

@@ -93,9 +93,7 @@ class FixVerifier:
         options = replace(session.scheduler.options, every_failure=False)
         configuration, transport = session.scheduler.configuration, session.scheduler.transport
         self._scheduler = Scheduler(configuration, options, transport)
-        self._non_preempting_scheduler = Scheduler(
-            configuration, replace(options, preemption=False), transport
-        )
+        self._non_preempting_scheduler = Scheduler(configuration, replace(options, preemption=False), transport)
         self._simulator = Simulator.attach(self.session_view(allow_preemption=False))
 
     def session_view(self, *, allow_preemption: bool) -> Session:
@@ -114,9 +112,7 @@ class FixVerifier:
         cache_key = _cache_key(steps, allow_preemption)
         if cache_key not in self._verification_cache:
             self.trial_count += 1
-            self._verification_cache[cache_key] = self._verify_uncached(
-                steps, allow_preemption=allow_preemption
-            )
+            self._verification_cache[cache_key] = self._verify_uncached(steps, allow_preemption=allow_preemption)
         return self._verification_cache[cache_key]
 
     def is_cached(self, steps: Sequence[FixStep]) -> bool:
@@ -163,9 +159,7 @@ class FixVerifier:
             earlier_targets = _replacement_nodes(pod_last_fork, evicted_pairs)
             fits_last = self._place_pod(pod, allow_preemption=False) is not None
         if fits_last and all(
-            node
-            for (eviction, _), node in zip(evicted_pairs, earlier_targets, strict=True)
-            if eviction.is_recreated
+            node for (eviction, _), node in zip(evicted_pairs, earlier_targets, strict=True) if eviction.is_recreated
         ):
             target_nodes = earlier_targets
         evicted_pods = tuple(
@@ -186,22 +180,16 @@ class FixVerifier:
     def _place_pod(self, pod: Pod, *, allow_preemption: bool) -> Verification | None:
         """Assign the pod to a node. Return None if it is rejected, held or unschedulable."""
         session, cluster = self.session, self.session.cluster
-        (pod_record,) = (
-            [session.add_candidate(pod)] if self._is_pending(pod) else NewPods(session).enter([pod])
-        )
+        (pod_record,) = [session.add_candidate(pod)] if self._is_pending(pod) else NewPods(session).enter([pod])
         if not isinstance(pod_record, PodRecord) or self._adds_unknown_mutation(pod_record.pod):
             return None
         cycle_result = run_cycle(self._scheduler, cluster, pod_record, preempt=allow_preemption)
         if cycle_result.node is None:
             return None
-        feasible_rows = (
-            [] if cycle_result.decision.feasible is None else cycle_result.decision.feasible.tolist()
-        )
+        feasible_rows = [] if cycle_result.decision.feasible is None else cycle_result.decision.feasible.tolist()
         victims = () if cycle_result.preempted is None else cycle_result.preempted.victims
         victim_names = tuple(cluster.pods.records[victim].full_name for victim in victims)
-        return Verification(
-            cycle_result.node, tuple(cluster.nodes.names[row] for row in feasible_rows), victim_names
-        )
+        return Verification(cycle_result.node, tuple(cluster.nodes.names[row] for row in feasible_rows), victim_names)
 
     def _is_pending(self, pod: Pod) -> bool:
         """Return whether this is a pending pod of the input, unchanged. It exists, so no hook sees it again."""
@@ -211,13 +199,9 @@ class FixVerifier:
     def _adds_unknown_mutation(self, edited_pod: AdmittedPod) -> bool:
         """Return whether a fix edits something that a webhook may override, so that it cannot be verified."""
         unknown_mutation_count = sum(mutation_note.is_unknown for mutation_note in edited_pod.mutations)
-        if not unknown_mutation_count or isinstance(
-            original_pod := self.session.admit(self.pod), AdmissionRejection
-        ):
+        if not unknown_mutation_count or isinstance(original_pod := self.session.admit(self.pod), AdmissionRejection):
             return False
-        return unknown_mutation_count > sum(
-            mutation_note.is_unknown for mutation_note in original_pod.mutations
-        )
+        return unknown_mutation_count > sum(mutation_note.is_unknown for mutation_note in original_pod.mutations)
 
     def compose_steps(self, steps: Sequence[FixStep]) -> FixSteps:
         """Adjust the changes' patches so that they apply in sequence."""
@@ -252,9 +236,7 @@ class FixVerifier:
                 case ObjectCreation(objects) | ControllerEffect(ObjectCreation(objects)):
                     for obj in objects:
                         if isinstance(obj, Pod) and not obj.spec.node_name:
-                            api_state.create_pod(
-                                obj, PodOrigin.DAEMON, is_admitted=obj.spec.priority is not None
-                            )
+                            api_state.create_pod(obj, PodOrigin.DAEMON, is_admitted=obj.spec.priority is not None)
                         else:
                             api_state.put(obj)
                 case ObjectReplacement(obj):
@@ -265,17 +247,12 @@ class FixVerifier:
         return pod
 
     def evict(
-        self,
-        forked_simulator: Simulator,
-        eviction: PodEviction,
-        shutdown: ShutdownMode = ShutdownMode.IMMEDIATE,
+        self, forked_simulator: Simulator, eviction: PodEviction, shutdown: ShutdownMode = ShutdownMode.IMMEDIATE
     ) -> Deletion:
         """Evict a pod in a fork."""
         cluster = self.session.cluster
         node = cluster.nodes.names[cluster.pods.node[eviction.pod]]
-        pod = forked_simulator.api_state.get_or_add_pod(
-            running_pod(cluster.pods.records[eviction.pod].pod, node)
-        )
+        pod = forked_simulator.api_state.get_or_add_pod(running_pod(cluster.pods.records[eviction.pod].pod, node))
         return forked_simulator.api_state.evict_pod(
             pod, shutdown, PodOrigin.DISPLACED if eviction.is_recreated else None
         )

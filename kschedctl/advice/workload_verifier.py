@@ -61,11 +61,7 @@ class WorkloadVerifier:
     """
 
     def __init__(
-        self,
-        verifier: FixVerifier,
-        ownership: Ownership,
-        workload_progress: WorkloadProgress,
-        max_scheduled_pods: int,
+        self, verifier: FixVerifier, ownership: Ownership, workload_progress: WorkloadProgress, max_scheduled_pods: int
     ) -> None:
         self._verifier, self._progress, self._ownership = verifier, workload_progress, ownership
         session, owner_chain = verifier.session, ownership.owner_chain(verifier.pod)
@@ -75,9 +71,7 @@ class WorkloadVerifier:
         pending_pods = session.pending() if workload_progress.pending is None else workload_progress.pending
         self._pending_records = [r for r in pending_pods if r.pod.source and self._owns_pod(r.pod.source)]
         node_count = session.cluster.nodes.count
-        self._replica_count = max(
-            len(self._pending_records), (replica_count(owners[-1]) or 1) if owners else 1
-        )
+        self._replica_count = max(len(self._pending_records), (replica_count(owners[-1]) or 1) if owners else 1)
         affordable_runs = max_scheduled_pods // (
             (node_count if self._workload_key.kind == "DaemonSet" else self._replica_count)
             + node_count // _NODES_PER_POD
@@ -123,10 +117,7 @@ class WorkloadVerifier:
                 verification, stale_pods=tuple(pod_record.name for pod_record in self._pending_records)
             )
         if pod_patches(steps) and steps[0].kind != "gate" and self._change_stops_all_pods():
-            steps = (
-                replace(steps[0], risk=Risk.DISRUPTIVE, note="stops all running pods at once"),
-                *steps[1:],
-            )
+            steps = (replace(steps[0], risk=Risk.DISRUPTIVE, note="stops all running pods at once"), *steps[1:])
         is_single_pod = self._workload_key.kind == "Pod" and not self._verifier.session.quotas.quotas_in(
             self._workload_key.namespace
         )
@@ -134,9 +125,7 @@ class WorkloadVerifier:
         is_single_pod &= not any(displacement.target_node for displacement in verification.evicted_pods)
         if is_single_pod or steps[0].kind == "gate":
             return steps, replace(verification, unscheduled_replicas=0 if is_single_pod else None)
-        workload_verification = (
-            self._simulate_workload(steps, verification) if self._runs_left > 0 else verification
-        )
+        workload_verification = self._simulate_workload(steps, verification) if self._runs_left > 0 else verification
         evicts_pods = any(step.kind in ("move", "evict", "scale-down") for step in steps)
         if evicts_pods and workload_verification.unscheduled_replicas is None and self._replica_count > 1:
             return None
@@ -167,9 +156,7 @@ class WorkloadVerifier:
         if isinstance(workload, Deployment) and not resolve_fenceposts(workload, self._replica_count)[1]:
             target = Reference("Deployment", workload.namespace, workload.name)
             rolling_update = {"maxSurge": 0, "maxUnavailable": 1}
-            operations = (
-                add_op({"type": "RollingUpdate", "rollingUpdate": rolling_update}, "spec", "strategy"),
-            )
+            operations = (add_op({"type": "RollingUpdate", "rollingUpdate": rolling_update}, "spec", "strategy"),)
             yield FixStep(
                 "rollout",
                 "Set maxSurge: 0 and maxUnavailable: 1",
@@ -193,10 +180,7 @@ class WorkloadVerifier:
         )
 
     def _find_node_count(
-        self,
-        with_node_count: Callable[[int], FixStep],
-        verification: Verification,
-        single_node_result: Verification,
+        self, with_node_count: Callable[[int], FixStep], verification: Verification, single_node_result: Verification
     ) -> tuple[FixSteps, Verification]:
         """Double the node count while that helps, then bisect for the smallest count with the same result."""
         verify_node_count = cache(
@@ -218,8 +202,7 @@ class WorkloadVerifier:
             True,
             1,
             key=lambda n: (
-                verify_node_count(n).unscheduled_replicas
-                == verify_node_count(upper_bound).unscheduled_replicas
+                verify_node_count(n).unscheduled_replicas == verify_node_count(upper_bound).unscheduled_replicas
             ),
         )
         return (with_node_count(node_count),), verify_node_count(node_count)
@@ -228,9 +211,9 @@ class WorkloadVerifier:
         """Apply a fix as its commands would, let the controllers converge, and count the replicas left over."""
         self._runs_left -= 1
         verifier, cluster = self._verifier, self._verifier.session.cluster
-        other_namespaces = {
-            displacement.pod.partition("/")[0] for displacement in verification.evicted_pods
-        } - {self._workload_key.namespace}
+        other_namespaces = {displacement.pod.partition("/")[0] for displacement in verification.evicted_pods} - {
+            self._workload_key.namespace
+        }
         if verification.victims:  # other replicas may preempt in any namespace
             other_namespaces = {pod_record.namespace for pod_record in cluster.pods.records} - {
                 self._workload_key.namespace
@@ -252,9 +235,7 @@ class WorkloadVerifier:
                     replace_pending=self._is_rolling_out or bool(verification.stale_pods),
                 )
                 forked_simulator.settle()
-                for pod in filter(
-                    self._owns_pod, forked_simulator.api_state.pods_on(self._progress.draining_nodes)
-                ):
+                for pod in filter(self._owns_pod, forked_simulator.api_state.pods_on(self._progress.draining_nodes)):
                     forked_simulator.api_state.evict_pod(pod)
                 forked_simulator.settle()
             except KschedError:  # past a limit of the simulation, so verified for one pod only
@@ -268,18 +249,13 @@ class WorkloadVerifier:
             moved_pod_names = {
                 displacement.pod for displacement in verification.evicted_pods if displacement.target_node
             }
-            own_pods = [
-                tracked_pod for tracked_pod in forked_simulator.tasks if self._owns_pod(tracked_pod.pod)
-            ]
+            own_pods = [tracked_pod for tracked_pod in forked_simulator.tasks if self._owns_pod(tracked_pod.pod)]
             unplaced_pods = [
                 tracked_pod
                 for tracked_pod in forked_simulator.tasks
-                if not tracked_pod.placed
-                and (self._owns_pod(tracked_pod.pod) or tracked_pod.name in moved_pod_names)
+                if not tracked_pod.placed and (self._owns_pod(tracked_pod.pod) or tracked_pod.name in moved_pod_names)
             ]
-            pdb_violation_count = sum(
-                eviction.violates_pdb for eviction in forked_simulator.api_state.evictions
-            )
+            pdb_violation_count = sum(eviction.violates_pdb for eviction in forked_simulator.api_state.evictions)
             nodes = verification.nodes or tuple(
                 dict.fromkeys(tracked_pod.node for tracked_pod in own_pods if tracked_pod.node)
             )
@@ -303,12 +279,9 @@ class WorkloadVerifier:
     ) -> None:
         api_state = forked_simulator.api_state
         pending_pods = [
-            api_state.enqueue(as_unbound_pod(pod_record), pod_record).pod
-            for pod_record in self._pending_records
+            api_state.enqueue(as_unbound_pod(pod_record), pod_record).pod for pod_record in self._pending_records
         ]
-        recreates_pending = replace_pending or any(
-            step.kind in ("devices", "storage-class") for step in steps
-        )
+        recreates_pending = replace_pending or any(step.kind in ("devices", "storage-class") for step in steps)
         for pod in pending_pods if recreates_pending else ():
             api_state.delete_pod(pod)
         for edit in (edit for step in steps for edit in step.edits if isinstance(edit, PodEviction)):
@@ -318,9 +291,7 @@ class WorkloadVerifier:
         if self._workload is not None:
             apply_object(
                 api_state,
-                self._patched_workload(
-                    api_state.ownership.workload(self._workload_key) or self._workload, steps
-                ),
+                self._patched_workload(api_state.ownership.workload(self._workload_key) or self._workload, steps),
             )
         elif not pending_pods:
             api_state.create_pod(edited_pod)

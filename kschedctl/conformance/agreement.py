@@ -95,9 +95,7 @@ class Agreement(Struct):
         tallies = (self.total, self.categories.setdefault(category, Tally()))
         other_values = case_result.other_values
         unexpected_keys = (
-            other_values.keys() - case_result.case.other_expectations.keys()
-            if case_result.failure is None
-            else set()
+            other_values.keys() - case_result.case.other_expectations.keys() if case_result.failure is None else set()
         )
         pod_count = len(expected_results) + len(case_result.case.other_expectations) + len(unexpected_keys)
         for tally in tallies:
@@ -132,9 +130,7 @@ class Agreement(Struct):
                     for fact in expected_value
                     if expected_value[fact] != actual_value[fact]
                 )
-            self._add_difference(
-                category, case_result.case.name, name, Difference(kind, expected_value, actual_value)
-            )
+            self._add_difference(category, case_result.case.name, name, Difference(kind, expected_value, actual_value))
 
     def _add_failure(self, case_result: CaseResult, pod_count: int, tallies: Sequence[Tally]) -> None:
         assert case_result.failure is not None
@@ -167,9 +163,7 @@ class Agreement(Struct):
             cases=self.cases,
             karpenter_cases=self.karpenter_cases,
             **self.total.counts(),
-            categories=[
-                CategoryCounts(category=name, **tally.counts()) for name, tally in self.categories.items()
-            ],
+            categories=[CategoryCounts(category=name, **tally.counts()) for name, tally in self.categories.items()],
             fields=dict(self.fields.most_common()),
             plugins=dict(self.plugins.most_common()),
             failures=[

@@ -58,8 +58,7 @@ class CaseResult(Struct, frozen=True):
         """The other compared values. Each counts as one pod in the totals."""
         if karpenter_scenario := self.case.karpenter:
             return group_by_decision(
-                karpenter_scenario.stable_fact_keys,
-                extract_facts(karpenter_scenario.objects, self.extra_output),
+                karpenter_scenario.stable_fact_keys, extract_facts(karpenter_scenario.objects, self.extra_output)
             )
         return other_expectations(self.extra_output)
 

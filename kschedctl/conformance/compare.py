@@ -51,9 +51,7 @@ def compare(expected_result: GoldenResult, actual_result: GoldenResult | None) -
     for field_name, extract_field in _COMPARED_FIELDS.items():
         expected_value, actual_value = extract_field(expected_result), extract_field(actual_result)
         if expected_value != actual_value:
-            preemption_only = field_name in _PREEMPTION_FIELDS and _same_filter_message(
-                expected_result, actual_result
-            )
+            preemption_only = field_name in _PREEMPTION_FIELDS and _same_filter_message(expected_result, actual_result)
             return Difference(
                 field_name,
                 expected_value,
@@ -103,9 +101,7 @@ def _timeline_expectations(events: Sequence[Mapping[str, Any]]) -> dict[Expectat
     expectations: dict[ExpectationKey, Any] = {}
     for event in events:
         event_fields = {
-            field_name: value
-            for field_name, value in event.items()
-            if field_name not in _OMITTED_EVENT_FIELDS
+            field_name: value for field_name, value in event.items() if field_name not in _OMITTED_EVENT_FIELDS
         }
         expectations.setdefault(("events", event["pod"]), []).append(_normalize_value(event_fields))
     expectations["order", "decisions"] = [
@@ -139,9 +135,7 @@ def _normalize_status(status: Mapping[str, Any] | None) -> tuple[str, str, list[
     return status["code"], status.get("plugin") or "", sorted(status.get("reasons") or ())
 
 
-def _normalize_statuses(
-    status_by_node: Mapping[str, Any] | None,
-) -> dict[str, tuple[str, str, list[str]] | None]:
+def _normalize_statuses(status_by_node: Mapping[str, Any] | None) -> dict[str, tuple[str, str, list[str]] | None]:
     return {node: _normalize_status(status) for node, status in (status_by_node or {}).items()}
 
 
@@ -205,8 +199,7 @@ _COMPARED_FIELDS: Final[Mapping[str, FieldExtractor]] = {
 def _same_filter_message(expected_result: GoldenResult, actual_result: GoldenResult) -> bool:
     """Return whether two event messages match up to the end of the shorter one or the preemption text."""
     filter_messages = [
-        (pod_result.get("event") or "").split(_PREEMPTION_PREFIX)[0]
-        for pod_result in (expected_result, actual_result)
+        (pod_result.get("event") or "").split(_PREEMPTION_PREFIX)[0] for pod_result in (expected_result, actual_result)
     ]
     shorter_message, longer_message = sorted(filter_messages, key=len)
     return longer_message.startswith(shorter_message)
@@ -215,15 +208,11 @@ def _same_filter_message(expected_result: GoldenResult, actual_result: GoldenRes
 def _responsible_plugin(field_name: str, expected_result: GoldenResult, actual_result: GoldenResult) -> str:
     """Return the plugin responsible for a difference. A differing outcome is traced to node statuses."""
     if field_name in ("preFilter", "absent"):
-        return _status_plugin(expected_result.get(field_name)) or _status_plugin(
-            actual_result.get(field_name)
-        )
+        return _status_plugin(expected_result.get(field_name)) or _status_plugin(actual_result.get(field_name))
     if field_name in ("outcome", "feasible", "failed"):
         return _plugin_with_status_diff(expected_result, actual_result)
     if field_name == "scores":
-        return _plugin_with_score_diff(
-            expected_result.get(field_name) or {}, actual_result.get(field_name) or {}
-        )
+        return _plugin_with_score_diff(expected_result.get(field_name) or {}, actual_result.get(field_name) or {})
     return PREEMPTION_PLUGIN if field_name in ("preemption", "victims") else ""
 
 
@@ -233,14 +222,9 @@ def _status_plugin(status: Mapping[str, Any] | None) -> str:
 
 def _plugin_with_status_diff(expected_result: GoldenResult, actual_result: GoldenResult) -> str:
     """Return the plugin of the first node, by name, whose status differs."""
-    if _normalize_status(expected_result.get("preFilter")) != _normalize_status(
-        actual_result.get("preFilter")
-    ):
+    if _normalize_status(expected_result.get("preFilter")) != _normalize_status(actual_result.get("preFilter")):
         return _responsible_plugin("preFilter", expected_result, actual_result)
-    expected_statuses, actual_statuses = (
-        expected_result.get("failed") or {},
-        actual_result.get("failed") or {},
-    )
+    expected_statuses, actual_statuses = (expected_result.get("failed") or {}, actual_result.get("failed") or {})
     for node in sorted(expected_statuses.keys() | actual_statuses.keys()):
         if _normalize_status(expected_statuses.get(node)) != _normalize_status(actual_statuses.get(node)):
             return _status_plugin(expected_statuses.get(node)) or _status_plugin(actual_statuses.get(node))

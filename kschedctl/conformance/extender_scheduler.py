@@ -18,9 +18,7 @@ from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.scheduler.extenders.transport import ExtenderVerb
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 
-_REAL_CYCLE_OPTIONS = SchedulingOptions(
-    tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM, preemption=False
-)
+_REAL_CYCLE_OPTIONS = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM, preemption=False)
 
 
 class ExtenderScheduler(Scheduler):

@@ -73,10 +73,7 @@ def _expand_path(path: str) -> list[GoldenFile]:
     case_files = sorted(case_file for suffix in _SUFFIXES for case_file in root_path.rglob(f"*{suffix}"))
     if not case_files:
         raise InputError(f"contains no golden cases (*{', *'.join(_SUFFIXES)})", place=Place(file=path))
-    return [
-        GoldenFile(_file_stem(case_file.relative_to(root_path).as_posix()), case_file)
-        for case_file in case_files
-    ]
+    return [GoldenFile(_file_stem(case_file.relative_to(root_path).as_posix()), case_file) for case_file in case_files]
 
 
 def _file_stem(name: str) -> str:

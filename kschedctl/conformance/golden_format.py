@@ -61,9 +61,7 @@ def filter_statuses(decision: Decision) -> GoldenResult:
 def _full_result(decision: Decision) -> GoldenResult:
     golden_fields = filter_statuses(decision)
     if decision.feasible is not None and len(decision.feasible):
-        golden_fields["feasible"] = sorted(
-            decision.node_names[node_row] for node_row in decision.feasible.tolist()
-        )
+        golden_fields["feasible"] = sorted(decision.node_names[node_row] for node_row in decision.feasible.tolist())
     if decision.scores is not None:
         golden_fields |= _golden_scores(decision.scores, decision)
     if decision.selected is not None:

@@ -57,9 +57,7 @@ def replay_karpenter(scenario: KarpenterScenario) -> dict[str, Any]:
     settings = KarpenterSettings(
         ignore_preferences=recorded_settings.preference_policy == "Ignore",
         relax_min_values=recorded_settings.min_values_policy == "BestEffort",
-        default_spread=recorded_settings.scheduler_config.get("podTopologySpread", {}).get(
-            "defaultConstraints", ()
-        ),
+        default_spread=recorded_settings.scheduler_config.get("podTopologySpread", {}).get("defaultConstraints", ()),
         now=_RECORDED_AT,
     )
     provisioner = Provisioner(
@@ -79,8 +77,7 @@ def replay_karpenter(scenario: KarpenterScenario) -> dict[str, Any]:
             if existing_host.pods
         },
         "errors": {
-            pod: {"reasons": sorted(set(map(str, failed_steps)))}
-            for pod, failed_steps in provisioner.errors.items()
+            pod: {"reasons": sorted(set(map(str, failed_steps)))} for pod, failed_steps in provisioner.errors.items()
         },
         "ignored": provisioner.batch.ignored,
     }
@@ -88,11 +85,7 @@ def replay_karpenter(scenario: KarpenterScenario) -> dict[str, Any]:
 
 def _is_usable(pool: NodePool) -> bool:
     """Match the recording setup, which has only the AWS provider and no controller that sets conditions."""
-    return (
-        bool(pool.status.conditions)
-        and pool.spec.template.spec.node_class_ref.is_ec2
-        and not unusable_reason(pool)
-    )
+    return bool(pool.status.conditions) and pool.spec.template.spec.node_class_ref.is_ec2 and not unusable_reason(pool)
 
 
 def _golden_node_claim(claim: PlannedClaim) -> dict[str, Any]:

@@ -36,9 +36,7 @@ def extract_facts(objects: Sequence[TopLevel], pass_result: Mapping[str, Any]) -
                 counts_by_app["appPerNode", app][outcome_index] += 1
                 counts_by_app["appPerZone", app][zone] += 1
     for (fact_kind, app), app_counts in counts_by_app.items():
-        facts[fact_kind, app] = (
-            dict(app_counts) if fact_kind == "appOutcomes" else sorted(app_counts.values())
-        )
+        facts[fact_kind, app] = dict(app_counts) if fact_kind == "appOutcomes" else sorted(app_counts.values())
     claims = pass_result.get("nodeClaims", ())
     return facts | {
         ("pods", "all"): sorted(reported_pods),
@@ -50,9 +48,7 @@ def extract_facts(objects: Sequence[TopLevel], pass_result: Mapping[str, Any]) -
 def stable_facts(objects: Sequence[TopLevel], golden_record: Mapping[str, Any]) -> PassFacts:
     """Return the expected facts that held in every recorded run."""
     varying_fact_keys = {
-        (fact_kind, subject)
-        for fact_kind, subjects in golden_record.get("varies", {}).items()
-        for subject in subjects
+        (fact_kind, subject) for fact_kind, subjects in golden_record.get("varies", {}).items() for subject in subjects
     }
     variants = [extract_facts(objects, variant) for variant in golden_record.get("variants", ())]
     return {
@@ -62,16 +58,12 @@ def stable_facts(objects: Sequence[TopLevel], golden_record: Mapping[str, Any]) 
     }
 
 
-def group_by_decision(
-    fact_keys: Iterable[tuple[str, str]], facts: PassFacts
-) -> dict[tuple[str, str], dict[str, Any]]:
+def group_by_decision(fact_keys: Iterable[tuple[str, str]], facts: PassFacts) -> dict[tuple[str, str], dict[str, Any]]:
     """Group some facts into what a report counts: one decision per pod, and one for the totals of the pass."""
     decisions: dict[tuple[str, str], dict[str, Any]] = defaultdict(dict)
     for fact_kind, subject in fact_keys:
         if subject == "all" or fact_kind.startswith("app"):
-            decisions["provisioning totals", "all"][f"{fact_kind} of {subject}"] = facts.get(
-                (fact_kind, subject)
-            )
+            decisions["provisioning totals", "all"][f"{fact_kind} of {subject}"] = facts.get((fact_kind, subject))
         else:
             decisions["provisioning", subject][fact_kind] = facts.get((fact_kind, subject))
     return dict(decisions)

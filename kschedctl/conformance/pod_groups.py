@@ -115,19 +115,14 @@ class _CycleRecorder(Struct, frozen=True):
             message_text = decision.event
             nomination_fields = {"nominated": node} if (node := self._nominated_node(decision)) else {}
             self._store_result(
-                pod,
-                {"outcome": str(Outcome.UNSCHEDULABLE), "event": message_text} | statuses | nomination_fields,
+                pod, {"outcome": str(Outcome.UNSCHEDULABLE), "event": message_text} | statuses | nomination_fields
             )
             if self.effects.evicted:
                 self.output.results[pod.full_name]["victims"] = self._pod_names(self.effects.evicted)
 
     def _nominated_node(self, decision: Decision) -> str:
         preemption = decision.preemption
-        return (
-            ""
-            if preemption is None or preemption.nominated is None
-            else self._node_name(preemption.nominated)
-        )
+        return "" if preemption is None or preemption.nominated is None else self._node_name(preemption.nominated)
 
     def _record_member(self, member_decision: MemberDecision) -> None:
         pod = member_decision.pod
@@ -138,10 +133,7 @@ class _CycleRecorder(Struct, frozen=True):
         if member_decision.error:
             self._store_result(pod, {"outcome": str(Outcome.ERROR), "error": member_decision.message})
             return
-        golden_fields: GoldenResult = {
-            "outcome": str(Outcome.UNSCHEDULABLE),
-            "event": member_decision.message,
-        }
+        golden_fields: GoldenResult = {"outcome": str(Outcome.UNSCHEDULABLE), "event": member_decision.message}
         if member_decision.is_own_failure and member_decision.attempt is not None:
             golden_fields |= member_decision.attempt.inspected or {}
         if member_decision.nomination:
@@ -173,8 +165,7 @@ class _CycleRecorder(Struct, frozen=True):
         }
         if verdict.members:
             golden_fields["pods"] = {
-                member_decision.pod.full_name: self._bound_node(member_decision)
-                for member_decision in verdict.members
+                member_decision.pod.full_name: self._bound_node(member_decision) for member_decision in verdict.members
             }
         if verdict.condition is not None:
             condition = verdict.condition

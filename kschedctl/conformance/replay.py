@@ -11,12 +11,7 @@ from kschedctl.conformance.golden_format import GoldenResult, golden_result
 from kschedctl.conformance.pod_groups import UPSTREAM_OPTIONS, has_groups, replay_groups
 from kschedctl.conformance.scenario import GoldenScenario
 from kschedctl.conformance.scripted_extender import ScriptedExtender
-from kschedctl.conformance.timeline import (
-    TIMELINE_OPTIONS,
-    replay_timeline,
-    timeline_configuration,
-    without_sampling,
-)
+from kschedctl.conformance.timeline import TIMELINE_OPTIONS, replay_timeline, timeline_configuration, without_sampling
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.start_times import parse_start_time
 from kschedctl.scheduler.cache.state import ClusterState
@@ -62,15 +57,11 @@ def replay(scenario: GoldenScenario) -> dict[str, Any]:
     gates = feature_gates(scenario.version, scenario.gates)
     configuration = load_configuration(scenario.config, scenario.version, gates, IN_TREE)
     if scenario.timeline is not None:
-        session = Session(
-            scenario.objects, timeline_configuration(configuration, scenario.timeline), TIMELINE_OPTIONS
-        )
+        session = Session(scenario.objects, timeline_configuration(configuration, scenario.timeline), TIMELINE_OPTIONS)
         _disable_controllers(session.cluster)
         return {"results": []} | replay_timeline(session, scenario.timeline, _disable_controllers)
     uses_groups = has_groups(scenario, configuration)
-    options = (
-        UPSTREAM_OPTIONS if uses_groups else NATIVE_OPTIONS if scenario.uses_native_cycle else GOLDEN_OPTIONS
-    )
+    options = UPSTREAM_OPTIONS if uses_groups else NATIVE_OPTIONS if scenario.uses_native_cycle else GOLDEN_OPTIONS
     session = Session(
         scenario.objects, configuration, options, reject_missing_classes=False, snapshot_time=RECORDED_AT
     )
@@ -129,11 +120,7 @@ def _replay_pods(scenario: GoldenScenario, session: Session, bind: Bind = _noop_
             continue
         pod_results.append(
             _replay_pod(
-                session,
-                pod_record,
-                bind,
-                is_sequential=is_sequential,
-                uses_native_cycle=scenario.uses_native_cycle,
+                session, pod_record, bind, is_sequential=is_sequential, uses_native_cycle=scenario.uses_native_cycle
             )
         )
     return pod_results

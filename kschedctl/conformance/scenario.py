@@ -152,9 +152,7 @@ def _parse_scenario(raw_scenario: Mapping[str, Any]) -> GoldenScenario:
     return GoldenScenario(
         name=raw_scenario["name"],
         objects=tuple(_parse_object(raw_object) for raw_object in raw_scenario.get("objects") or ()),
-        pods=tuple(
-            with_manifest(msgspec.convert(raw_object, Pod), raw_object) for raw_object in raw_scenario["pods"]
-        ),
+        pods=tuple(with_manifest(msgspec.convert(raw_object, Pod), raw_object) for raw_object in raw_scenario["pods"]),
         config=raw_scenario.get("config"),
         gates=raw_scenario.get("featureGates") or {},
         version=parse_version(_RECORDED_PATCHES.get(version, version)),

@@ -69,9 +69,7 @@ class ScriptedExtender:
             "pod": f"{pod['namespace']}/{pod['name']}",
         }
         logged_call |= (
-            _requested_victims(call.request)
-            if call.verb is ExtenderVerb.PREEMPT
-            else _requested_nodes(call.request)
+            _requested_victims(call.request) if call.verb is ExtenderVerb.PREEMPT else _requested_nodes(call.request)
         )
         if call.verb in self._logged_verbs:
             self.calls.append(logged_call)
@@ -115,9 +113,7 @@ class ScriptedExtender:
         """Return the rule's first entry that matches the node."""
         labels = self._node_labels.get(node_name, {})
         node_rules = reply_rule.get("nodes") or ()
-        return next(
-            (node_rule for node_rule in node_rules if _matches(node_rule.get("match"), node_name, labels)), {}
-        )
+        return next((node_rule for node_rule in node_rules if _matches(node_rule.get("match"), node_name, labels)), {})
 
     def _filter(self, reply_rule: Json, logged_call: Json, request: Json) -> Json:
         passed_nodes, failed_nodes, unresolvable_nodes = [], {}, {}
@@ -136,12 +132,9 @@ class ScriptedExtender:
             passed_nodes.reverse()
         response_form = reply_rule.get("form") or logged_call["form"]
         nodes_by_name = {
-            node_object["metadata"]["name"]: node_object
-            for node_object in (request["Nodes"] or {}).get("items", ())
+            node_object["metadata"]["name"]: node_object for node_object in (request["Nodes"] or {}).get("items", ())
         }
-        node_objects = [
-            nodes_by_name.get(node_name, {"metadata": {"name": node_name}}) for node_name in passed_nodes
-        ]
+        node_objects = [nodes_by_name.get(node_name, {"metadata": {"name": node_name}}) for node_name in passed_nodes]
         return {
             "Nodes": {"metadata": {}, "items": node_objects} if response_form == "nodes" else None,
             "NodeNames": passed_nodes if response_form == "names" else None,
@@ -159,9 +152,7 @@ class ScriptedExtender:
             for node_name, node_rule in node_rules
             if not node_rule.get("drop")
         ]
-        return scores + [
-            {"Host": node_name, "Score": _EXTRA_SCORE} for node_name in reply_rule.get("extra") or ()
-        ]
+        return scores + [{"Host": node_name, "Score": _EXTRA_SCORE} for node_name in reply_rule.get("extra") or ()]
 
     def _preempt(self, reply_rule: Json, victims: Mapping[str, Json]) -> Json:
         victims_by_node = {}
@@ -172,9 +163,7 @@ class ScriptedExtender:
             pods: list[str] = victims[node_name]["pods"] or []
             victim_subsets = {"none": [], "first": pods[:1], "last": pods[-1:]}
             pods = victim_subsets.get(node_rule.get("victims") or "all", pods)
-            pdb_violations = (
-                victims[node_name]["pdbViolations"] if node_rule.get("pdb") is None else node_rule["pdb"]
-            )
+            pdb_violations = victims[node_name]["pdbViolations"] if node_rule.get("pdb") is None else node_rule["pdb"]
             victim_uids = [{"UID": pod} for pod in [*pods, *reply_rule.get("extra", ())]]
             victims_by_node[node_name] = {"Pods": victim_uids, "NumPDBViolations": pdb_violations}
         return {"NodeNameToMetaVictims": victims_by_node}
@@ -206,25 +195,18 @@ def _matches(match_rule: Json | None, object_name: str, labels: Mapping[str, str
 def _requested_nodes(request: Json) -> dict[str, Any]:
     if request["NodeNames"] is not None:
         return {"form": "names", "nodes": list(request["NodeNames"])}
-    return {
-        "form": "nodes",
-        "nodes": [node_object["metadata"]["name"] for node_object in request["Nodes"]["items"]],
-    }
+    return {"form": "nodes", "nodes": [node_object["metadata"]["name"] for node_object in request["Nodes"]["items"]]}
 
 
 def _requested_victims(request: Json) -> dict[str, Any]:
     meta_victims = request["NodeNameToMetaVictims"]
     victims = {
         node: {
-            "pods": [
-                pod["UID"] if meta_victims is not None else _full_name(pod) for pod in node_victims["Pods"]
-            ]
+            "pods": [pod["UID"] if meta_victims is not None else _full_name(pod) for pod in node_victims["Pods"]]
             or None,
             "pdbViolations": node_victims["NumPDBViolations"],
         }
-        for node, node_victims in (
-            request["NodeNameToVictims"] if meta_victims is None else meta_victims
-        ).items()
+        for node, node_victims in (request["NodeNameToVictims"] if meta_victims is None else meta_victims).items()
     }
     return {"form": "pods" if meta_victims is None else "meta", "victims": victims}
 

@@ -75,9 +75,7 @@ def timeline_configuration(
 
 def without_sampling(configuration: SchedulerConfiguration) -> SchedulerConfiguration:
     """Return the configuration without sampling."""
-    profiles = tuple(
-        replace(profile, percentage_of_nodes_to_score=None) for profile in configuration.profiles
-    )
+    profiles = tuple(replace(profile, percentage_of_nodes_to_score=None) for profile in configuration.profiles)
     return replace(configuration, percentage_of_nodes_to_score=_ALL_NODES_PERCENT, profiles=profiles)
 
 
@@ -162,14 +160,10 @@ class _CopyingController:
         elif not gone:
             name_prefix, _, copy_number = pod.name.rpartition("-r")
             original_name = (
-                name_prefix
-                if copy_number and self._copy_counts[f"{pod.namespace}/{name_prefix}"]
-                else pod.name
+                name_prefix if copy_number and self._copy_counts[f"{pod.namespace}/{name_prefix}"] else pod.name
             )
             self._copy_counts[f"{pod.namespace}/{original_name}"] += 1
-            yield _pending_copy(
-                pod, f"{original_name}-r{self._copy_counts[f'{pod.namespace}/{original_name}']}"
-            )
+            yield _pending_copy(pod, f"{original_name}-r{self._copy_counts[f'{pod.namespace}/{original_name}']}")
 
 
 def _pending_copy(pod: AdmittedPod, name: str) -> AdmittedPod:

@@ -93,6 +93,4 @@ class Finding(Struct, frozen=True):
         if self.weight is Weight.NOTE and self.check.weight is not Weight.NOTE:
             return ""
         object_titles = [str(object_key) for object_key in self.objects]
-        return self.check.summary.replace(
-            "{}", format_names(object_titles, 2) if object_titles else "an object"
-        )
+        return self.check.summary.replace("{}", format_names(object_titles, 2) if object_titles else "an object")

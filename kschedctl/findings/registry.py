@@ -33,9 +33,7 @@ def register(
 ) -> CheckResult:
     """Define a check. See `CheckResult` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
-    check = _CHECKS[check_id] = CheckResult(
-        check_id, stage, weight, description, summary, next_step, is_mistake
-    )
+    check = _CHECKS[check_id] = CheckResult(check_id, stage, weight, description, summary, next_step, is_mistake)
     return check
 
 
@@ -84,9 +82,5 @@ def check_caveat_id(caveat_id: str, place: Place | None = None) -> None:
     from difflib import get_close_matches
 
     close_matches = get_close_matches(caveat_id, all_checks(), 1)
-    hint = (
-        f"Did you mean {close_matches[0]}?"
-        if close_matches
-        else "--strict-caveats prints the id of each caveat."
-    )
+    hint = f"Did you mean {close_matches[0]}?" if close_matches else "--strict-caveats prints the id of each caveat."
     raise UsageError(f"unknown caveat id {caveat_id!r}", place=place, hint=hint)

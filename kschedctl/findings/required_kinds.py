@@ -13,13 +13,7 @@ from msgspec import Struct
 from kschedctl.objects import storage
 from kschedctl.objects.apps import DaemonSet, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import LimitRange, Namespace, PodDisruptionBudget, PriorityClass, Service
-from kschedctl.objects.dra import (
-    DeviceClass,
-    DeviceTaintRule,
-    ResourceClaim,
-    ResourceClaimTemplate,
-    ResourceSlice,
-)
+from kschedctl.objects.dra import DeviceClass, DeviceTaintRule, ResourceClaim, ResourceClaimTemplate, ResourceSlice
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.scheduler.cache.affinity_terms import AffinityTerm, AffinityTerms
@@ -139,9 +133,7 @@ def _scope_dependencies(scope: Effects) -> Iterator[Reading]:
 def _volume_dependencies(
     pod: PodRecord, cluster: ClusterState, kinds: Collection[type[TopLevel]]
 ) -> Iterator[Reading]:
-    has_pvcs = any(
-        pod_volume.persistent_volume_claim or pod_volume.ephemeral for pod_volume in pod.pod.spec.volumes
-    )
+    has_pvcs = any(pod_volume.persistent_volume_claim or pod_volume.ephemeral for pod_volume in pod.pod.spec.volumes)
     if has_pvcs:
         for kind in _VOLUME_KINDS:
             yield Reading(kind, True, _VOLUME_PLUGINS)
@@ -158,10 +150,7 @@ def _device_dependencies(
     if not pod.pod.spec.resource_claims and not device_backed_resources:
         return
     rejection_sources = frozenset(
-        {
-            DynamicResources.spec.name,
-            *(f"Insufficient {resource_name}" for resource_name in device_backed_resources),
-        }
+        {DynamicResources.spec.name, *(f"Insufficient {resource_name}" for resource_name in device_backed_resources)}
     )
     for kind in _DEVICE_KINDS:
         yield Reading(kind, True, rejection_sources)
@@ -198,9 +187,7 @@ def _selects_namespaces(pod: PodRecord, cluster: ClusterState) -> bool:
     other_pod_terms = (
         term for pod_class in cluster.pods.classes.with_affinity for term in _all_terms(pod_class.terms)
     )
-    return any(
-        _has_namespace_selector(term) and term.selector.matches(pod.pod.labels) for term in other_pod_terms
-    )
+    return any(_has_namespace_selector(term) and term.selector.matches(pod.pod.labels) for term in other_pod_terms)
 
 
 def _all_terms(terms: AffinityTerms) -> tuple[AffinityTerm, ...]:
@@ -224,9 +211,7 @@ def _has_attachable_volumes(pod: PodRecord, cluster: ClusterState) -> bool:
         return False  # refused in words of its own
 
 
-def _default_spread_dependencies(
-    pod: PodRecord, scheduler: Scheduler, cluster: ClusterState
-) -> Iterator[Reading]:
+def _default_spread_dependencies(pod: PodRecord, scheduler: Scheduler, cluster: ClusterState) -> Iterator[Reading]:
     """Yield the Service and owner kinds that default topology spreading uses, unless the owner exists."""
     spec = pod.pod.spec
     framework = scheduler.framework(spec.scheduler_name)

@@ -14,13 +14,7 @@ from msgspec import Struct
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.unread_kinds import (
-    Gaps,
-    NodeResult,
-    unevaluated_pods,
-    why_rejected,
-    why_unschedulable,
-)
+from kschedctl.findings.unread_kinds import Gaps, NodeResult, unevaluated_pods, why_rejected, why_unschedulable
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.replacement import replacement_pod, running_pod
@@ -144,9 +138,7 @@ class AppliedRelease(Subject, frozen=True):
         """See `Subject.parts`."""
         yield (manifests := AppliedObjects(self.cluster, self.release))
         workloads = [
-            api_object
-            for api_object in self.release.objects
-            if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
+            api_object for api_object in self.release.objects if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
         ]
         yield AppliedWorkloads(manifests, workloads, self.release.unknown_fields, self.with_new_pods)
 
@@ -279,11 +271,7 @@ class SettledCluster(Subject, frozen=True):
                 changes=extra_scope.changes or bool(spec.manifests or spec.changes),
                 evicts=any(isinstance(change, DrainNodes) for change in spec.changes),
             ),
-            [
-                tracked_pod.pod
-                for tracked_pod in simulation_result.tasks
-                if tracked_pod.outcome is Outcome.INVALID
-            ],
+            [tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.outcome is Outcome.INVALID],
             self.unevaluated,
             spec.manifests,
             simulation_result.simulator,
@@ -335,9 +323,7 @@ class Disruptions(Subject, frozen=True):
         drain_targets = (drain.nodes for drain in self.drains)
         from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
-        nodes = (
-            api_state.nodes if self.survival.is_required else find_nodes_to_drain(api_state, *drain_targets)
-        )
+        nodes = api_state.nodes if self.survival.is_required else find_nodes_to_drain(api_state, *drain_targets)
         bound_pods = (
             cluster_state.pods.records[pod]
             for affected_node in nodes
@@ -347,9 +333,7 @@ class Disruptions(Subject, frozen=True):
             pod_record
             for pod_record in bound_pods
             if not (
-                pod_record.pod.is_terminating
-                or is_daemon_set_pod(pod_record.pod)
-                or is_static_pod(pod_record.pod)
+                pod_record.pod.is_terminating or is_daemon_set_pod(pod_record.pod) or is_static_pod(pod_record.pod)
             )
         ]
 
@@ -368,15 +352,9 @@ class Disruptions(Subject, frozen=True):
                 session.admit(replacement_pod(running_pod(pod, "")), existing=True)
                 for pod in sample_pod_by_class.values()
             )
-            pods = [
-                session.cluster.add_pod(pod)
-                for pod in admitted_pods
-                if not isinstance(pod, AdmissionRejection)
-            ]
+            pods = [session.cluster.add_pod(pod) for pod in admitted_pods if not isinstance(pod, AdmissionRejection)]
             scope = Effects(changes=True)
-            yield CreatedPods(
-                self.cluster, session, pods, scope, with_groups=True, with_resizes=True, is_trial=True
-            )
+            yield CreatedPods(self.cluster, session, pods, scope, with_groups=True, with_resizes=True, is_trial=True)
 
 
 class CheckedScenario(Subject, frozen=True):
@@ -406,9 +384,7 @@ class CheckedScenario(Subject, frozen=True):
             else []
         )
         failure_tolerance = FailureTolerance(
-            scenario_expectations.survives_nodes,
-            scenario_expectations.survives_zones,
-            scenario_expectations.fail_mode,
+            scenario_expectations.survives_nodes, scenario_expectations.survives_zones, scenario_expectations.fail_mode
         )
         yield Disruptions(self.cluster, self.result, failure_tolerance, drains)
 

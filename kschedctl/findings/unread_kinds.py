@@ -57,9 +57,7 @@ def gaps_of(
     ):
         kind = kind_by_resource.get(missing_kind.resource)
         if kind is not None:
-            gaps[kind.type] = UnreadKind(
-                kind, missing_kind.reason, missing_kind.weakens, detail=missing_kind.message
-            )
+            gaps[kind.type] = UnreadKind(kind, missing_kind.reason, missing_kind.weakens, detail=missing_kind.message)
     for kind, gap_message in unread_versions(skipped_counts):
         gaps.setdefault(kind.type, UnreadKind(kind, "", text=gap_message))
     return gaps
@@ -138,9 +136,7 @@ def why_unschedulable(
 
 def why_filtered(gaps: Gaps, dependencies: Iterable[Reading], nodes: Iterable[NodeResult]) -> str | None:
     """Like `why_unschedulable`, given the kinds that the pod depends on."""
-    missing_readings = [
-        dependency for dependency in dependencies if dependency.kind in gaps and dependency.refusals
-    ]
+    missing_readings = [dependency for dependency in dependencies if dependency.kind in gaps and dependency.refusals]
     blamed_rejections = frozenset().union(*(dependency.refusals for dependency in missing_readings))
     if not blamed_rejections or not any(
         _is_rejected_only_by(blamed_rejections, node) for node in nodes if not node.feasible
@@ -165,9 +161,7 @@ def why_rejected(gaps: Gaps, pod: Pod) -> str | None:
         RuntimeClass: pod.spec.runtime_class_name,
     }
     return (
-        _describe_cause(
-            gaps, [kind for kind, class_name in class_name_by_kind.items() if class_name and kind in gaps]
-        )
+        _describe_cause(gaps, [kind for kind, class_name in class_name_by_kind.items() if class_name and kind in gaps])
         or None
     )
 

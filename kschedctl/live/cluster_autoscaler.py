@@ -22,9 +22,7 @@ from kschedctl.sources.snapshot import MissingKind
 from kschedctl.sources.typed_decoding import SchemaMismatchError
 
 
-def get_config_maps(
-    reader: RetryingReader, objects: Iterable[TopLevel]
-) -> tuple[Listing, MissingKind | None]:
+def get_config_maps(reader: RetryingReader, objects: Iterable[TopLevel]) -> tuple[Listing, MissingKind | None]:
     """Return the ConfigMaps that the autoscaler among `objects`, or a managed one, uses, and why any is missing."""
     kind, listing, missing_kind = AUTOSCALER_CONFIG_MAPS, Listing(), None
     for path in _config_map_paths(objects):
@@ -35,18 +33,16 @@ def get_config_maps(
             return listing, missing_kinds.unavailable(kind, str(error))
         if response.status == 403:
             missing_kind = missing_kinds.forbidden(kind, decode_status(response.body).message)
-        elif isinstance(raw_config_map, dict) and (
-            raw_config_map.get("apiVersion"),
-            raw_config_map.get("kind"),
-        ) == ("v1", kind.kind):
+        elif isinstance(raw_config_map, dict) and (raw_config_map.get("apiVersion"), raw_config_map.get("kind")) == (
+            "v1",
+            kind.kind,
+        ):
             try:
                 listing.objects.append(reduce_object(decode_auxiliary(raw_config_map, kind)))
             except SchemaMismatchError as error:
                 listing.notes.append(malformed_note(raw_config_map, kind, error))
         elif response.status != 404:
-            missing_kind = missing_kinds.unavailable(
-                kind, f"unexpected response with status {response.status}"
-            )
+            missing_kind = missing_kinds.unavailable(kind, f"unexpected response with status {response.status}")
     return listing, missing_kind
 
 
@@ -56,9 +52,7 @@ def _config_map_paths(objects: Iterable[TopLevel]) -> list[str]:
     return sorted(
         {
             f"/api/v1/namespaces/{flags.namespace}/configmaps/{config_map_name}"
-            for flags in [
-                default_flags.with_flags(command.flags)[0] for command in autoscaler_commands if command
-            ]
+            for flags in [default_flags.with_flags(command.flags)[0] for command in autoscaler_commands if command]
             or [default_flags]
             for config_map_name in (flags.status_config_map_name, PRIORITY_CONFIG_MAP)
         }

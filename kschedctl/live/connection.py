@@ -60,9 +60,7 @@ class Connection:
         self._headers += headers
         self._connection_pool = client.rest_client.pool_manager
 
-    def _configure(
-        self, context: SelectedContext, environment: Mapping[str, str], secret_mask: SecretMask
-    ) -> None:
+    def _configure(self, context: SelectedContext, environment: Mapping[str, str], secret_mask: SecretMask) -> None:
         cluster, user = context.cluster, context.user
         url = parse_url(cluster.server, f"the server of context {context.name!r}", ("https", "http"))
         self.server = without_credentials(url)
@@ -73,9 +71,7 @@ class Connection:
         self._proxy = proxy_for(url, cluster.proxy_url, environment)
         secret_mask.add(url.password or "", (self._proxy and self._proxy.password) or "")
         self._url_auth = (
-            secret_mask.basic_header(unquote(url.username), unquote(url.password or ""))
-            if url.username
-            else ""
+            secret_mask.basic_header(unquote(url.username), unquote(url.password or "")) if url.username else ""
         )
         self._headers = [
             ("Accept", "application/json"),
@@ -127,9 +123,7 @@ class Connection:
 
         if isinstance(error, NewConnectionError | ProxyError):
             reason = self._secret_mask.apply(_os_error_reason(getattr(error, "original_error", error)))
-            return NoConnection(
-                f"proxy {without_credentials(self._proxy)}: {reason}" if self._proxy else reason
-            )
+            return NoConnection(f"proxy {without_credentials(self._proxy)}: {reason}" if self._proxy else reason)
         reason = self._secret_mask.apply(f"{type(error).__name__}: {error}")
         if isinstance(error, SSLError):
             return tls_trouble(self.server, reason)
@@ -164,23 +158,17 @@ class Connection:
             raise
         response.release_conn()
         content = bytes(body)
-        return Response(
-            response.status, response.headers, content if response.status == 200 else self.masked(content)
-        )
+        return Response(response.status, response.headers, content if response.status == 200 else self.masked(content))
 
 
 class _KubeconfigConnection(Connection):
     """A connection that handles credentials, TLS and proxies as kubectl does, without an ApiClient."""
 
-    def __init__(
-        self, context: SelectedContext, environment: Mapping[str, str], exec_runner: ExecRunner
-    ) -> None:
+    def __init__(self, context: SelectedContext, environment: Mapping[str, str], exec_runner: ExecRunner) -> None:
         self._configure(context, environment, exec_runner.mask)
         # Like kubectl, never send the user's credentials over plain HTTP.
         uses_tls = self.server.startswith("https:")
-        self._credentials = Credentials(
-            context.user if uses_tls else UserEntry(), exec_runner.run, self._secret_mask
-        )
+        self._credentials = Credentials(context.user if uses_tls else UserEntry(), exec_runner.run, self._secret_mask)
         tls = tls_context(context.cluster, self._credentials.key_pair) if uses_tls else None
         self._connection_pool = connection_pool(context.cluster, tls, self._proxy, self._secret_mask)
 
@@ -225,7 +213,5 @@ def connect(
     selected_context = select_context(kubeconfig, context, environment)
     user = selected_context.user
     user = replace(user, as_user=as_user or user.as_user, as_groups=as_groups or user.as_groups)
-    exec_runner = ExecRunner(
-        selected_context.cluster, SecretMask(), timeout, interactive, terminal or interactive
-    )
+    exec_runner = ExecRunner(selected_context.cluster, SecretMask(), timeout, interactive, terminal or interactive)
     return _KubeconfigConnection(replace(selected_context, user=user), environment, exec_runner)

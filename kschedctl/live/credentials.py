@@ -28,9 +28,7 @@ class Credentials:
         self._lock = threading.Lock()
         self._token = user.token
         self._exec_status = ExecStatus()
-        self.key_pair = read_field(
-            "client-certificate", user.client_certificate, user.client_certificate_data
-        )
+        self.key_pair = read_field("client-certificate", user.client_certificate, user.client_certificate_data)
         if self.key_pair:
             self.key_pair += b"\n" + read_field("client-key", user.client_key, user.client_key_data)
         if not (user.token or user.token_file or user.username):
@@ -54,9 +52,7 @@ class Credentials:
                 return self._secret_mask.basic_header(user.username, user.password) if user.username else ""
             self._secret_mask.add(token)
         if not (token.isascii() and token.isprintable()):
-            raise ClusterError(
-                "the token contains a line break or another invalid character", hint="log in again"
-            )
+            raise ClusterError("the token contains a line break or another invalid character", hint="log in again")
         return f"Bearer {token}"
 
     def _read_token_file(self) -> None:
@@ -83,9 +79,7 @@ def impersonation_headers(user: UserEntry) -> list[tuple[str, str]]:
     elif headers:
         raise ClusterError("impersonating a group, UID or extra field requires a user", hint="add --as USER")
     if not all(value.isprintable() for _, value in headers):
-        raise ClusterError(
-            "an impersonated name contains a control character", hint="check --as and --as-group"
-        )
+        raise ClusterError("an impersonated name contains a control character", hint="check --as and --as-group")
     # The API server expects UTF-8, and http.client encodes header values as Latin-1.
     return [(name, value.encode().decode("latin-1")) for name, value in headers]
 
@@ -100,9 +94,7 @@ def configure_client(configuration: Any, cluster: dict[str, Any], user: dict[str
         "clusters": [{"name": "only", "cluster": cluster}],
         "users": [{"name": "only", "user": user}],
     }
-    kubernetes_library.config.load_kube_config_from_dict(
-        kubeconfig_data, "only", configuration, persist_config=False
-    )
+    kubernetes_library.config.load_kube_config_from_dict(kubeconfig_data, "only", configuration, persist_config=False)
 
 
 def _provider_token(provider: AuthProviderEntry, secret_mask: SecretMask) -> str:

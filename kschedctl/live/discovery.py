@@ -32,9 +32,7 @@ def unsupported_versions(reader: RetryingReader, kind: Kind) -> tuple[str, ...]:
     api_group = _get_and_decode(reader, f"/apis/{kind.group}", GROUP_DECODER, ApiGroup(), optional=True)
     served_versions = []
     for version in (
-        group_version.version
-        for group_version in api_group.versions
-        if group_version.version not in kind.versions
+        group_version.version for group_version in api_group.versions if group_version.version not in kind.versions
     ):
         resources = _get_and_decode(
             reader, f"/apis/{kind.group}/{version}", RESOURCES_DECODER, Resources(), optional=True
@@ -53,12 +51,7 @@ def is_group_missing(reader: RetryingReader, kind: Kind) -> bool:
 
 
 def _get_and_decode(
-    reader: RetryingReader,
-    path: str,
-    decoder: msgspec.json.Decoder[_T],
-    default: _T,
-    *,
-    optional: bool = False,
+    reader: RetryingReader, path: str, decoder: msgspec.json.Decoder[_T], default: _T, *, optional: bool = False
 ) -> _T:
     response = reader.get(path, optional=optional)
     try:

@@ -56,8 +56,7 @@ def impersonation_error(server: str, as_user: str, message: str) -> ClusterError
 def unauthorized_error(server: str) -> ClusterError:
     """Describe rejected credentials."""
     return ClusterError(
-        f"{server} rejected the credentials (401)",
-        hint="log in again and check that `kubectl get nodes` works",
+        f"{server} rejected the credentials (401)", hint="log in again and check that `kubectl get nodes` works"
     )
 
 
@@ -73,9 +72,7 @@ def forbidden(server: str, kind: Kind, message: str) -> ClusterError:
 
 def unexpected_response_error(server: str, path: str, status: int, response_body: bytes) -> ClusterError:
     """Describe any other response that is not the requested list."""
-    return ClusterError(
-        f"{server}: GET {path} returned {status}: {error_message(response_body) or 'empty response'}"
-    )
+    return ClusterError(f"{server}: GET {path} returned {status}: {error_message(response_body) or 'empty response'}")
 
 
 def error_message(response_body: bytes) -> str:

@@ -85,9 +85,7 @@ class ExecRunner(Struct, frozen=True):
             status, problem = None, str(error)
         if exit_code:
             reason = " ".join(self.mask.apply_to_log(plugin_stderr).split())
-            raise _plugin_error(
-                exec_plugin, f"failed with exit code {exit_code}" + (f": {reason}" if reason else "")
-            )
+            raise _plugin_error(exec_plugin, f"failed with exit code {exit_code}" + (f": {reason}" if reason else ""))
         if status is None:
             raise _plugin_error(exec_plugin, f"returned no credentials: {problem}")
         return status
@@ -118,9 +116,7 @@ class ExecRunner(Struct, frozen=True):
         for name, value in environment.items():
             if len(value) >= 16:  # inherited secrets, but not switches such as USE_KEYRING=1
                 self.mask.add_named(name, value)
-        environment["KUBERNETES_EXEC_INFO"] = json.dumps(
-            self._exec_info(exec_plugin, interactive), default=str
-        )
+        environment["KUBERNETES_EXEC_INFO"] = json.dumps(self._exec_info(exec_plugin, interactive), default=str)
         try:
             process = subprocess.Popen(
                 [
@@ -137,9 +133,7 @@ class ExecRunner(Struct, frozen=True):
                 start_new_session=not self.terminal,
             )
         except OSError as error:
-            raise _plugin_error(
-                exec_plugin, f"cannot be run: {error.strerror}", exec_plugin.install_hint
-            ) from None
+            raise _plugin_error(exec_plugin, f"cannot be run: {error.strerror}", exec_plugin.install_hint) from None
         except ValueError:
             raise _plugin_error(exec_plugin, "has an invalid character in command, args or env") from None
         with process:
@@ -160,9 +154,7 @@ class ExecRunner(Struct, frozen=True):
         if exec_plugin.provide_cluster_info:
             cluster = msgspec.to_builtins(self.cluster)
             del cluster["certificate-authority"], cluster["extensions"]
-            cluster["certificate-authority-data"] = base64.b64encode(
-                certificate_authority(self.cluster)
-            ).decode()
+            cluster["certificate-authority-data"] = base64.b64encode(certificate_authority(self.cluster)).decode()
             cluster["config"] = next(
                 (
                     cluster_extension.extension
@@ -178,9 +170,7 @@ class ExecRunner(Struct, frozen=True):
         """Kill the plugin and, if possible, its children, which would keep its pipes open."""
         with suppress(OSError):
             if sys.platform == "win32":
-                subprocess.run(
-                    ["taskkill", "/F", "/T", "/PID", str(process.pid)], capture_output=True, check=False
-                )
+                subprocess.run(["taskkill", "/F", "/T", "/PID", str(process.pid)], capture_output=True, check=False)
             elif not self.terminal and hasattr(os, "killpg"):
                 os.killpg(process.pid, signal.SIGKILL)
         process.kill()

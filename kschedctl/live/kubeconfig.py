@@ -47,20 +47,12 @@ def select_context(
     """
     kubeconfig_files = [read_kubeconfig(path) for path in _kubeconfig_paths(kubeconfig, environment)]
     contexts = {
-        named_entry.name: named_entry.context
-        for file in reversed(kubeconfig_files)
-        for named_entry in file.contexts
+        named_entry.name: named_entry.context for file in reversed(kubeconfig_files) for named_entry in file.contexts
     }
     clusters = {
-        named_entry.name: named_entry.cluster
-        for file in reversed(kubeconfig_files)
-        for named_entry in file.clusters
+        named_entry.name: named_entry.cluster for file in reversed(kubeconfig_files) for named_entry in file.clusters
     }
-    users = {
-        named_entry.name: named_entry.user
-        for file in reversed(kubeconfig_files)
-        for named_entry in file.users
-    }
+    users = {named_entry.name: named_entry.user for file in reversed(kubeconfig_files) for named_entry in file.users}
     context_name = context_name or next(
         (file.current_context for file in kubeconfig_files if file.current_context), ""
     )
@@ -68,16 +60,12 @@ def select_context(
         return _service_account(environment)
     if context_name not in contexts:
         raise ClusterError(
-            f"context {context_name!r} not found"
-            if context_name
-            else "the kubeconfig has no current-context",
+            f"context {context_name!r} not found" if context_name else "the kubeconfig has no current-context",
             hint=f"use --context with one of {', '.join(sorted(contexts))}" if contexts else NO_CLUSTER_HINT,
         )
     context = contexts[context_name]
     if context.cluster not in clusters:
-        raise ClusterError(
-            f"cluster {context.cluster!r} of context {context_name!r} not found", hint=NO_CLUSTER_HINT
-        )
+        raise ClusterError(f"cluster {context.cluster!r} of context {context_name!r} not found", hint=NO_CLUSTER_HINT)
     return SelectedContext(
         context_name, context.namespace, clusters[context.cluster], users.get(context.user, UserEntry())
     )
@@ -104,9 +92,7 @@ def _service_account(environment: Mapping[str, str]) -> SelectedContext:
     try:
         kubernetes_library.config.load_incluster_config(client_configuration=configuration)
     except (kubernetes_library.config.ConfigException, OSError, UnicodeError):
-        raise ClusterError(
-            "no kubeconfig or in-cluster service account found", hint=NO_CLUSTER_HINT
-        ) from None
+        raise ClusterError("no kubeconfig or in-cluster service account found", hint=NO_CLUSTER_HINT) from None
     token_file = kubernetes_library.config.incluster_config.SERVICE_TOKEN_FILENAME
     namespace = environment.get("POD_NAMESPACE", "")
     with suppress(OSError):

@@ -136,9 +136,7 @@ def _read_pipe(file: Path, inode: int) -> bytes:
 
 def _invalid_kubeconfig_error(path: str, reason: str, line: int | None = None) -> ClusterError:
     return ClusterError(
-        f"invalid kubeconfig: {reason}",
-        place=Place(path, line=line),
-        hint="check it with `kubectl config view`",
+        f"invalid kubeconfig: {reason}", place=Place(path, line=line), hint="check it with `kubectl config view`"
     )
 
 

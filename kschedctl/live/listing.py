@@ -162,11 +162,7 @@ class _Lister:
         has_more = bool(page.metadata.continue_)
         self._on_progress(
             listed_count,
-            listed_count + remaining_count
-            if remaining_count is not None
-            else None
-            if has_more
-            else listed_count,
+            listed_count + remaining_count if remaining_count is not None else None if has_more else listed_count,
         )
         return page.metadata.continue_ or None
 
@@ -189,9 +185,7 @@ class _Lister:
                 hint="increase --chunk-size to send fewer requests",
             )
         note_text = f"the list of {self._kind.plural} expired and was restarted"
-        self._listing = Listing(
-            notes=[Note(code="list-restarted", text=note_text)], namespace=self._namespace
-        )
+        self._listing = Listing(notes=[Note(code="list-restarted", text=note_text)], namespace=self._namespace)
         return ""
 
     def _decode_error(self, path: FieldPath, reason: str) -> ClusterError:

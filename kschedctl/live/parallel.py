@@ -44,9 +44,7 @@ def run_all(jobs: Sequence[Callable[[], _T]], workers: int, stop: Callable[[], N
         raise
 
 
-def _collect_results(
-    finished_jobs: queue.SimpleQueue[tuple[int, _T] | BaseException], job_count: int
-) -> list[_T]:
+def _collect_results(finished_jobs: queue.SimpleQueue[tuple[int, _T] | BaseException], job_count: int) -> list[_T]:
     result_by_job_index: dict[int, _T] = {}
     while len(result_by_job_index) < job_count:
         try:

@@ -14,10 +14,7 @@ from kschedctl.sources.provenance import DocumentOrigin, Provenance
 
 
 def read_cluster(
-    connection: Connection,
-    now: datetime,
-    options: TakeOptions | None = None,
-    observer: Observer = SILENT,
+    connection: Connection, now: datetime, options: TakeOptions | None = None, observer: Observer = SILENT
 ) -> LoadedObjects:
     """Load a live cluster, as `sources.load.load` loads files. Takes the same arguments as `take_snapshot`.
 

@@ -138,9 +138,7 @@ class RetryingReader:
         if failure_reason not in self._warned_failures:
             self._warned_failures.add(failure_reason)
             time_limit_text = "" if remaining_seconds == inf else f" for up to {remaining_seconds:.0f}s"
-            self._observer.warning(
-                f"{self.connection}: GET {path}: {failure_reason}; retrying{time_limit_text}"
-            )
+            self._observer.warning(f"{self.connection}: GET {path}: {failure_reason}; retrying{time_limit_text}")
         if self._stop_event.wait(backoff):
             raise Stopped
 

@@ -54,10 +54,7 @@ class TakeOptions(Struct, frozen=True):
 
 
 def take_snapshot(
-    connection: Connection,
-    now: datetime,
-    options: TakeOptions | None = None,
-    observer: Observer = SILENT,
+    connection: Connection, now: datetime, options: TakeOptions | None = None, observer: Observer = SILENT
 ) -> Snapshot:
     """Read all objects that affect scheduling, using only GET requests.
 
@@ -124,9 +121,7 @@ def _namespace_only_notes(listings: dict[type[TopLevel], Listing]) -> list[Note]
         return []
     names_text = format_names([kind.plural for kind in restricted_kinds], _MAX_NAMES)
     namespace = listings[restricted_kinds[0].type].namespace
-    note_text = (
-        f"only namespace {namespace} could be read for {names_text}; usage by other namespaces is not counted"
-    )
+    note_text = f"only namespace {namespace} could be read for {names_text}; usage by other namespaces is not counted"
     return [Note(code=NAMESPACE_ONLY, text=note_text)]
 
 
@@ -159,9 +154,7 @@ def _list_or_record_missing(
     except Forbidden as error:
         if not is_optional:
             raise forbidden_error(str(reader.connection), kind, str(error)) from None
-        if kind.is_add_on and is_group_missing(
-            reader, kind
-        ):  # authorization also denies resources that do not exist
+        if kind.is_add_on and is_group_missing(reader, kind):  # authorization also denies resources that do not exist
             return kind, missing_kinds.not_served(kind)
         return kind, missing_kinds.forbidden(kind, str(error))
     except NotServed:
@@ -206,9 +199,7 @@ def _relist_new_nodes(
         note_text = f"listed nodes again because pods were bound to nodes that had just joined: {names_text}"
         notes.append(Note(code="nodes-listed-again", text=note_text))
     if still_unknown_nodes:
-        note_text = (
-            f"pods are on nodes that no longer exist: {format_names(sorted(still_unknown_nodes), _MAX_NAMES)}"
-        )
+        note_text = f"pods are on nodes that no longer exist: {format_names(sorted(still_unknown_nodes), _MAX_NAMES)}"
         notes.append(Note(code="nodes-gone", text=note_text))
     return notes
 

@@ -31,17 +31,13 @@ def read_field(field_name: str, path: str, base64_data: str = "") -> bytes:
         reason = f"cannot read the kubeconfig's {field_name}: {error.strerror}"
         raise ClusterError(reason, hint="check the path, which is relative to the kubeconfig file") from None
     except ValueError:
-        reason = (
-            f"{field_name}-data is not valid base64" if base64_data else f"{field_name} is not a valid path"
-        )
+        reason = f"{field_name}-data is not valid base64" if base64_data else f"{field_name} is not a valid path"
         raise ClusterError(reason, hint="correct the kubeconfig") from None
 
 
 def certificate_authority(cluster: ClusterEntry) -> bytes:
     """Return the cluster's CA certificates as PEM; empty if it has none."""
-    return read_field(
-        "certificate-authority", cluster.certificate_authority, cluster.certificate_authority_data
-    )
+    return read_field("certificate-authority", cluster.certificate_authority, cluster.certificate_authority_data)
 
 
 def tls_context(cluster: ClusterEntry, key_pair: bytes = b"") -> ssl.SSLContext:

@@ -2,15 +2,7 @@
 
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
 from kschedctl.objects.int_or_percent import IntOrPercent
-from kschedctl.objects.meta import (
-    Condition,
-    Int32,
-    KubeObject,
-    LabelSelector,
-    ObjectMeta,
-    OpaqueField,
-    TopLevel,
-)
+from kschedctl.objects.meta import Condition, Int32, KubeObject, LabelSelector, ObjectMeta, OpaqueField, TopLevel
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.storage import PersistentVolumeClaim
 
@@ -197,8 +189,7 @@ class JobSpec(KubeObject, frozen=True):
     pod_failure_policy: PodFailurePolicy | None = None
 
     unread_fields = (
-        "activeDeadlineSeconds managedBy maxFailedIndexes scheduling selector successPolicy "
-        "ttlSecondsAfterFinished"
+        "activeDeadlineSeconds managedBy maxFailedIndexes scheduling selector successPolicy ttlSecondsAfterFinished"
     )
 
 
@@ -233,8 +224,7 @@ class CronJobSpec(KubeObject, frozen=True):
     job_template: JobTemplateSpec = JobTemplateSpec()
 
     unread_fields = (
-        "concurrencyPolicy failedJobsHistoryLimit schedule startingDeadlineSeconds "
-        "successfulJobsHistoryLimit timeZone"
+        "concurrencyPolicy failedJobsHistoryLimit schedule startingDeadlineSeconds successfulJobsHistoryLimit timeZone"
     )
 
 

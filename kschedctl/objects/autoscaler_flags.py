@@ -70,9 +70,7 @@ class AutoscalerFlags(Struct, frozen=True, rename="kebab"):
         if isinstance(current_value, tuple):
             flag_value = (*current_value, *filter(None, flag_text.split(",")))
         else:
-            flag_value = (
-                flag_text[0] in "1tT" if isinstance(current_value, bool) else type(current_value)(flag_text)
-            )
+            flag_value = flag_text[0] in "1tT" if isinstance(current_value, bool) else type(current_value)(flag_text)
         return replace(self, **{FLAG_FIELDS[flag_name]: flag_value})
 
     def with_flags(self, args: Sequence[str]) -> tuple[AutoscalerFlags, list[str]]:
@@ -90,9 +88,7 @@ FLAG_FIELDS: Final = dict(
     zip(AutoscalerFlags.__struct_encode_fields__, AutoscalerFlags.__struct_fields__, strict=True)
 )
 _BOOLEAN_FLAGS: Final = frozenset(
-    flag_name
-    for flag_name, field in FLAG_FIELDS.items()
-    if isinstance(getattr(AutoscalerFlags(), field), bool)
+    flag_name for flag_name, field in FLAG_FIELDS.items() if isinstance(getattr(AutoscalerFlags(), field), bool)
 )
 _EXPANDER: Final = "(?:random|least-waste|least-nodes|most-pods|priority|price|grpc)"
 _RANGE: Final = "[0-9]{1,12}:[0-9]{1,12}"
@@ -126,7 +122,5 @@ def split_flags(args: Sequence[str]) -> Iterator[tuple[str, str]]:
             flag_name = flag_name.replace("_", "-")
             yield (
                 flag_name,
-                (flag_value if equals_sign else "true" if flag_name in _BOOLEAN_FLAGS else next_word).strip(
-                    "'\""
-                ),
+                (flag_value if equals_sign else "true" if flag_name in _BOOLEAN_FLAGS else next_word).strip("'\""),
             )

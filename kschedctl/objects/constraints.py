@@ -1,13 +1,6 @@
 """Pod scheduling constraints: tolerations, affinity and topology spread."""
 
-from kschedctl.objects.meta import (
-    Int32,
-    Int64,
-    KubeObject,
-    LabelSelector,
-    NodeSelector,
-    NodeSelectorTerm,
-)
+from kschedctl.objects.meta import Int32, Int64, KubeObject, LabelSelector, NodeSelector, NodeSelectorTerm
 
 
 class Toleration(KubeObject, frozen=True):

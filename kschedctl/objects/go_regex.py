@@ -84,10 +84,7 @@ def _capture_group(pattern: str, text: str, search_start: int) -> str | None:
     One preceding character is included, which is the most that a pattern can look behind.
     """
     lookbehind = min(search_start, 1)
-    cel_variables = {
-        "text": text[search_start - lookbehind :],
-        "pattern": rf"\A(?s:.{{{lookbehind}}}){pattern}",
-    }
+    cel_variables = {"text": text[search_start - lookbehind :], "pattern": rf"\A(?s:.{{{lookbehind}}}){pattern}"}
     cel_result = _EXTRACT_GROUP.eval(data=cel_variables)
     if cel_result.type().name().lower() == "error":
         raise RegexError(f"cannot evaluate a regular expression: {cel_result.value()}")

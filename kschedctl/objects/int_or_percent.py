@@ -6,9 +6,7 @@ from typing import Annotated, TypeAlias
 
 from msgspec import Meta
 
-IntOrPercent: TypeAlias = (
-    Annotated[int, Meta(ge=0, le=2**31 - 1)] | Annotated[str, Meta(pattern="^[0-9]{1,9}%$")]
-)
+IntOrPercent: TypeAlias = Annotated[int, Meta(ge=0, le=2**31 - 1)] | Annotated[str, Meta(pattern="^[0-9]{1,9}%$")]
 """The values that the API server accepts: a non-negative integer or percentage."""
 
 

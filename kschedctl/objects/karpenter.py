@@ -6,16 +6,7 @@ from typing import Final
 
 from msgspec import field
 
-from kschedctl.objects.meta import (
-    Condition,
-    Int32,
-    Int64,
-    KubeObject,
-    ObjectMeta,
-    RawQuantity,
-    ResourceList,
-    TopLevel,
-)
+from kschedctl.objects.meta import Condition, Int32, Int64, KubeObject, ObjectMeta, RawQuantity, ResourceList, TopLevel
 from kschedctl.objects.node import Taint
 
 CONTROLLER_IMAGE: Final = "karpenter/controller"
@@ -184,8 +175,7 @@ class Ec2BlockDevice(KubeObject, frozen=True):
     volume_size: RawQuantity | None = None
 
     unread_fields = (
-        "deleteOnTermination encrypted iops kmsKeyID snapshotID throughput "
-        "volumeInitializationRate volumeType"
+        "deleteOnTermination encrypted iops kmsKeyID snapshotID throughput volumeInitializationRate volumeType"
     )
 
 

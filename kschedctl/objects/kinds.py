@@ -169,9 +169,7 @@ KINDS: tuple[Kind, ...] = (
         short_names=("rs",),
         if_missing=_SPREADING_EFFECT,
     ),
-    Kind(
-        apps.Deployment, "apps", "Deployment", "deployments", True, is_workload=True, short_names=("deploy",)
-    ),
+    Kind(apps.Deployment, "apps", "Deployment", "deployments", True, is_workload=True, short_names=("deploy",)),
     Kind(
         apps.StatefulSet,
         "apps",
@@ -504,10 +502,7 @@ def object_key(obj: TopLevel) -> tuple[str, str]:
 
 _KINDS_WITHOUT_PODS: dict[str, frozenset[str]] = {
     "": frozenset(
-        (
-            *("Binding", "ComponentStatus", "ConfigMap", "Endpoints", "Event", "PodTemplate", "Secret"),
-            "ServiceAccount",
-        )
+        (*("Binding", "ComponentStatus", "ConfigMap", "Endpoints", "Event", "PodTemplate", "Secret"), "ServiceAccount")
     ),
     "apps": frozenset(("ControllerRevision",)),
     "batch": frozenset(),

@@ -11,15 +11,7 @@ from typing import Any, TypeVar
 
 from msgspec.structs import astuple, replace
 
-from kschedctl.objects.apps import (
-    CronJob,
-    DaemonSet,
-    Deployment,
-    Job,
-    ReplicaSet,
-    ReplicationController,
-    StatefulSet,
-)
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
 
@@ -48,9 +40,7 @@ def with_manifest(obj: _T, raw_manifest: Mapping[str, Any]) -> _T:
         case Deployment() | StatefulSet() | DaemonSet() | ReplicaSet() | ReplicationController() | Job() if (
             obj.spec.template is not None
         ):
-            template = _template_with_manifest(
-                obj.spec.template, (raw_manifest.get("spec") or {}).get("template")
-            )
+            template = _template_with_manifest(obj.spec.template, (raw_manifest.get("spec") or {}).get("template"))
             return replace(obj, spec=replace(obj.spec, template=template))
         case CronJob():
             job_template = obj.spec.job_template

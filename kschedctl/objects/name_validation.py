@@ -102,8 +102,4 @@ def label_value_problems(value: str, *, in_bytes: bool = True) -> tuple[str, ...
 
 
 def _with_length_unit(message: str, in_bytes: bool) -> str:
-    return (
-        message.replace("characters", "bytes")
-        if in_bytes and message.startswith("must be no more")
-        else message
-    )
+    return message.replace("characters", "bytes") if in_bytes and message.startswith("must be no more") else message

@@ -64,9 +64,7 @@ class GroupMatcher:
     def group_by_name(self, name: str) -> str | None:
         """Return the only group that has a name, or that belongs to the pool with that name."""
         naming_schemes = ("annotation", *(naming_scheme for naming_scheme, _ in _GROUP_NAME_PATTERNS))
-        return self._first_unique_match(
-            (naming_scheme, short_group_name(name)) for naming_scheme in naming_schemes
-        )
+        return self._first_unique_match((naming_scheme, short_group_name(name)) for naming_scheme in naming_schemes)
 
     def _first_unique_match(self, lookup_keys: Iterable[tuple[str | None, ...]]) -> str | None:
         for lookup_key in lookup_keys:
@@ -94,9 +92,7 @@ def _node_lookup_keys(node: Node) -> Iterator[tuple[str | None, ...]]:
         yield "scale-set", node.name[:-6]
     yield "aks", metadata.first_label(AKS_POOL)
     yield "aks-vms", metadata.first_label(AKS_POOL), labels.get("node.kubernetes.io/instance-type")
-    machine_name = (
-        annotations.get(_CAPI_MACHINE) or annotations.get(_OPENSHIFT_MACHINE, "").rpartition("/")[2]
-    )
+    machine_name = annotations.get(_CAPI_MACHINE) or annotations.get(_OPENSHIFT_MACHINE, "").rpartition("/")[2]
     machine_owner_name = annotations.get(_CAPI_OWNER) or _without_suffix(machine_name)
     yield "machines", machine_owner_name
     yield "machine-deployment", _without_suffix(machine_owner_name)

@@ -28,9 +28,7 @@ def parse_selector(text: str) -> tuple[Requirement, ...]:
     Raises:
         UsageError: The selector is malformed.
     """
-    return tuple(
-        _parse_requirement(requirement_text.strip(), text) for requirement_text in _split_requirements(text)
-    )
+    return tuple(_parse_requirement(requirement_text.strip(), text) for requirement_text in _split_requirements(text))
 
 
 def _split_requirements(selector_text: str) -> list[str]:

@@ -2,16 +2,7 @@
 
 from kschedctl.objects.constraints import Affinity, Toleration, TopologySpreadConstraint
 from kschedctl.objects.containers import Container, ResourceRequirements
-from kschedctl.objects.meta import (
-    Condition,
-    Int32,
-    Int64,
-    KubeObject,
-    ObjectMeta,
-    RawQuantity,
-    ResourceList,
-    TopLevel,
-)
+from kschedctl.objects.meta import Condition, Int32, Int64, KubeObject, ObjectMeta, RawQuantity, ResourceList, TopLevel
 from kschedctl.objects.pod_volumes import Volume
 
 

@@ -26,10 +26,7 @@ EPHEMERAL_STORAGE: Final = "ephemeral-storage"
 PODS: Final = "pods"
 HUGEPAGES_PREFIX: Final = "hugepages-"
 
-DEFAULT_REQUESTS: Final[Mapping[str, Quantity]] = {
-    CPU: parse_quantity("100m"),
-    MEMORY: parse_quantity("200Mi"),
-}
+DEFAULT_REQUESTS: Final[Mapping[str, Quantity]] = {CPU: parse_quantity("100m"), MEMORY: parse_quantity("200Mi")}
 """The requests that scoring assumes for a container that sets none."""
 
 RESIZE_PENDING: Final = "PodResizePending"
@@ -43,9 +40,7 @@ def parse_quantities(resources: ResourceList) -> Resources:
     Raises:
         QuantityError: An entry is not a valid quantity.
     """
-    return {
-        name: parse_quantity(raw_quantity).rounded_up_to_milli() for name, raw_quantity in resources.items()
-    }
+    return {name: parse_quantity(raw_quantity).rounded_up_to_milli() for name, raw_quantity in resources.items()}
 
 
 def pod_requests(spec: PodSpec) -> Resources:
@@ -129,8 +124,7 @@ def spec_before_resize(spec: PodSpec, status: PodStatus) -> PodSpec:
     if pod_resources is not None and status.allocated_resources:
         totals = _subtract_overhead(status.allocated_resources, spec.overhead)
         pod_resources = replace(
-            pod_resources,
-            requests={name: str(totals[name]) for name in pod_resources.requests if name in totals},
+            pod_resources, requests={name: str(totals[name]) for name in pod_resources.requests if name in totals}
         )
     return replace(
         spec,
@@ -145,9 +139,7 @@ def _effective_requests(
 ) -> Resources:
     """Return a bound pod's effective requests, with `default_requests` as the per-container defaults."""
     if status_matches_spec(spec, status):
-        return _pod_total(
-            spec, _with_default_requests(_spec_requests, default_requests), _pod_level_requests(spec)
-        )
+        return _pod_total(spec, _with_default_requests(_spec_requests, default_requests), _pod_level_requests(spec))
     if resize_rules.max_after_summing:
         resource_totals = _max_of_pod_totals(spec, status, resize_rules, default_requests)
     else:
@@ -173,20 +165,14 @@ def device_node_resources(status: PodStatus) -> Resources:
             return parse_quantities(extra_resources.requests)
     resource_totals: Resources = {}
     for claim in status.node_allocatable_resource_claim_statuses:
-        add_resources(
-            resource_totals, {name: parse_quantity(amount) for name, amount in claim.resources.items()}
-        )
+        add_resources(resource_totals, {name: parse_quantity(amount) for name, amount in claim.resources.items()})
         for mapped_resource in claim.mapping:
             if mapped_resource.quantity is not None:
-                add_resources(
-                    resource_totals, {mapped_resource.name: parse_quantity(mapped_resource.quantity)}
-                )
+                add_resources(resource_totals, {mapped_resource.name: parse_quantity(mapped_resource.quantity)})
         for overhead in claim.overhead:
             amounts = [overhead.per_pod, *[overhead.per_container] * len(claim.containers)]
             for amount in amounts:
-                add_resources(
-                    resource_totals, {overhead.name: ZERO if amount is None else parse_quantity(amount)}
-                )
+                add_resources(resource_totals, {overhead.name: ZERO if amount is None else parse_quantity(amount)})
     return resource_totals
 
 
@@ -267,9 +253,7 @@ def host_ports(spec: PodSpec) -> tuple[tuple[str, str, int], ...]:
     )
 
 
-def _pod_total(
-    spec: PodSpec, requests: Callable[[Container], Resources], pod_level_requests: Resources
-) -> Resources:
+def _pod_total(spec: PodSpec, requests: Callable[[Container], Resources], pod_level_requests: Resources) -> Resources:
     resource_totals = container_totals(spec, requests)
     resource_totals.update(pod_level_requests)
     add_resources(resource_totals, parse_quantities(spec.overhead))
@@ -303,19 +287,13 @@ def _max_of_pod_totals(
 
     def actuated_requests(container: Container) -> Resources:
         container_status = status_by_name.get(container.name)
-        if (
-            container_status is None
-            or container_status.resources is None
-            or not container_status.resources.requests
-        ):
+        if container_status is None or container_status.resources is None or not container_status.resources.requests:
             return allocated_requests(container)
         return parse_quantities(container_status.resources.requests)
 
     device_resources = device_node_resources(status) if resize_rules.counts_devices else {}
     candidate_totals = (
-        []
-        if is_infeasible
-        else [container_totals(spec, _with_default_requests(_spec_requests, default_requests))]
+        [] if is_infeasible else [container_totals(spec, _with_default_requests(_spec_requests, default_requests))]
     )
     if not is_infeasible:
         add_resources(candidate_totals[0], device_resources)
@@ -328,12 +306,8 @@ def _max_of_pod_totals(
     ):
         candidate_totals += _status_totals(spec, status, resize_rules)
     elif statuses or is_infeasible:
-        running_spec = (
-            _with_removed_containers(spec, status) if resize_rules.counts_removed_containers else spec
-        )
-        spec_names = (
-            None if running_spec is spec else {c.name for c in (*spec.containers, *spec.init_containers)}
-        )
+        running_spec = _with_removed_containers(spec, status) if resize_rules.counts_removed_containers else spec
+        spec_names = None if running_spec is spec else {c.name for c in (*spec.containers, *spec.init_containers)}
         candidate_totals += [
             container_totals(running_spec, _with_default_requests(requests_for, default_requests, spec_names))
             for requests_for in (allocated_requests, actuated_requests)
@@ -368,10 +342,7 @@ def _status_totals(spec: PodSpec, status: PodStatus, resize_rules: ResizeRules) 
     """Return the pod's actuated and allocated totals from its status."""
     overhead = spec.overhead if resize_rules.status_includes_overhead else {}
     actuated_requests = {} if status.resources is None else status.resources.requests
-    return [
-        _subtract_overhead(actuated_requests, overhead),
-        _subtract_overhead(status.allocated_resources, overhead),
-    ]
+    return [_subtract_overhead(actuated_requests, overhead), _subtract_overhead(status.allocated_resources, overhead)]
 
 
 def _subtract_overhead(totals: ResourceList, overhead: ResourceList) -> Resources:
@@ -411,9 +382,7 @@ def _pod_level_requests(spec: PodSpec) -> Resources:
 def _resized_pod_level(spec: PodSpec, status: PodStatus, resize_rules: ResizeRules) -> Resources:
     """Return the effective pod-level requests, which override the container totals."""
     spec_requests = _pod_level_requests(spec)
-    is_reported = status.resources is not None or (
-        resize_rules.reads_allocated_alone and status.allocated_resources
-    )
+    is_reported = status.resources is not None or (resize_rules.reads_allocated_alone and status.allocated_resources)
     if not (spec_requests and resize_rules.resizes_pod_level and is_reported):
         return spec_requests
     desired_requests = [] if _is_resize_infeasible(status) else [spec_requests]
@@ -435,9 +404,7 @@ def _with_default_requests(
 ) -> Callable[[Container], Resources]:
     """Add the `default_requests` defaults to each container, or `only_containers` to the containers with these names."""
     return lambda c: (
-        {**default_requests, **requests(c)}
-        if only_containers is None or c.name in only_containers
-        else requests(c)
+        {**default_requests, **requests(c)} if only_containers is None or c.name in only_containers else requests(c)
     )
 
 

@@ -147,8 +147,7 @@ class PodCertificateProjection(KubeObject, frozen=True):
     key_type: str = ""
 
     unread_fields = (
-        "certificateChainPath credentialBundlePath keyPath maxExpirationSeconds signerName user "
-        "userAnnotations"
+        "certificateChainPath credentialBundlePath keyPath maxExpirationSeconds signerName user userAnnotations"
     )
 
 
@@ -201,8 +200,7 @@ class Volume(KubeObject, frozen=True):
     host_path: HostPathVolume | None = None
 
     unread_fields = (
-        "cephfs downwardAPI fc flexVolume flocker gitRepo glusterfs nfs "
-        "photonPersistentDisk quobyte scaleIO storageos"
+        "cephfs downwardAPI fc flexVolume flocker gitRepo glusterfs nfs photonPersistentDisk quobyte scaleIO storageos"
     )
 
     @property
@@ -221,9 +219,7 @@ class Volume(KubeObject, frozen=True):
     @property
     def is_local_storage(self) -> bool:
         """Whether it is on the node's disk, which can keep Cluster Autoscaler from removing the node."""
-        return self.host_path is not None or (
-            self.empty_dir is not None and self.empty_dir.medium != "Memory"
-        )
+        return self.host_path is not None or (self.empty_dir is not None and self.empty_dir.medium != "Memory")
 
     @property
     def is_configuration(self) -> bool:

@@ -18,9 +18,7 @@ from msgspec.structs import force_setattr
 
 from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN, clamp_int64, truncating_div, wrap_int64
 
-FORMAT_ERROR: Final = (
-    "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
-)
+FORMAT_ERROR: Final = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 SUFFIX_ERROR: Final = "unable to parse quantity's suffix"
 NUMERIC_ERROR: Final = "unable to parse numeric part of quantity"
 
@@ -221,12 +219,7 @@ def parse_quantity(raw_quantity: str | int | float, max_length: int = MAX_DIGITS
     if not integer_digits and not fraction_digits:
         raise QuantityError(NUMERIC_ERROR)
     return _big_decimal_quantity(
-        int(Decimal(digits + fraction_digits)),
-        len(fraction_digits),
-        base,
-        exponent,
-        quantity_format,
-        is_negative,
+        int(Decimal(digits + fraction_digits)), len(fraction_digits), base, exponent, quantity_format, is_negative
     )
 
 
@@ -262,23 +255,14 @@ def _interpret_suffix(suffix: str) -> tuple[int, int, QuantityFormat]:
 
 
 def _int64_quantity(
-    magnitude: int,
-    exponent: int,
-    quantity_format: QuantityFormat,
-    is_negative: bool,
-    quantity_text: str | None,
+    magnitude: int, exponent: int, quantity_format: QuantityFormat, is_negative: bool, quantity_text: str | None
 ) -> Quantity:
     mantissa = -magnitude if is_negative else magnitude
     return Quantity(mantissa, min(exponent, _MAX_EXPONENT), quantity_format, text=quantity_text)
 
 
 def _big_decimal_quantity(
-    magnitude: int,
-    decimal_places: int,
-    base: int,
-    exponent: int,
-    quantity_format: QuantityFormat,
-    is_negative: bool,
+    magnitude: int, decimal_places: int, base: int, exponent: int, quantity_format: QuantityFormat, is_negative: bool
 ) -> Quantity:
     if not magnitude:
         return Quantity(0, 0, quantity_format, is_big_decimal=True)
@@ -303,11 +287,7 @@ def _big_decimal_quantity(
 def _canonical_string(quantity: Quantity) -> str:
     if quantity.is_zero:
         return "0"
-    if (
-        quantity.family is QuantityFormat.BINARY
-        and abs(quantity.nano) >= 1024 * 10**9
-        and quantity.nano % 10**9 == 0
-    ):
+    if quantity.family is QuantityFormat.BINARY and abs(quantity.nano) >= 1024 * 10**9 and quantity.nano % 10**9 == 0:
         return _canonical_binary(quantity.nano // 10**9)
     mantissa, exponent = quantity.mantissa, quantity.exponent
     while mantissa % 10 == 0:

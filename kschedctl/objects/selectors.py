@@ -100,8 +100,7 @@ class NodeTerm(Struct, frozen=True):
         if not all(requirement.accepts(labels.get(requirement.key)) for requirement in self.expressions):
             return False
         return not name or all(
-            requirement.accepts(name if requirement.key == NODE_NAME_FIELD else "")
-            for requirement in self.fields
+            requirement.accepts(name if requirement.key == NODE_NAME_FIELD else "") for requirement in self.fields
         )
 
 
@@ -119,9 +118,7 @@ def parse_label_selector(selector: LabelSelector | None) -> Selector:
     for expression in selector.match_expressions:
         if expression.operator not in _LABEL_OPERATORS:
             raise SelectorError([f"{quote(expression.operator)} is not a valid label selector operator"])
-        requirements.append(
-            _validated(Requirement(expression.key, expression.operator, expression.values), "")
-        )
+        requirements.append(_validated(Requirement(expression.key, expression.operator, expression.values), ""))
     return Selector(tuple(requirements))
 
 
@@ -132,9 +129,7 @@ def parse_node_selector_term(term: NodeSelectorTerm, field_path: str = "") -> No
         SelectorError: Lists every invalid requirement.
     """
     problems: list[str] = []
-    expressions = _parse_expressions(
-        term.match_expressions, _child_path(field_path, "matchExpressions"), problems
-    )
+    expressions = _parse_expressions(term.match_expressions, _child_path(field_path, "matchExpressions"), problems)
     fields = _parse_fields(term.match_fields, _child_path(field_path, "matchFields"), problems)
     if problems:
         raise SelectorError(problems)
@@ -231,13 +226,9 @@ def _parse_fields(
     for i, field in enumerate(fields):
         item_path = f"{field_path}[{i}]"
         if field.operator not in _FIELD_OPERATORS:
-            problems.append(
-                _unsupported_error(_child_path(item_path, "operator"), field.operator, _FIELD_OPERATORS)
-            )
+            problems.append(_unsupported_error(_child_path(item_path, "operator"), field.operator, _FIELD_OPERATORS))
         elif len(field.values) != 1:
-            problems.append(
-                _invalid_error(_child_path(item_path, "values"), field.values, "must have one element")
-            )
+            problems.append(_invalid_error(_child_path(item_path, "values"), field.values, "must have one element"))
         parsed_requirements.append(Requirement(field.key, field.operator, field.values))
     return tuple(parsed_requirements)
 
@@ -247,18 +238,12 @@ def _requirement_problems(requirement: Requirement, field_path: str) -> list[str
     values, operator = requirement.values, requirement.operator
     problems = []
     if key_problems := label_key_problems(requirement.key):
-        problems.append(
-            _invalid_error(_child_path(field_path, "key"), requirement.key, "; ".join(key_problems))
-        )
+        problems.append(_invalid_error(_child_path(field_path, "key"), requirement.key, "; ".join(key_problems)))
     values_path = _child_path(field_path, "values")
     if operator in ("In", "NotIn") and not values:
-        problems.append(
-            _invalid_error(values_path, values, "for 'in', 'notin' operators, values set can't be empty")
-        )
+        problems.append(_invalid_error(values_path, values, "for 'in', 'notin' operators, values set can't be empty"))
     elif operator in ("Exists", "DoesNotExist") and values:
-        problems.append(
-            _invalid_error(values_path, values, "values set must be empty for exists and does not exist")
-        )
+        problems.append(_invalid_error(values_path, values, "values set must be empty for exists and does not exist"))
     elif operator in COMPARISON_OPERATORS:
         problems += _integer_problems(values, values_path)
     for i, value in enumerate(values):

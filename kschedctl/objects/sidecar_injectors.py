@@ -38,11 +38,7 @@ class Injector(Struct, frozen=True, eq=False):
 
 def _parse_toggle(settings: Mapping[str, str], toggle_key: str) -> bool | None:
     toggle_text = settings.get(toggle_key)
-    return (
-        toggle_text.lower() in ("true", "t", "1", "y", "yes", "on", "enabled", "ingress")
-        if toggle_text
-        else None
-    )
+    return toggle_text.lower() in ("true", "t", "1", "y", "yes", "on", "enabled", "ingress") if toggle_text else None
 
 
 def _istio_applies(pod: Pod, namespace: ObjectMeta) -> bool | None:

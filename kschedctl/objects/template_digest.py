@@ -49,9 +49,7 @@ _DEFAULTS: Final[Mapping[object, tuple[object, ...]]] = {
     "terminationMessagePolicy": ("File",),
     "timeoutSeconds": (1, 0),
     "volumeMode": ("Filesystem",),
-    **dict.fromkeys(
-        ("hostIPC", "hostPID", "hostPort", "initialDelaySeconds", "readOnly", "stdin", "tty"), (0,)
-    ),
+    **dict.fromkeys(("hostIPC", "hostPID", "hostPort", "initialDelaySeconds", "readOnly", "stdin", "tty"), (0,)),
 }
 """Values that mean the same as an absent field, because the API server fills them in or omits them."""
 _QUANTITY_FIELDS: Final = frozenset({"divisor", "sizeLimit", "quantity"})
@@ -74,9 +72,7 @@ def with_digest(obj: _T, raw_workload: Mapping[str, Any] | msgspec.Raw | memoryv
         return obj
     try:
         if raw_workload is None or isinstance(raw_workload, Mapping):
-            digest = (
-                UNKNOWN_DIGEST if raw_workload is None else compute_digest(raw_workload["spec"]["template"])
-            )
+            digest = UNKNOWN_DIGEST if raw_workload is None else compute_digest(raw_workload["spec"]["template"])
         else:
             digest = compute_digest(msgspec.json.decode(raw_workload, type=_Workload).spec.template)
     except (KeyError, TypeError, ValueError, RecursionError):
@@ -103,8 +99,7 @@ def ignored_fields(template: Mapping[str, Any]) -> object:
     }
     for name in _CONTAINER_LISTS:
         digest_fields[name] = {
-            index: _ignored_container_fields(container or {})
-            for index, container in enumerate(spec.get(name) or ())
+            index: _ignored_container_fields(container or {}) for index, container in enumerate(spec.get(name) or ())
         }
     return _normalized(digest_fields)
 
@@ -112,11 +107,7 @@ def ignored_fields(template: Mapping[str, Any]) -> object:
 def canonical_spec(spec: PodSpec) -> object:
     """Return the typed fields of a spec in a form that ignores spelling, such as `1000m` for `1`."""
     # Empty values are significant in selectors, so those fields are compared as they are.
-    verbatim_fields = (
-        spec.node_selector or None,
-        spec.affinity or Affinity(),
-        spec.topology_spread_constraints,
-    )
+    verbatim_fields = (spec.node_selector or None, spec.affinity or Affinity(), spec.topology_spread_constraints)
     return verbatim_fields, _normalized(msgspec.to_builtins(spec))
 
 

@@ -98,9 +98,7 @@ class VpaContainerPolicy(KubeObject, frozen=True):
     controlled_values: str = ""
     startup_boost: VpaStartupBoost | None = None
 
-    unread_fields = (
-        "memoryAggregationIntervalCount memoryAggregationIntervalSeconds oomBumpUpRatio oomMinBumpUp"
-    )
+    unread_fields = "memoryAggregationIntervalCount memoryAggregationIntervalSeconds oomBumpUpRatio oomMinBumpUp"
 
 
 class VpaResourcePolicy(KubeObject, frozen=True):

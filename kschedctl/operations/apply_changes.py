@@ -6,9 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.findings.subjects import (
-    SettledCluster,
-)
+from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.phrases import plural
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import newly_unschedulable_nodes
@@ -48,9 +46,7 @@ def with_changes_applied(
     prepared_simulation = PreparedSimulation(cluster, options, ManifestSet())
     requested_changes, applied_change_texts = changes, tuple(prepared_simulation.change_texts)
     priority_changes = (
-        tuple(change for change in requested_changes if isinstance(change, Prioritize))
-        if may_target_manifests
-        else ()
+        tuple(change for change in requested_changes if isinstance(change, Prioritize)) if may_target_manifests else ()
     )
     if priority_changes:
         original_state = ApiState(cluster.objects)
@@ -60,9 +56,7 @@ def with_changes_applied(
             if change not in priority_changes or object_exists(original_state, change.reference)
         ]
     simulation_spec = prepared_simulation.plan(changes=changes)
-    simulator = start_simulator(
-        cluster.session, prepared_simulation.scheduling, simulation_spec, pending=False
-    )
+    simulator = start_simulator(cluster.session, prepared_simulation.scheduling, simulation_spec, pending=False)
     simulator.settle()
     settled_objects = simulator.objects()
     settled_cluster = SettledCluster(

@@ -55,25 +55,17 @@ def with_drain_advice(
                 drain_result.pdb_blocked_pods or drain_result.unscheduled or drain_result.returning_pods
             )
             is_repeat = only_unmanaged and any(report.treated("refuse") for report in drain_reports)
-            if (
-                check_result.smallest_surge is None
-                and len(drain_reports) < _MAX_DRAINS_WITH_FIXES
-                and not is_repeat
-            ):
+            if check_result.smallest_surge is None and len(drain_reports) < _MAX_DRAINS_WITH_FIXES and not is_repeat:
                 add_suggestions(drain_result, cluster, drain_result.nodes, manifest_set)
                 report = drain_report(
-                    drain_result,
-                    head_of(cluster),
-                    after_removal=find_pending_until_node_removal(drain_result),
+                    drain_result, head_of(cluster), after_removal=find_pending_until_node_removal(drain_result)
                 )
                 drain_reports.append(
                     replace(report, suggestions=pdb_fix_reports(pdb_fixes(drain_result, DrainOptions())))
                 )
     next_steps = drain_steps(drain_reports)
     if check_result.upgrade is not None and check_result.smallest_surge is not None:
-        next_steps.append(
-            surge_step(check_result.smallest_surge, check_result.upgrade.steps[-1].pool.strategy.name)
-        )
+        next_steps.append(surge_step(check_result.smallest_surge, check_result.upgrade.steps[-1].pool.strategy.name))
     return replace(check_result, findings=violations, next_steps=tuple(next_steps))
 
 
@@ -97,9 +89,7 @@ def _repeat_drain(
     upgrade_trials = UpgradeTrials(
         start_fork, simulation_result.spec, simulation_result.session, [upgrade_expectation.nodes]
     )
-    return upgrade_trials.run(
-        UpgradeSettings(upgrade_expectation.max_surge, upgrade_expectation.max_unavailable)
-    )
+    return upgrade_trials.run(UpgradeSettings(upgrade_expectation.max_surge, upgrade_expectation.max_unavailable))
 
 
 def _with_explained_pod(violation: Violation, drain_result: DrainSimulation) -> Violation:

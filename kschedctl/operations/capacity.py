@@ -18,13 +18,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import (
-    AppliedRelease,
-    CreatedPods,
-    NodeAutoscaling,
-    SettledCluster,
-    adds_nodes,
-)
+from kschedctl.findings.subjects import AppliedRelease, CreatedPods, NodeAutoscaling, SettledCluster, adds_nodes
 from kschedctl.findings.unread_kinds import why_inspected
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.kind_names import find_kind
@@ -85,11 +79,7 @@ class CapacityQuestion(ChangeSet, frozen=True, kw_only=True):
 
 
 def capacity(
-    cluster: Cluster,
-    question: CapacityQuestion,
-    *,
-    stdin: BinaryIO | None = None,
-    observer: Observer = SILENT,
+    cluster: Cluster, question: CapacityQuestion, *, stdin: BinaryIO | None = None, observer: Observer = SILENT
 ) -> Capacity:
     """Count how many more pods fit, and report what limits each node and how many nodes a target needs.
 
@@ -106,9 +96,7 @@ def capacity(
     ignored_hook_ids = ignored_hooks(manifest_set.objects, cluster.objects, finished=True)
     long_running_manifests = replace(
         manifest_set,
-        objects=tuple(
-            api_object for api_object in manifest_set.objects if id(api_object) not in ignored_hook_ids
-        ),
+        objects=tuple(api_object for api_object in manifest_set.objects if id(api_object) not in ignored_hook_ids),
     )
     replica_sources = _replica_sources(cluster, long_running_manifests, question)
     counted_ids = {id(replica_source.source) for replica_source in replica_sources}
@@ -145,8 +133,7 @@ def capacity(
     ):
         target_sets = max(
             math.ceil(
-                (autoscaler_reaches[0].maximum - autoscaler_reaches[0].running)
-                / replica_sources[0].pods_per_set
+                (autoscaler_reaches[0].maximum - autoscaler_reaches[0].running) / replica_sources[0].pods_per_set
             ),
             0,
         )
@@ -162,14 +149,10 @@ def capacity(
             node_additions if current_sets >= target_sets else ()
         ):  # report an unknown node name even if no node is needed
             node_type.apply(ApiState(capacity_result.session.objects))
-        target_result = target_report(
-            target_sets, current_sets, [name for name, _ in question.shapes], missing_nodes
-        )
+        target_result = target_report(target_sets, current_sets, [name for name, _ in question.shapes], missing_nodes)
     pod_groups = _existing_pod_groups(replica_sources, cluster, manifest_set)
     pod_group = (
-        next(iter(pod_groups))
-        if len(pod_groups) == 1 and all(map(_references_pod_group, replica_sources))
-        else None
+        next(iter(pod_groups)) if len(pod_groups) == 1 and all(map(_references_pod_group, replica_sources)) else None
     )
     created_pods = CreatedPods(
         cluster.input,
@@ -181,9 +164,7 @@ def capacity(
         with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, pod_groups.values())),
     )
     cluster_summary = cluster.checked(
-        with_caveats(report_header.cluster, *change_caveats),
-        AppliedRelease(cluster.input, manifest_set),
-        created_pods,
+        with_caveats(report_header.cluster, *change_caveats), AppliedRelease(cluster.input, manifest_set), created_pods
     )
     if cluster.autoscales and capacity_result.api_state is not None:
         meets_target = capacity_result.fill_result.sets >= (1 if target_sets is None else target_sets)
@@ -200,10 +181,7 @@ def capacity(
         cluster_summary = cluster.checked(
             cluster_summary, NodeAutoscaling(capacity_result.session, skipped=skip_reason)
         )
-    report_header, change_texts = (
-        replace(report_header, cluster=cluster_summary),
-        prepared_simulation.change_texts,
-    )
+    report_header, change_texts = (replace(report_header, cluster=cluster_summary), prepared_simulation.change_texts)
     result = capacity_report(
         fill_request,
         capacity_result,
@@ -228,9 +206,9 @@ def _autoscaler_reaches(
         return
     bounds_by_workload = replica_bounds_by_workload(api_state)
     for replica_source in replica_sources:
-        if replica_bounds := bounds_by_workload.get(
-            workload_key(replica_source.source)
-        ) or bounds_by_workload.get(replica_source.key):
+        if replica_bounds := bounds_by_workload.get(workload_key(replica_source.source)) or bounds_by_workload.get(
+            replica_source.key
+        ):
             pods = api_state.descendant_pods(scale_target_key(replica_bounds.source))
             running_pod_count = sum(bool(pod.spec.node_name) and not pod.is_terminating for pod in pods)
             yield AutoscalerReach(
@@ -243,14 +221,10 @@ def _autoscaler_reaches(
             )
 
 
-def _replica_sources(
-    cluster: Cluster, manifest_set: ManifestSet, request: CapacityQuestion
-) -> list[ReplicaSource]:
+def _replica_sources(cluster: Cluster, manifest_set: ManifestSet, request: CapacityQuestion) -> list[ReplicaSource]:
     """Return the pods and workloads to count, from the manifests and the cluster."""
     counted_sources: list[tuple[Pod | Workload, bool]] = [
-        (api_object, False)
-        for api_object in manifest_set.objects
-        if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
+        (api_object, False) for api_object in manifest_set.objects if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
     ]
     api_state = ApiState(cluster.objects)
     for reference in request.references:
@@ -270,13 +244,10 @@ def _replica_sources(
     if daemon_sets and not counted_sources:
         raise _daemon_set_error(daemon_sets[0], request)
     if not counted_sources:
-        raise UsageError(
-            "no pod or workload to count", hint="Pass a file with a pod or workload, or KIND/NAME."
-        )
+        raise UsageError("no pod or workload to count", hint="Pass a file with a pod or workload, or KIND/NAME.")
     if request.by_replicas:
         pods_per_set_shares = [
-            1 if isinstance(api_object, Pod) else (replica_count(api_object) or 0)
-            for api_object, _ in counted_sources
+            1 if isinstance(api_object, Pod) else (replica_count(api_object) or 0) for api_object, _ in counted_sources
         ]
     else:
         pods_per_set_shares = list(request.proportions) or [
@@ -293,9 +264,7 @@ def _replica_sources(
         if pods_per_set
     ]
     if not replica_sources:
-        raise UsageError(
-            "all workloads have 0 replicas", hint="Set the ratio, for example --proportions 3:1."
-        )
+        raise UsageError("all workloads have 0 replicas", hint="Set the ratio, for example --proportions 3:1.")
     return replica_sources
 
 
@@ -306,9 +275,7 @@ def _daemon_set_error(daemon_set: DaemonSet, request: CapacityQuestion) -> Usage
         hint = f"Use kschedctl simulate {filename_flags} to see which nodes can run it."
     else:
         hint = "Name another workload. The count already accounts for DaemonSet pods."
-    return UsageError(
-        f"cannot count replicas of {workload_key(daemon_set)}: it runs one pod per node", hint=hint
-    )
+    return UsageError(f"cannot count replicas of {workload_key(daemon_set)}: it runs one pod per node", hint=hint)
 
 
 def _default_pods_per_set(source: Pod | Workload, cluster: Cluster, manifest_set: ManifestSet) -> int:
@@ -331,9 +298,7 @@ def _existing_pod_groups(
         if isinstance(api_object, PodGroup)
     }
     referenced_group_keys = [
-        group_key
-        for replica_source in replica_sources
-        for group_key in groups_named_by(replica_source.source)
+        group_key for replica_source in replica_sources for group_key in groups_named_by(replica_source.source)
     ]
     return {
         group_key: pod_groups_by_key[group_key]
@@ -351,9 +316,7 @@ def _is_nested(pod_group: PodGroup) -> bool:
     return pod_group.spec.parent_composite_pod_group_name is not None
 
 
-def _unevaluated_workloads(
-    cluster: Cluster, fill_request: FillRequest, capacity_result: Filled
-) -> dict[str, str]:
+def _unevaluated_workloads(cluster: Cluster, fill_request: FillRequest, capacity_result: Filled) -> dict[str, str]:
     """Return the cause if the first unschedulable pod depends on kinds that could not be read."""
     if capacity_result.fill_result.blocking_supply is None:
         return {}

@@ -20,18 +20,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.inferred_gates import infer_gates
-from kschedctl.autoscaling.settings import (
-    AutoscalingSettings,
-    LoadedCluster,
-    read_instance_types,
-    read_node_groups,
-)
+from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster, read_instance_types, read_node_groups
 from kschedctl.errors import KschedError, Place, UsageError, printable_path
 from kschedctl.findings.registry import check_caveat_id, run_checks
-from kschedctl.findings.subjects import (
-    ClusterInput,
-    Subject,
-)
+from kschedctl.findings.subjects import ClusterInput, Subject
 from kschedctl.findings.unread_kinds import Gaps, gaps_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import UNDETECTED
@@ -160,9 +152,7 @@ class Cluster(Struct, frozen=True, dict=True):
             given_settings = replace(scheduler_settings, version=version or newest_kubelet_version)
             inferred_gates = infer_gates(loaded.objects)
             scheduler = given_settings.configuration(shown=inferred_gates)
-            if (
-                exposed_settings := given_settings.with_exposed(platform, loaded.objects)
-            ) is not given_settings:
+            if (exposed_settings := given_settings.with_exposed(platform, loaded.objects)) is not given_settings:
                 try:
                     given_settings, scheduler = (
                         exposed_settings,
@@ -280,9 +270,7 @@ class Cluster(Struct, frozen=True, dict=True):
         if node_groups is not None:
             from kschedctl.autoscaling.cluster_autoscaler.discovery import discover
 
-            discover(
-                autoscaling_settings, self.scheduler.version
-            )  # reject a bad file even if no pod needs a node
+            discover(autoscaling_settings, self.scheduler.version)  # reject a bad file even if no pod needs a node
         return replace(self, autoscaling=autoscaling_settings)
 
     @property
@@ -302,9 +290,7 @@ class Cluster(Struct, frozen=True, dict=True):
         if gates_cache_key not in self._copies_by_gates:
             gates = {**self.written.gates, **dict.fromkeys(self.shown, True), **changed}
             scheduler = replace(self.written, gates=gates).configuration()
-            scheduler = with_platform_profiles(
-                scheduler, self.mutator.platform if self.mutator else UNDETECTED
-            )
+            scheduler = with_platform_profiles(scheduler, self.mutator.platform if self.mutator else UNDETECTED)
             self._copies_by_gates[gates_cache_key] = replace(self, scheduler=scheduler)
         return self._copies_by_gates[gates_cache_key]
 
@@ -366,9 +352,7 @@ class Cluster(Struct, frozen=True, dict=True):
         change_caveats = [
             replace(caveat, accepted=caveat.code in self.allowed_caveats) for caveat in self.change_caveats
         ]
-        summary = cluster_summary(
-            self.session.cluster, self.source, change_caveats, self.taken_at, self.changes
-        )
+        summary = cluster_summary(self.session.cluster, self.source, change_caveats, self.taken_at, self.changes)
         return self.checked(replace(summary, live_context=self.live_context), self.input)
 
     @cached_property

@@ -79,13 +79,10 @@ def compare(
         for cluster, changes in ((first, ()), (second, question.changes))
     ]
     side_results, pod_counting_spec = _run_with_same_pods(comparison_sides)
-    moved_pod_names = [moved_pod.pod for moved_pod in moved_pods(side_results[0], side_results[1])][
-        :_MAX_EXPLAINED
-    ]
+    moved_pod_names = [moved_pod.pod for moved_pod in moved_pods(side_results[0], side_results[1])][:_MAX_EXPLAINED]
     if moved_pod_names:
         side_results = [
-            comparison_side.run(pod_counting_spec, frozenset(moved_pod_names))
-            for comparison_side in comparison_sides
+            comparison_side.run(pod_counting_spec, frozenset(moved_pod_names)) for comparison_side in comparison_sides
         ]
     change_texts = comparison_sides[1].prepared.change_texts
     return comparison_report(
@@ -97,9 +94,7 @@ def compare(
     )
 
 
-def _run_with_same_pods(
-    comparison_sides: Sequence[_ComparisonSide],
-) -> tuple[list[ComparedSide], SimulationSpec]:
+def _run_with_same_pods(comparison_sides: Sequence[_ComparisonSide]) -> tuple[list[ComparedSide], SimulationSpec]:
     """Run both sides with one plan under which they create the same pods. Return the results and that plan."""
     spec = SimulationSpec(count_excess_pods=True)
     side_results = [comparison_side.run(spec) for comparison_side in comparison_sides]
@@ -136,9 +131,7 @@ class _ComparisonSide:
             )
         self.prepared, self._observer = prepared_simulation, observer
 
-    def run(
-        self, pod_counting_spec: SimulationSpec, pods_to_explain: frozenset[str] = frozenset()
-    ) -> ComparedSide:
+    def run(self, pod_counting_spec: SimulationSpec, pods_to_explain: frozenset[str] = frozenset()) -> ComparedSide:
         """Simulate this side, counting pods as that plan does, and explain the pods named in `pods_to_explain`."""
         prepared_simulation = self.prepared
         simulation_result = simulate(
@@ -148,9 +141,7 @@ class _ComparisonSide:
                 count_excess_pods=pod_counting_spec.count_excess_pods,
                 min_pods_per_workload=pod_counting_spec.min_pods_per_workload,
             ),
-            inspector=_inspector_for_pods(prepared_simulation.head, pods_to_explain)
-            if pods_to_explain
-            else None,
+            inspector=_inspector_for_pods(prepared_simulation.head, pods_to_explain) if pods_to_explain else None,
             inspect_all=bool(pods_to_explain),
             observer=self._observer,
         )
@@ -166,9 +157,7 @@ def _inspector_for_pods(
     explain_decision = make_explainer(header)
 
     def inspector_for_session(session: Session) -> Callable[[Decision], Explanation | None]:
-        detailed_options = replace(
-            session.scheduler.options, every_failure=True, score_single=True, reuse=False
-        )
+        detailed_options = replace(session.scheduler.options, every_failure=True, score_single=True, reuse=False)
         scheduler = Scheduler(session.scheduler.configuration, detailed_options, session.scheduler.transport)
 
         def inspect_decision(decision: Decision) -> Explanation | None:
@@ -192,13 +181,7 @@ def with_pods_unbound(objects: Sequence[TopLevel]) -> list[TopLevel]:
 
 
 def _as_pending(pod: Pod) -> Pod:
-    if (
-        not pod.spec.node_name
-        or pod.is_terminal
-        or pod.is_terminating
-        or is_daemon_set_pod(pod)
-        or is_static_pod(pod)
-    ):
+    if not pod.spec.node_name or pod.is_terminal or pod.is_terminating or is_daemon_set_pod(pod) or is_static_pod(pod):
         return pod
     status = replace(pod.status, phase="Pending", nominated_node_name="")
     return replace(pod, spec=replace(pod.spec, node_name=""), status=status)

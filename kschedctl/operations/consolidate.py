@@ -16,10 +16,7 @@ from typing import BinaryIO
 
 from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import (
-    Disruptions,
-    NodeAutoscaling,
-)
+from kschedctl.findings.subjects import Disruptions, NodeAutoscaling
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
@@ -59,11 +56,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
 
 
 def consolidate(
-    cluster: Cluster,
-    question: ConsolidationQuestion,
-    *,
-    stdin: BinaryIO | None = None,
-    observer: Observer = SILENT,
+    cluster: Cluster, question: ConsolidationQuestion, *, stdin: BinaryIO | None = None, observer: Observer = SILENT
 ) -> Consolidation:
     """Find nodes to remove, in an order that keeps all pods schedulable and respects PodDisruptionBudgets.
 

@@ -15,10 +15,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import (
-    DrainedNodes,
-    UpgradedPools,
-)
+from kschedctl.findings.subjects import DrainedNodes, UpgradedPools
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
@@ -118,9 +115,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     uses_eviction_api = not question.disable_eviction and any(
         drained_pod.is_evictable for drained_pod in drain_result.pods
     )
-    settled_cluster = prepared_simulation.settled(
-        drain_result, Effects(drains=uses_eviction_api, changes=True)
-    )
+    settled_cluster = prepared_simulation.settled(drain_result, Effects(drains=uses_eviction_api, changes=True))
     report_header = prepared_simulation.checked(
         settled_cluster,
         DrainedNodes(drain_result, question.timeout, question.skip_wait_for_delete_timeout),
@@ -151,7 +146,5 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     if drain_result.pending and drain_result.session.has_autoscaler:
         from kschedctl.operations.scale_up import with_autoscaler_advice
 
-        report = with_autoscaler_advice(
-            report, drain_result, cluster, lambda base_session: run_drain(base_session)[0]
-        )
+        report = with_autoscaler_advice(report, drain_result, cluster, lambda base_session: run_drain(base_session)[0])
     return report

@@ -37,12 +37,7 @@ from kschedctl.operations.pod_selection import (
 )
 from kschedctl.operations.spread_policies import spread_policy_notes
 from kschedctl.reports.explain.blocked_rollout import predecessors_report
-from kschedctl.reports.explain.build import (
-    ReportHeader,
-    bound_explanation,
-    build_explanation,
-    invalid_pod_explanation,
-)
+from kschedctl.reports.explain.build import ReportHeader, bound_explanation, build_explanation, invalid_pod_explanation
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
@@ -72,15 +67,11 @@ def explain(
         InputErrors: There are several such problems.
         UnsupportedError: The result depends on an unsupported feature.
     """
-    evaluation_requests = requests_from_manifests(
-        cluster, paths, namespace=namespace, stdin=stdin, observer=observer
-    )
+    evaluation_requests = requests_from_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
     return [explain_request(evaluation_request) for evaluation_request in evaluation_requests]
 
 
-def explain_existing(
-    cluster: Cluster, name: str, namespace: str = "default", kind: str = "pod"
-) -> Explanation:
+def explain_existing(cluster: Cluster, name: str, namespace: str = "default", kind: str = "pod") -> Explanation:
     """Explain a pod in the cluster, or one more replica of a workload.
 
     A running pod is evaluated as if it were recreated.
@@ -165,11 +156,7 @@ def explain_request(
         return _explain_bound(evaluation_request.cluster, [evaluation_request.pod])[0]
     if (scale_up := evaluation_request.simulate_scale_up()) is None:
         return _explain(
-            evaluation_request,
-            search_limits,
-            fix_costs,
-            detail_nodes,
-            with_node_capacities=with_node_capacities,
+            evaluation_request, search_limits, fix_costs, detail_nodes, with_node_capacities=with_node_capacities
         )
     with scale_up.new_nodes_applied():
         explanation = _explain(
@@ -202,9 +189,7 @@ def _explain(
         evaluation_request.cluster_summary,
     )  # before the pod is added
     current_node = current_node_name(cluster.session, evaluation_request.pod)
-    with evaluate_pod(
-        cluster.session, evaluation_request.pod, evaluation_request.gang_candidates
-    ) as decision:
+    with evaluate_pod(cluster.session, evaluation_request.pod, evaluation_request.gang_candidates) as decision:
         cluster_summary = cluster.checked(cluster_summary, evaluation_request.subject(decision))
         if isinstance(decision, AdmissionRejection):
             report_header = ReportHeader(cluster.scheduler_summary(None), cluster_summary)
@@ -212,14 +197,10 @@ def _explain(
                 decision, report_header, evaluation_request.pod_summary(running_on=current_node)
             )
             suggested_fixes = (
-                []
-                if search_limits is None
-                else _suggest_fixes(evaluation_request, decision, search_limits, fix_costs)
+                [] if search_limits is None else _suggest_fixes(evaluation_request, decision, search_limits, fix_costs)
             )
             return msgspec.structs.replace(
-                invalid_report,
-                suggestions=suggested_fixes,
-                surprises=feature_gate_notes(evaluation_request, decision),
+                invalid_report, suggestions=suggested_fixes, surprises=feature_gate_notes(evaluation_request, decision)
             )
         profile = decision.framework.profile if decision.framework else None
         report_header = ReportHeader(cluster.scheduler_summary(profile), cluster_summary)
@@ -251,19 +232,14 @@ def _explain(
         if with_node_capacities and explanation.nodes:
             from kschedctl.reports.free_capacity.build import current_node_capacities
 
-            explanation = msgspec.structs.replace(
-                explanation, rooms=current_node_capacities(decision.cluster)
-            )
+            explanation = msgspec.structs.replace(explanation, rooms=current_node_capacities(decision.cluster))
         if detail_nodes is not None:
             explanation = msgspec.structs.replace(
-                explanation,
-                stories=selected_node_details(evaluation_request, decision, detail_nodes, fix_costs),
+                explanation, stories=selected_node_details(evaluation_request, decision, detail_nodes, fix_costs)
             )
         if current_node is None and isinstance(evaluation_request.pod, PodRecord):
             queue_report = queue_state(decision)
-            if explanation.scheduled and any(
-                caveat.code == "scheduler-differs" for caveat in cluster_summary.caveats
-            ):
+            if explanation.scheduled and any(caveat.code == "scheduler-differs" for caveat in cluster_summary.caveats):
                 queue_report = under_other_configuration(queue_report)
             explanation = msgspec.structs.replace(explanation, queue=queue_report)
         if (
@@ -323,11 +299,7 @@ def _suggest_fixes(
             closed_nodes=evaluation_request.cluster.closed,
             workload_progress=workload_progress,
         )
-    return (
-        suggestion_reports(suggested_fixes, patch_target_for_request(evaluation_request))
-        if suggested_fixes
-        else []
-    )
+    return suggestion_reports(suggested_fixes, patch_target_for_request(evaluation_request)) if suggested_fixes else []
 
 
 def _is_first_of_group(evaluation_request: PodEvaluationRequest) -> bool:
@@ -378,6 +350,4 @@ def unsampled_note(node_count: int, percentage_to_score: int) -> str:
     """Return a note if percentageOfNodesToScore has no effect at this cluster size, or an empty string."""
     if not percentage_to_score or num_feasible_nodes_to_find(node_count, 1) < node_count:
         return ""
-    return (
-        f"percentageOfNodesToScore: {percentage_to_score} has no effect on clusters with fewer than 100 nodes"
-    )
+    return f"percentageOfNodesToScore: {percentage_to_score} has no effect on clusters with fewer than 100 nodes"

@@ -60,9 +60,7 @@ class _DecisionSummary(Struct, frozen=True):
                 return "is not scheduled"
 
 
-def feature_gate_notes(
-    evaluation_request: PodEvaluationRequest, decision: Decision | AdmissionRejection
-) -> list[str]:
+def feature_gate_notes(evaluation_request: PodEvaluationRequest, decision: Decision | AdmissionRejection) -> list[str]:
     """Return a note for each feature gate that changes the result, or one note if the check was skipped.
 
     The cluster must not have changed since the decision `decision`.
@@ -88,11 +86,7 @@ def _skipped_check_note(gates: Sequence[str]) -> str:
 
 def _relevant_gates(evaluation_request: PodEvaluationRequest) -> Iterator[str]:
     gates = evaluation_request.cluster.scheduler.gates
-    pod = (
-        evaluation_request.pod
-        if isinstance(evaluation_request.pod, Pod)
-        else evaluation_request.pod.pod.source
-    )
+    pod = evaluation_request.pod if isinstance(evaluation_request.pod, Pod) else evaluation_request.pod.pod.source
     if pod is None:
         return
     for gate_name, gate in gates.version.gates.items():
@@ -107,9 +101,9 @@ def _relevant_gates(evaluation_request: PodEvaluationRequest) -> Iterator[str]:
             if gate_name in supported_version.gates
         )
         # A cluster that uses DRA already has its basic gates on, so try only the DRA gates that are off.
-        if (
-            not gates[gate_name] or (is_off_in_some_version and gate_name in _AFFECTS_POD_BY_GATE)
-        ) and affects_pod(pod, evaluation_request.cluster):
+        if (not gates[gate_name] or (is_off_in_some_version and gate_name in _AFFECTS_POD_BY_GATE)) and affects_pod(
+            pod, evaluation_request.cluster
+        ):
             yield gate_name
 
 
@@ -120,9 +114,7 @@ def _toggle_note(
     cluster = evaluation_request.cluster
     gates = cluster.scheduler.gates
     should_enable = not gates[gate]
-    changed_gates = (
-        _enable_with_dependencies(gate, gates) if should_enable else _disable_with_dependents(gate, gates)
-    )
+    changed_gates = _enable_with_dependencies(gate, gates) if should_enable else _disable_with_dependents(gate, gates)
     try:
         toggled_cluster = cluster.with_gates(changed_gates)
         pod: Pod | PodRecord | None = evaluation_request.pod
@@ -139,9 +131,7 @@ def _toggle_note(
     if toggled_decision == baseline_decision:
         return None
     default_note = " by default" if gates.version.gates[gate].default == gates[gate] else ""
-    flag_value = ",".join(
-        f"{gate_name}={str(is_enabled).lower()}" for gate_name, is_enabled in changed_gates.items()
-    )
+    flag_value = ",".join(f"{gate_name}={str(is_enabled).lower()}" for gate_name, is_enabled in changed_gates.items())
     return (
         f"feature gate {gate} changes the result: it is {'off' if should_enable else 'on'}{default_note} "
         f"in {gates.version}; with it "

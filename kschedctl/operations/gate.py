@@ -21,9 +21,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import KschedError, printable_path
 from kschedctl.findings.registry import check_caveat_id
-from kschedctl.findings.subjects import (
-    CheckedScenario,
-)
+from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.manifests import read_manifests
@@ -93,18 +91,14 @@ def gate(
     for done_count, scenario in enumerate(scenarios):
         observer.progress("scenarios", done_count, len(scenarios))
         try:
-            effective_scenario = (
-                scenario if scenario.manifests else replace(scenario, manifests=tuple(manifests))
-            )
+            effective_scenario = scenario if scenario.manifests else replace(scenario, manifests=tuple(manifests))
             effective_scenario = replace(
                 effective_scenario, ignore_pending=ignore_pending or effective_scenario.ignore_pending
             )
             scenario_results.append(
                 _run_scenario(
                     effective_scenario,
-                    get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(
-                        *allowed_by(scenario)
-                    ),
+                    get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(*allowed_by(scenario)),
                     stdin_stream,
                     observer,
                     workers,
@@ -120,9 +114,7 @@ def gate(
 
 def _unused_paths(paths: Sequence[str], scenarios: Sequence[Scenario]) -> list[str]:
     """Return the manifests that every scenario overrides with its own."""
-    used_paths = (
-        {abspath(path) for scenario in scenarios for path in scenario.manifests or paths} if paths else set()
-    )
+    used_paths = {abspath(path) for scenario in scenarios for path in scenario.manifests or paths} if paths else set()
     return [printable_path(path) for path in paths if abspath(path) not in used_paths]
 
 
@@ -139,18 +131,14 @@ def allowed_by(scenario: Scenario) -> list[str]:
 
 def question_of(scenario: Scenario) -> SimulationQuestion:
     """Return what a scenario simulates."""
-    return SimulationQuestion.of(
-        scenario, changes=scenario.parsed_changes(), change_texts=scenario.change_texts()
-    )
+    return SimulationQuestion.of(scenario, changes=scenario.parsed_changes(), change_texts=scenario.change_texts())
 
 
 def with_scenario_autoscaling(cluster: Cluster, autoscaling_overrides: ScenarioAutoscaling) -> Cluster:
     """Apply a scenario's autoscaler settings, which override the command's."""
     enabled = cluster.autoscales if autoscaling_overrides.enabled is None else autoscaling_overrides.enabled
     return cluster.with_autoscaling(
-        enabled,
-        instance_types=autoscaling_overrides.instance_types,
-        node_groups=autoscaling_overrides.node_groups,
+        enabled, instance_types=autoscaling_overrides.instance_types, node_groups=autoscaling_overrides.node_groups
     )
 
 
@@ -187,9 +175,7 @@ def _run_scenario(
     )
     question = question_of(scenario)
     expectations = scenario.expectations
-    simulation_run = simulate_with_report(
-        cluster, question, manifest_set, will_drain=expectations.evicts_pods
-    )
+    simulation_run = simulate_with_report(cluster, question, manifest_set, will_drain=expectations.evicts_pods)
     scenario_inputs = ScenarioInputs(
         cluster.session, scheduling_options(cluster, question), simulation_spec(question, manifest_set)
     )
@@ -204,17 +190,12 @@ def _run_scenario(
         from kschedctl.operations.blocked_drains import with_drain_advice  # slow to import
 
         check_results = [
-            with_drain_advice(
-                earlier_check, expectations.upgradable, simulation_run.result, cluster, manifest_set
-            )
+            with_drain_advice(earlier_check, expectations.upgradable, simulation_run.result, cluster, manifest_set)
             for earlier_check in check_results
         ]
-    if (
-        expectations.no_unread
-    ):  # the fields are violations of that expectation, so the scenario fails in any case
+    if expectations.no_unread:  # the fields are violations of that expectation, so the scenario fails in any case
         cluster_summary = replace(
-            cluster_summary,
-            caveats=[caveat for caveat in cluster_summary.caveats if caveat.code != "unknown-fields"],
+            cluster_summary, caveats=[caveat for caveat in cluster_summary.caveats if caveat.code != "unknown-fields"]
         )
     gate_result = scenario_result(
         scenario, check_results, replace(simulation_run.report, cluster=cluster_summary), manifest_set
@@ -236,7 +217,6 @@ def _run_scenario(
                 expectations, autoscaled_result, manifest_set, scenario_inputs, observer, workers
             )
             return replace(
-                gate_result,
-                passes_with_autoscaling=all(check_result.passed for check_result in check_results),
+                gate_result, passes_with_autoscaling=all(check_result.passed for check_result in check_results)
             )
     return gate_result

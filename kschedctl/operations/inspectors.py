@@ -36,17 +36,11 @@ def inspector(
 
     `suggest` attaches fixes to the first few failures. Prefer `add_suggestions`, which knows the other pending pods.
     """
-    inspect_decision = (
-        make_explainer(head) if detail else Inspector(keep_node_results=bool(cluster.gaps)).inspect
-    )
-    return lambda session: (
-        _inspect_with_fixes(inspect_decision, cluster, session) if suggest else inspect_decision
-    )
+    inspect_decision = make_explainer(head) if detail else Inspector(keep_node_results=bool(cluster.gaps)).inspect
+    return lambda session: _inspect_with_fixes(inspect_decision, cluster, session) if suggest else inspect_decision
 
 
-def _inspect_with_fixes(
-    inspect_decision: DecisionInspector, cluster: Cluster, session: Session
-) -> DecisionInspector:
+def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, session: Session) -> DecisionInspector:
     from kschedctl.advice.fix_commands import patch_target_for_pod
     from kschedctl.advice.fix_context import index_workloads
     from kschedctl.advice.search import suggest_fixes
@@ -59,24 +53,15 @@ def _inspect_with_fixes(
     def inspect_and_suggest(decision: Decision) -> object:
         nonlocal searches_left
         inspection_report, pod = inspect_decision(decision), decision.pod
-        if (
-            decision.outcome is not Outcome.UNSCHEDULABLE
-            or decision.group
-            or not (searches_left and pod.pod.source)
-        ):
+        if decision.outcome is not Outcome.UNSCHEDULABLE or decision.group or not (searches_left and pod.pod.source):
             return inspection_report
         searches_left -= 1
         suggested_fixes = suggest_fixes(
-            session,
-            pod,
-            decision,
-            closed_nodes=newly_unschedulable_nodes(cluster.session.cluster, session.cluster),
+            session, pod, decision, closed_nodes=newly_unschedulable_nodes(cluster.session.cluster, session.cluster)
         )
         inspection_report = replace(
             inspection_report,
-            suggestions=suggestion_reports(
-                suggested_fixes, patch_target_for_pod(pod, index_workloads(session))
-            ),
+            suggestions=suggestion_reports(suggested_fixes, patch_target_for_pod(pod, index_workloads(session))),
         )
         return (
             replace(inspection_report, searched="briefly")
@@ -102,9 +87,7 @@ def add_suggestions(
         if tracked_pod.outcome is Outcome.UNSCHEDULABLE and isinstance(
             tracked_pod.inspected, Explanation | Inspection
         ):
-            owner_key = (
-                id(tracked_pod.inspected) if tracked_pod.workload.kind == "Pod" else tracked_pod.workload
-            )
+            owner_key = id(tracked_pod.inspected) if tracked_pod.workload.kind == "Pod" else tracked_pod.workload
             pods_by_owner_and_reason.setdefault((owner_key, tracked_pod.message), []).append(tracked_pod)
     max_searches = (
         _MAX_SEARCHES
@@ -146,9 +129,7 @@ def newly_unschedulable_nodes(cluster_before: ClusterState, cluster_after: Clust
         return newly_cordoned or any(taint.is_hard for taint in new_taints)
 
     return frozenset(
-        node_name
-        for row, node_name in enumerate(cluster_after.nodes.names)
-        if became_unschedulable(row, node_name)
+        node_name for row, node_name in enumerate(cluster_after.nodes.names) if became_unschedulable(row, node_name)
     )
 
 
@@ -191,7 +172,5 @@ def _suggest_fixes(
     patch_target = patch_target_for_pod(decision.pod, index_workloads(session))
     if manifest_set is not None:
         manifests = manifest_files(manifest_set)
-        patch_target = replace(
-            patch_target, manifests=manifests, file=manifests.files.get(patch_target.target)
-        )
+        patch_target = replace(patch_target, manifests=manifests, file=manifests.files.get(patch_target.target))
     return suggestion_reports(suggested_fixes, patch_target)

@@ -60,9 +60,7 @@ def read_manifests(
     return manifest_set
 
 
-def _uses_other_schema_version(
-    manifest_object: PodGroup | CompositePodGroup | Workload, cluster: Cluster
-) -> bool:
+def _uses_other_schema_version(manifest_object: PodGroup | CompositePodGroup | Workload, cluster: Cluster) -> bool:
     """Return whether a Workload uses another Kubernetes version's schema. That gets a caveat, not an error."""
     version = cluster.scheduler.version
     return isinstance(manifest_object, Workload) and bool(
@@ -71,17 +69,13 @@ def _uses_other_schema_version(
 
 
 def _invalid_workload_errors(manifest_set: ManifestSet) -> Iterator[InputError]:
-    for manifest_object, source_location in zip(
-        manifest_set.objects, manifest_set.source_locations, strict=True
-    ):
+    for manifest_object, source_location in zip(manifest_set.objects, manifest_set.source_locations, strict=True):
         if isinstance(manifest_object, WORKLOAD_TYPES) and embedded_template_path(manifest_object) is None:
             for field_problem in workload_problems(manifest_object):
                 yield _rejection_error(manifest_object, field_problem, source_location)
 
 
-def _rejection_error(
-    manifest_object: TopLevel, field_problem: FieldProblem, source_location: Place
-) -> InputError:
+def _rejection_error(manifest_object: TopLevel, field_problem: FieldProblem, source_location: Place) -> InputError:
     return InputError(
         f"the API server would reject {manifest_object.kind} {manifest_object.full_name}: {field_problem.message}",
         place=Place(
@@ -98,9 +92,7 @@ def _rejection_error(
 def _invalid_pod_group_errors(manifest_set: ManifestSet, cluster: Cluster) -> Iterator[InputError]:
     located_groups = [
         (manifest_object, source_location)
-        for manifest_object, source_location in zip(
-            manifest_set.objects, manifest_set.source_locations, strict=True
-        )
+        for manifest_object, source_location in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
         if isinstance(manifest_object, PodGroup | CompositePodGroup | Workload)
         and not _uses_other_schema_version(manifest_object, cluster)
     ]

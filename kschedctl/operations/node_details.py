@@ -100,11 +100,7 @@ def _fixes_for_node(
     """Suggest how to make a node feasible, or the top choice if it already is feasible."""
     if decision.outcome not in (Outcome.SCHEDULED, Outcome.UNSCHEDULABLE) or decision.group:
         return []
-    if (
-        node_name == decision.selected_node
-        or decision.pod.pod.source is None
-        or decision.extender_result is not None
-    ):
+    if node_name == decision.selected_node or decision.pod.pod.source is None or decision.extender_result is not None:
         return []
     from kschedctl.advice.search import preferences_for_node, suggestions_for_node
     from kschedctl.operations.patch_target import patch_target_for_request

@@ -68,8 +68,7 @@ class SimulationOptions(ChangeSet, frozen=True, kw_only=True):
         )
         return replace(
             replace(
-                self,
-                **{struct_field.name: getattr(base, struct_field.name) for struct_field in fields_at_default},
+                self, **{struct_field.name: getattr(base, struct_field.name) for struct_field in fields_at_default}
             ),
             manifests=[*base.manifests, *self.manifests],
             changes=[*base.changes, *self.changes],
@@ -78,15 +77,13 @@ class SimulationOptions(ChangeSet, frozen=True, kw_only=True):
 
     def plan(self, objects: Sequence[TopLevel], **extra_fields: Any) -> SimulationSpec:
         """Return what to simulate, given the manifests' objects. An option sets the field of the same name."""
-        field_names = set(SimulationSpec.__struct_fields__).intersection(
-            SimulationOptions.__struct_fields__
-        ) - {"manifests"}
+        field_names = set(SimulationSpec.__struct_fields__).intersection(SimulationOptions.__struct_fields__) - {
+            "manifests"
+        }
         return SimulationSpec(
             objects, **{field_name: getattr(self, field_name) for field_name in field_names}, **extra_fields
         )
 
     def scheduling(self, base: SchedulingOptions) -> SchedulingOptions:
         """Return the scheduler options, without the detail that only an explanation needs."""
-        return replace(
-            base, preemption=self.preemption and base.preemption, every_failure=False, score_single=False
-        )
+        return replace(base, preemption=self.preemption and base.preemption, every_failure=False, score_single=False)

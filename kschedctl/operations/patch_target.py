@@ -18,15 +18,11 @@ from kschedctl.workloads import Ownership
 def patch_target_for_request(evaluation_request: PodEvaluationRequest) -> PatchTarget:
     """Return the manifest, workload or cluster pod that defines a pod."""
     workload, source_location = evaluation_request.workload, evaluation_request.source_location
-    manifest_file = (
-        None if source_location is None or evaluation_request.is_from_cluster else source_location.file
-    )
+    manifest_file = None if source_location is None or evaluation_request.is_from_cluster else source_location.file
     if workload is None and not isinstance(evaluation_request.pod, PodRecord):
         target_reference = Reference("Pod", evaluation_request.pod.namespace, evaluation_request.pod.name)
         return PatchTarget(target_reference, manifest_file, manifests=evaluation_request.manifest_files)
-    base_target = patch_target_for_pod(
-        evaluation_request.pod, index_workloads(evaluation_request.cluster.session)
-    )
+    base_target = patch_target_for_pod(evaluation_request.pod, index_workloads(evaluation_request.cluster.session))
     if workload is None:
         return base_target
     target_reference = Reference(workload.kind, workload.namespace, workload.name)
@@ -43,9 +39,7 @@ def patch_target_for_request(evaluation_request: PodEvaluationRequest) -> PatchT
     )
 
 
-def patch_target_for_members(
-    evaluation_request: PodEvaluationRequest, gang_members: Sequence[Pod]
-) -> PatchTarget:
+def patch_target_for_members(evaluation_request: PodEvaluationRequest, gang_members: Sequence[Pod]) -> PatchTarget:
     """Return the objects that define the group members that a fix changes together."""
     base_target = patch_target_for_request(evaluation_request)
     if evaluation_request.workload is not None and evaluation_request.pod.full_name in {
@@ -53,8 +47,7 @@ def patch_target_for_members(
     }:
         return base_target
     patch_target = patch_target_for_pods(
-        gang_members or [as_unbound_pod(evaluation_request.pod)],
-        index_workloads(evaluation_request.cluster.session),
+        gang_members or [as_unbound_pod(evaluation_request.pod)], index_workloads(evaluation_request.cluster.session)
     )
     return replace(patch_target, file=base_target.file, manifests=base_target.manifests)
 
@@ -63,9 +56,7 @@ def patch_target_for_pods(pods: Sequence[Pod], ownership: Ownership) -> PatchTar
     """Return the objects that define some existing pods."""
     first_target, *remaining_targets = (patch_target_for_pod(pod, ownership) for pod in pods)
     other_references = dict.fromkeys(
-        patch_target.target
-        for patch_target in remaining_targets
-        if patch_target.target != first_target.target
+        patch_target.target for patch_target in remaining_targets if patch_target.target != first_target.target
     )
     templates_by_target = {
         target_reference: template

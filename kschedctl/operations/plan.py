@@ -17,10 +17,7 @@ from typing import BinaryIO
 from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import (
-    Disruptions,
-    PlannedNodes,
-)
+from kschedctl.findings.subjects import Disruptions, PlannedNodes
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
@@ -80,8 +77,7 @@ def plan(
     prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
     spec = prepared_simulation.plan(
         manifests=sorted(
-            prepared_simulation.release.objects,
-            key=lambda manifest_object: not isinstance(manifest_object, DaemonSet),
+            prepared_simulation.release.objects, key=lambda manifest_object: not isinstance(manifest_object, DaemonSet)
         )
     )
     # A node type may copy a node that a change adds.
@@ -116,9 +112,7 @@ def plan(
         )
     failure_tolerance = FailureTolerance(question.survive_nodes, question.survive_zones, question.fail_mode)
     report_header = prepared_simulation.checked(
-        prepared_simulation.settled(
-            node_plan.simulation, Effects(new_nodes=bool(node_templates), changes=True)
-        ),
+        prepared_simulation.settled(node_plan.simulation, Effects(new_nodes=bool(node_templates), changes=True)),
         PlannedNodes(cluster.input, node_plan.simulation),
         Disruptions(cluster.input, node_plan.simulation, failure_tolerance),
     )

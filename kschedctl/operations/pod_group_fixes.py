@@ -24,9 +24,7 @@ def with_group_fixes(
     """Add fixes to the first few unscheduled groups, based on the final cluster state."""
     updated_groups, searches_left = [], _MAX_GROUPS
     for pod_group in pod_groups:
-        tracked_pod = (
-            None if pod_group.satisfied or not pod_group.exists else _pending_member(pod_group, tracked_pods)
-        )
+        tracked_pod = None if pod_group.satisfied or not pod_group.exists else _pending_member(pod_group, tracked_pods)
         if tracked_pod is not None and searches_left:
             searches_left -= 1
             pod_group = replace(pod_group, suggestions=_suggest_group_fixes(tracked_pod, session, cluster))
@@ -42,19 +40,12 @@ def _pending_member(pod_group: GroupOfPods, tracked_pods: Sequence[TrackedPod]) 
         if f"{tracked_pod.pod.namespace}/{tracked_pod.pod.spec.pod_group}" == pod_group.name
     )
     return next(
-        (
-            tracked_pod
-            for tracked_pod in group_members
-            if tracked_pod.pending and tracked_pod.record is not None
-        ),
-        None,
+        (tracked_pod for tracked_pod in group_members if tracked_pod.pending and tracked_pod.record is not None), None
     )
 
 
 @best_effort
-def _suggest_group_fixes(
-    tracked_pod: TrackedPod, session: Session, cluster: Cluster
-) -> list[SuggestionReport]:
+def _suggest_group_fixes(tracked_pod: TrackedPod, session: Session, cluster: Cluster) -> list[SuggestionReport]:
     from kschedctl.advice.fix_context import index_workloads
     from kschedctl.advice.group_search import group_suggestions
     from kschedctl.operations.patch_target import patch_target_for_pods
@@ -63,7 +54,5 @@ def _suggest_group_fixes(
     assert tracked_pod.record is not None
     closed_nodes = newly_unschedulable_nodes(cluster.session.cluster, session.cluster)
     group_fixes = group_suggestions(session, tracked_pod.record, closed_nodes=closed_nodes)
-    patch_target = patch_target_for_pods(
-        group_fixes.equivalent_pods or [tracked_pod.pod], index_workloads(session)
-    )
+    patch_target = patch_target_for_pods(group_fixes.equivalent_pods or [tracked_pod.pod], index_workloads(session))
     return suggestion_reports(group_fixes.fixes, patch_target)

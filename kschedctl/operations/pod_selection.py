@@ -13,11 +13,7 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.manifests import ManifestFiles
 from kschedctl.errors import Place, UsageError
-from kschedctl.findings.subjects import (
-    AppliedObjects,
-    AppliedWorkloads,
-    SinglePod,
-)
+from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -40,11 +36,7 @@ from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
-from kschedctl.whatif.evaluation.candidates import (
-    build_candidates,
-    candidates_from_manifests,
-    one_per_daemon_set,
-)
+from kschedctl.whatif.evaluation.candidates import build_candidates, candidates_from_manifests, one_per_daemon_set
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.evaluation.references import find_candidate
@@ -98,14 +90,7 @@ class PodEvaluationRequest(Struct, frozen=True):
         is_running = isinstance(self.pod, PodRecord) and bool(self.pod.pod.node_name)
         with_groups = not is_running and waits_for_group(self.cluster.session, self.pod)
         return SinglePod(
-            self.cluster.input,
-            self.pod,
-            result,
-            node_reports,
-            victims,
-            with_groups,
-            is_resize,
-            self.is_update,
+            self.cluster.input, self.pod, result, node_reports, victims, with_groups, is_resize, self.is_update
         )
 
     @property
@@ -192,14 +177,10 @@ def requests_from_manifests(
     pod_candidates = candidates_from_manifests(manifest_set, objects, paths)
     updated_cluster = cluster.with_objects(pod_candidates.apply_to_cluster(objects, lambda: cluster.session))
     pod_candidates = one_per_daemon_set(pod_candidates, updated_cluster.session)
-    pods = [
-        pod for candidate in pod_candidates.candidates for pod in (candidate.pod, *candidate.gang_members)
-    ]
+    pods = [pod for candidate in pod_candidates.candidates for pod in (candidate.pod, *candidate.gang_members)]
     applied_objects = AppliedObjects(cluster.input, manifest_set, pod_candidates)
     shared_caveats = cluster.caveats(applied_objects)
-    existing_workloads = {
-        workload_key(api_object) for api_object in objects if isinstance(api_object, WORKLOAD_TYPES)
-    }
+    existing_workloads = {workload_key(api_object) for api_object in objects if isinstance(api_object, WORKLOAD_TYPES)}
     manifests = manifest_files(manifest_set)
     return [
         PodEvaluationRequest(
@@ -209,17 +190,14 @@ def requests_from_manifests(
             workload_summary(candidate.workload, from_cluster=False) if candidate.workload else None,
             caveats=(
                 *cluster.caveats(
-                    AppliedWorkloads(
-                        applied_objects, [candidate.workload or candidate.pod], candidate.unknown_fields
-                    )
+                    AppliedWorkloads(applied_objects, [candidate.workload or candidate.pod], candidate.unknown_fields)
                 ),
                 *shared_caveats,
             ),
             gang_candidates=_possible_gang_members(candidate.pod, pods),
             embedded_template=manifest_set.embedded_template_for(candidate.pod),
             manifest_files=manifests,
-            is_update=candidate.workload is not None
-            and workload_key(candidate.workload) in existing_workloads,
+            is_update=candidate.workload is not None and workload_key(candidate.workload) in existing_workloads,
         )
         for candidate in pod_candidates.candidates
     ]
@@ -281,9 +259,7 @@ def requests_for_pending_pods(cluster: Cluster, namespace: str | None = None) ->
 def requests_for_resizes(cluster: Cluster, namespace: str | None = None) -> list[PodEvaluationRequest]:
     """Select the running pods whose deferred resize kube-scheduler would evaluate, in one namespace or in all."""
     resizing_pods = (
-        pod_record
-        for pod_record in cluster.session.deferred_resizes
-        if namespace in (None, pod_record.namespace)
+        pod_record for pod_record in cluster.session.deferred_resizes if namespace in (None, pod_record.namespace)
     )
     return [PodEvaluationRequest(cluster, pod_record, cluster.place) for pod_record in resizing_pods]
 

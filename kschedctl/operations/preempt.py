@@ -55,15 +55,11 @@ def preempt(
         InputErrors: There are several such problems.
         UnsupportedError: The result depends on an unsupported feature.
     """
-    evaluation_requests = requests_from_manifests(
-        cluster, paths, namespace=namespace, stdin=stdin, observer=observer
-    )
+    evaluation_requests = requests_from_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
     return [evaluate_preemption(evaluation_request) for evaluation_request in evaluation_requests]
 
 
-def preempt_existing(
-    cluster: Cluster, name: str, namespace: str = "default", kind: str = "pod"
-) -> Preemption:
+def preempt_existing(cluster: Cluster, name: str, namespace: str = "default", kind: str = "pod") -> Preemption:
     """Evaluate preemption for a pod in the cluster, or one more replica of a workload.
 
     A running pod is evaluated as if it were recreated, unless kube-scheduler would evaluate its deferred resize.
@@ -92,10 +88,7 @@ def preempt_pod(cluster: Cluster, pod: Pod | PodRecord, place: Place | None = No
 
 def evaluate_preemption(evaluation_request: PodEvaluationRequest, *, rooms: bool = True) -> Preemption:
     """Evaluate preemption for one pod. `rooms` includes every node's capacity in the report."""
-    if (
-        not evaluation_request.cluster.autoscales
-        or (scale_up := evaluation_request.simulate_scale_up()) is None
-    ):
+    if not evaluation_request.cluster.autoscales or (scale_up := evaluation_request.simulate_scale_up()) is None:
         return _preempt(evaluation_request, with_node_capacities=rooms)
     with scale_up.new_nodes_applied():
         report = _preempt(evaluation_request, with_node_capacities=rooms)
@@ -108,23 +101,17 @@ def _preempt(evaluation_request: PodEvaluationRequest, *, with_node_capacities: 
         evaluation_request.cluster_summary,
     )  # before the pod is added
     current_node = current_node_name(cluster.session, evaluation_request.pod)
-    resizing_pod = next(
-        (pod for pod in cluster.session.deferred_resizes if pod is evaluation_request.pod), None
-    )
+    resizing_pod = next((pod for pod in cluster.session.deferred_resizes if pod is evaluation_request.pod), None)
     decision_context: AbstractContextManager[Decision | AdmissionRejection]
     if resizing_pod is None:
-        decision_context = evaluate_pod(
-            cluster.session, evaluation_request.pod, evaluation_request.gang_candidates
-        )
+        decision_context = evaluate_pod(cluster.session, evaluation_request.pod, evaluation_request.gang_candidates)
     else:
         decision_context = evaluate_resize(cluster.session, resizing_pod)
     with decision_context as decision:
         if isinstance(decision, AdmissionRejection):
             cluster_summary = cluster.checked(cluster_summary, evaluation_request.subject(decision))
             report_header = ReportHeader(cluster.scheduler_summary(None), cluster_summary)
-            return invalid_pod_report(
-                decision, report_header, evaluation_request.pod_summary(running_on=current_node)
-            )
+            return invalid_pod_report(decision, report_header, evaluation_request.pod_summary(running_on=current_node))
         preemption_analysis = analyze_preemption(cluster.session, decision)
         caveat_subject = evaluation_request.subject(
             decision, list(_all_victims(preemption_analysis)), is_resize=resizing_pod is not None
@@ -132,24 +119,16 @@ def _preempt(evaluation_request: PodEvaluationRequest, *, with_node_capacities: 
         cluster_summary = cluster.checked(cluster_summary, caveat_subject)
         profile = decision.framework.profile if decision.framework else None
         report_header = ReportHeader(cluster.scheduler_summary(profile), cluster_summary)
-        summary_of_pod = evaluation_request.pod_summary(
-            priority=decision.pod.priority, running_on=current_node
-        )
+        summary_of_pod = evaluation_request.pod_summary(priority=decision.pod.priority, running_on=current_node)
         profile_names = [known_profile.scheduler_name for known_profile in cluster.scheduler.profiles]
         report = build_preemption_report(preemption_analysis, report_header, summary_of_pod, profile_names)
-        return (
-            replace(report, rooms=current_node_capacities(decision.cluster))
-            if with_node_capacities
-            else report
-        )
+        return replace(report, rooms=current_node_capacities(decision.cluster)) if with_node_capacities else report
 
 
 def _all_victims(preemption_analysis: PreemptionAnalysis) -> Iterator[PodRecord]:
     """Yield the victims, including those that the replacement pods preempt."""
     if preemption_analysis.is_for_pod_group:
-        yield from (
-            preemption_analysis.decision.cluster.pods.records[pod] for pod in preemption_analysis.pdb_charges
-        )
+        yield from (preemption_analysis.decision.cluster.pods.records[pod] for pod in preemption_analysis.pdb_charges)
     unvisited_victims = list(preemption_analysis.cascade.victims) if preemption_analysis.cascade else []
     while unvisited_victims:
         victim = unvisited_victims.pop()

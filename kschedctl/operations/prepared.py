@@ -37,18 +37,12 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
 
     @classmethod
     def read(
-        cls,
-        cluster: Cluster,
-        options: SimulationOptions,
-        stdin: BinaryIO | None = None,
-        observer: Observer = SILENT,
+        cls, cluster: Cluster, options: SimulationOptions, stdin: BinaryIO | None = None, observer: Observer = SILENT
     ) -> PreparedSimulation:
         """Read the manifests. See `read_manifests` for the errors."""
         paths, namespace = options.manifests, options.namespace
         return cls(
-            cluster,
-            options,
-            read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer),
+            cluster, options, read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
         )
 
     def plan(self, **spec_overrides: Any) -> SimulationSpec:
@@ -75,9 +69,7 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
         """The report's header before anything is simulated."""
         return head_of(self.cluster)
 
-    def settled(
-        self, simulation_result: SimulationResult, extra_scope: Effects | None = None
-    ) -> SettledCluster:
+    def settled(self, simulation_result: SimulationResult, extra_scope: Effects | None = None) -> SettledCluster:
         """Describe the end of the simulation for the checks."""
         settled_cluster = SettledCluster(self.cluster.input, simulation_result, self.release)
         return settled_cluster if extra_scope is None else replace(settled_cluster, further=extra_scope)
@@ -99,9 +91,7 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
                 counts_new_nodes=True,
                 session=simulation_result.session,
             )
-        return replace(
-            self.head, cluster=self.cluster.checked(cluster_summary, settled_cluster, *other_subjects)
-        )
+        return replace(self.head, cluster=self.cluster.checked(cluster_summary, settled_cluster, *other_subjects))
 
 
 def head_of(cluster: Cluster) -> ReportHeader:
@@ -109,9 +99,7 @@ def head_of(cluster: Cluster) -> ReportHeader:
     pending_pod_names = [
         pod_record.full_name for pod_record in cluster.session.pending() if not pod_record.pod.is_terminating
     ]
-    return ReportHeader(
-        cluster.scheduler_summary(None), replace(cluster.summary, already_pending=pending_pod_names)
-    )
+    return ReportHeader(cluster.scheduler_summary(None), replace(cluster.summary, already_pending=pending_pod_names))
 
 
 def checked_scale_up(

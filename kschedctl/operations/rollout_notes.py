@@ -15,11 +15,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.apply import apply_manifests
 from kschedctl.simulation.controllers.deployment import resolve_fenceposts
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.whatif.rollout_spread import (
-    SpreadAfterRollout,
-    spreads_after_rollout,
-    with_spread_per_revision,
-)
+from kschedctl.whatif.rollout_spread import SpreadAfterRollout, spreads_after_rollout, with_spread_per_revision
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.simulate import simulate as run_plan
 from kschedctl.workloads import WorkloadKey, replica_count, workload_key
@@ -44,9 +40,7 @@ def spread_notes(
     cluster: Cluster, options: SchedulingOptions, spec: SimulationSpec, simulation_result: SimulationResult
 ) -> list[str]:
     """Describe the rollouts that end unevenly spread, or that could."""
-    spreads = spreads_after_rollout(
-        simulation_result.session, simulation_result.tasks, simulation_result.rollouts
-    )
+    spreads = spreads_after_rollout(simulation_result.session, simulation_result.tasks, simulation_result.rollouts)
     return [
         *_uneven_spread_notes(
             cluster, options, spec, simulation_result, [spread for spread in spreads if spread.is_violated]
@@ -71,9 +65,7 @@ def _uneven_spread_notes(
         if fixed_object != original_object
     ]
     evenly_spread, verification_text = set[tuple[WorkloadKey, str]](), "verified"
-    if fixed_manifests and (
-        len(simulation_result.tasks) <= _MAX_PODS_TO_RESIMULATE or spec.replay is not None
-    ):
+    if fixed_manifests and (len(simulation_result.tasks) <= _MAX_PODS_TO_RESIMULATE or spec.replay is not None):
         evenly_spread = _evenly_spread(run_plan(cluster.session, options, replace(spec, manifests=manifests)))
     elif fixed_manifests:
         evenly_spread, verification_text = (
@@ -97,9 +89,7 @@ def _evenly_spread(simulation_result: SimulationResult) -> set[tuple[WorkloadKey
     """Return the workloads and topology keys whose constraints hold, or none if the release does not complete."""
     if simulation_result.pending or simulation_result.stuck_rollouts:
         return set()
-    spreads = spreads_after_rollout(
-        simulation_result.session, simulation_result.tasks, simulation_result.rollouts
-    )
+    spreads = spreads_after_rollout(simulation_result.session, simulation_result.tasks, simulation_result.rollouts)
     return {(spread.workload, spread.topology_key) for spread in spreads if not spread.is_violated}
 
 
@@ -109,23 +99,15 @@ def _evenly_spread_afterward(
     """Roll out the fix in the cluster that the release leaves, with the replica counts that it has there."""
     with simulation_result.simulator.fork() as forked_simulator:
         workload_keys = [workload_key(manifest_object) for manifest_object in fixed_manifests]
-        stored_workloads = list(
-            filter(None, map(forked_simulator.api_state.ownership.workload, workload_keys))
-        )
+        stored_workloads = list(filter(None, map(forked_simulator.api_state.ownership.workload, workload_keys)))
         apply_manifests(
-            forked_simulator.api_state,
-            with_spread_per_revision(stored_workloads, workload_keys),
-            RolloutMode.ROLLING,
+            forked_simulator.api_state, with_spread_per_revision(stored_workloads, workload_keys), RolloutMode.ROLLING
         )
         forked_simulator.settle()
-        return _evenly_spread(
-            SimulationResult(forked_simulator, simulation_result.spec, simulation_result.session)
-        )
+        return _evenly_spread(SimulationResult(forked_simulator, simulation_result.spec, simulation_result.session))
 
 
-def _cross_revision_notes(
-    simulation_result: SimulationResult, spreads: Sequence[SpreadAfterRollout]
-) -> Iterator[str]:
+def _cross_revision_notes(simulation_result: SimulationResult, spreads: Sequence[SpreadAfterRollout]) -> Iterator[str]:
     """Warn about constraints that this rollout satisfies only because of its deletion order."""
     rolling_workloads = {rollout.workload for rollout in simulation_result.rollouts if rollout.steps > 1}
     for spread in spreads:

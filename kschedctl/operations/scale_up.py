@@ -14,9 +14,7 @@ from kschedctl.advice.best_effort import best_effort
 from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.errors import KschedError
-from kschedctl.findings.subjects import (
-    NodeAutoscaling,
-)
+from kschedctl.findings.subjects import NodeAutoscaling
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.prepared import checked_scale_up
@@ -72,16 +70,12 @@ def with_autoscaler_advice(
             if counts_new_nodes
             else replace(
                 report,
-                cluster=_with_no_preview_caveat(
-                    cluster, report.cluster, f"more than {_MAX_PODS:,} pods are pending"
-                ),
+                cluster=_with_no_preview_caveat(cluster, report.cluster, f"more than {_MAX_PODS:,} pods are pending"),
             )
         )
     try:
         outcome = (
-            ScaleUpOutcome.from_simulation(simulation_result)
-            if counts_new_nodes
-            else rerun(autoscaling_settings)
+            ScaleUpOutcome.from_simulation(simulation_result) if counts_new_nodes else rerun(autoscaling_settings)
         )
     except KschedError as error:  # the answer for the current nodes still stands
         return replace(report, cluster=_with_no_preview_caveat(cluster, report.cluster, error.message))
@@ -100,9 +94,7 @@ def with_autoscaler_advice(
         )
 
     if outcome.succeeds:
-        pod_groups = [
-            replace(group, suggestions=without_new_nodes(group.suggestions)) for group in report.groups
-        ]
+        pod_groups = [replace(group, suggestions=without_new_nodes(group.suggestions)) for group in report.groups]
         report = replace(report, groups=pod_groups)
     cluster_summary = (
         report.cluster
@@ -144,9 +136,7 @@ class PodScaleUp:
         with evaluate_pod(session, pod, gang_candidates) as decision:
             outcome = Outcome.INVALID if isinstance(decision, AdmissionRejection) else decision.outcome
             # kube-scheduler nominates a node before an autoscaler acts, so only the victims can get new nodes.
-            self._pod_preempts = (
-                not isinstance(decision, AdmissionRejection) and decision.nominated_by_preemption
-            )
+            self._pod_preempts = not isinstance(decision, AdmissionRejection) and decision.nominated_by_preemption
         self._scale_up_outcome = ScaleUpOutcome(ScaleUp(), succeeds=outcome is Outcome.SCHEDULED)
         self._has_simulated = outcome is Outcome.UNSCHEDULABLE
         if self._has_simulated:
@@ -155,9 +145,7 @@ class PodScaleUp:
     @property
     def adds_nodes(self) -> bool:
         """Whether the pod is evaluated in a cluster with new nodes."""
-        return (
-            self._counts_new_nodes and bool(self._scale_up_outcome.scale_up.nodes) and not self._pod_preempts
-        )
+        return self._counts_new_nodes and bool(self._scale_up_outcome.scale_up.nodes) and not self._pod_preempts
 
     @contextmanager
     def new_nodes_applied(self) -> Iterator[None]:
@@ -176,16 +164,12 @@ class PodScaleUp:
             return cluster_summary
         if self._session.has_autoscaler and self._pod_preempts and not with_victims:
             cluster_summary = with_scale_up(
-                cluster_summary,
-                ScaleUpOutcome(ScaleUp(), succeeds=False),
-                counts_new_nodes=self._counts_new_nodes,
+                cluster_summary, ScaleUpOutcome(ScaleUp(), succeeds=False), counts_new_nodes=self._counts_new_nodes
             )
             assert cluster_summary.scale_up is not None
             note = "none for this pod: kube-scheduler preempts other pods before an autoscaler acts"
             return replace(cluster_summary, scale_up=replace(cluster_summary.scale_up, notes=[note]))
-        node_count = cluster_summary.nodes + (
-            len(self._scale_up_outcome.scale_up.nodes) if self.adds_nodes else 0
-        )
+        node_count = cluster_summary.nodes + (len(self._scale_up_outcome.scale_up.nodes) if self.adds_nodes else 0)
         return checked_scale_up(
             self._cluster,
             replace(cluster_summary, nodes=node_count),
@@ -197,15 +181,9 @@ class PodScaleUp:
         """Merge the autoscaler's fix, if there is one, with the other fixes for the pod."""
         if self._pod_preempts:
             return list(other_fixes)
-        raised_limits = _raised_limits(
-            self._autoscaling_settings, self._scale_up_outcome, self._rerun_scale_up
-        )
-        autoscaler_fixes = AutoscalerFixes(
-            None if self._counts_new_nodes else self._scale_up_outcome, *raised_limits
-        )
+        raised_limits = _raised_limits(self._autoscaling_settings, self._scale_up_outcome, self._rerun_scale_up)
+        autoscaler_fixes = AutoscalerFixes(None if self._counts_new_nodes else self._scale_up_outcome, *raised_limits)
         return [
             fix if fix in other_fixes else mark_verified_for_one_pod(fix)
-            for fix in autoscaler_fixes.merge(
-                other_fixes, lambda tracked_pod: tracked_pod.name == self._pod_name
-            )
+            for fix in autoscaler_fixes.merge(other_fixes, lambda tracked_pod: tracked_pod.name == self._pod_name)
         ]

@@ -199,9 +199,7 @@ def parse_version_pair(version_text: str | None) -> tuple[str, str] | None:
     if len(versions) < 2:
         return None
     if len(versions) > 2 or not all(versions):
-        raise UsageError(
-            f"expected two versions, got {version_text!r}", hint="Separate them with a comma: 1.34,1.37."
-        )
+        raise UsageError(f"expected two versions, got {version_text!r}", hint="Separate them with a comma: 1.34,1.37.")
     return versions[0], versions[1]
 
 
@@ -218,11 +216,7 @@ def kubelet_version(objects: Sequence[TopLevel]) -> str | None:
         _KUBELET_RELEASE.match(node_info.kubelet_version) for node_info in node_infos if node_info is not None
     )
     newest_release = max(
-        (
-            (int(version_match[1]), int(version_match[2]))
-            for version_match in version_matches
-            if version_match
-        ),
+        ((int(version_match[1]), int(version_match[2])) for version_match in version_matches if version_match),
         default=None,
     )
     return None if newest_release is None else "1.{}.{}".format(*newest_release)
@@ -235,9 +229,7 @@ def _with_score_weights(
     if not weight_by_plugin:
         return configuration
     score_plugins = {
-        plugin_name
-        for profile in configuration.profiles
-        for plugin_name in profile.plugins(ExtensionPoint.SCORE)
+        plugin_name for profile in configuration.profiles for plugin_name in profile.plugins(ExtensionPoint.SCORE)
     }
     for plugin_name in weight_by_plugin.keys() - score_plugins:
         raise UsageError(

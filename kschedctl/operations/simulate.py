@@ -119,9 +119,7 @@ def simulate_with_report(
         unevaluated_pods=list(settled_cluster.unevaluated),
     )
     if not all(pod_group.satisfied for pod_group in report.groups):
-        pod_groups = with_group_fixes(
-            report.groups, simulation_result.tasks, simulation_result.session, cluster
-        )
+        pod_groups = with_group_fixes(report.groups, simulation_result.tasks, simulation_result.session, cluster)
         report = replace(report, groups=pod_groups)
     if simulation_result.pending and simulation_result.session.has_autoscaler:
         from kschedctl.operations.scale_up import with_autoscaler_advice
@@ -134,9 +132,7 @@ def simulate_with_report(
             spread_notes(cluster, options, spec, simulation_result),
             surge_steps(cluster, options, spec, simulation_result),
         )
-        report = replace(
-            report, notes=[*report.notes, *spread_warnings, *surge_advice], next_steps=surge_advice
-        )
+        report = replace(report, notes=[*report.notes, *spread_warnings, *surge_advice], next_steps=surge_advice)
     return SimulationRun(simulation_result, report)
 
 

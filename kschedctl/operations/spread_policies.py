@@ -25,11 +25,7 @@ _POLICIES: Final = (
 
 def spread_policy_notes(evaluation_request: PodEvaluationRequest, decision: Decision) -> list[str]:
     """Return a note for each policy without which a schedulable pod would be unschedulable."""
-    pod = (
-        evaluation_request.pod
-        if isinstance(evaluation_request.pod, Pod)
-        else evaluation_request.pod.pod.source
-    )
+    pod = evaluation_request.pod if isinstance(evaluation_request.pod, Pod) else evaluation_request.pod.pod.source
     if pod is None or decision.outcome is not Outcome.SCHEDULED or decision.group is not None:
         return []
     return [*_policy_notes(evaluation_request, pod)]
@@ -63,11 +59,7 @@ def _policy_notes(evaluation_request: PodEvaluationRequest, pod: Pod) -> Iterato
 
 
 def _with_constraint(
-    pod: Pod,
-    constraint_index: int,
-    constraint: TopologySpreadConstraint,
-    policy_field_name: str,
-    policy_value: str,
+    pod: Pod, constraint_index: int, constraint: TopologySpreadConstraint, policy_field_name: str, policy_value: str
 ) -> Pod:
     """Return the pod with one constraint replaced, in both its spec and its source document."""
     constraints = list(pod.spec.topology_spread_constraints)

@@ -119,8 +119,7 @@ def sweep(
     axes = sweep_file.expand_axes(base_cluster.objects)
     _check_heat_map_axes(question.shown, axes)
     base_scenario = replace(
-        sweep_file.base_scenario,
-        ignore_pending=question.ignore_pending or sweep_file.base_scenario.ignore_pending,
+        sweep_file.base_scenario, ignore_pending=question.ignore_pending or sweep_file.base_scenario.ignore_pending
     )
     trial_builder = _TrialBuilder(base_scenario, cluster_of, scheduler_settings, observer)
     allowed_caveats = allowed_by(base_scenario)
@@ -129,9 +128,7 @@ def sweep(
     for grid_index, axis_values in enumerate(combinations(axes)):
         axis_labels = tuple(axis_value.label for axis_value in axis_values)
         try:
-            trials.append(
-                trial_builder.build_trial(grid_index, axis_labels, in_application_order(axes, axis_values))
-            )
+            trials.append(trial_builder.build_trial(grid_index, axis_labels, in_application_order(axes, axis_values)))
         except KschedError as error:
             results_by_index[grid_index] = error_result(axis_labels, error)
     scenario_count = len(trials) + len(results_by_index)
@@ -182,9 +179,7 @@ def sweep(
     )
 
 
-def _caveats_allowed_everywhere(
-    trials: Sequence[Trial], results_by_index: Mapping[int, SweepTrial]
-) -> set[str]:
+def _caveats_allowed_everywhere(trials: Sequence[Trial], results_by_index: Mapping[int, SweepTrial]) -> set[str]:
     """Return the ids of the caveats that are accepted by every scenario in which they count."""
     blocking_codes = {
         caveat.code
@@ -222,11 +217,7 @@ class _TrialBuilder:
     """Prepares scenarios and their shared inputs. Each file is read once, even if it is invalid."""
 
     def __init__(
-        self,
-        base_scenario: Scenario,
-        make_cluster: ClusterFactory,
-        scheduler: WrittenScheduler,
-        observer: Observer,
+        self, base_scenario: Scenario, make_cluster: ClusterFactory, scheduler: WrittenScheduler, observer: Observer
     ) -> None:
         self.shared_inputs = SharedInputs([], [])
         self._base_scenario = base_scenario
@@ -235,9 +226,7 @@ class _TrialBuilder:
         self._observer = observer
         self._memoized_values: dict[object, object] = {}
 
-    def build_trial(
-        self, grid_index: int, axis_labels: tuple[str, ...], axis_values: Sequence[AxisValue]
-    ) -> Trial:
+    def build_trial(self, grid_index: int, axis_labels: tuple[str, ...], axis_values: Sequence[AxisValue]) -> Trial:
         """Build a scenario by applying settings in order.
 
         Raises:
@@ -245,14 +234,10 @@ class _TrialBuilder:
         """
         base_scenario = self._base_scenario
         scenario = next(
-            (axis_value.scenario for axis_value in axis_values if axis_value.scenario is not None),
-            base_scenario,
+            (axis_value.scenario for axis_value in axis_values if axis_value.scenario is not None), base_scenario
         )
         cluster_index = self._cluster_index(
-            scenario.cluster or base_scenario.cluster,
-            axis_values,
-            scenario.autoscaling,
-            tuple(allowed_by(scenario)),
+            scenario.cluster or base_scenario.cluster, axis_values, scenario.autoscaling, tuple(allowed_by(scenario))
         )
         namespace = scenario.namespace or base_scenario.namespace
         manifests, changes = (
@@ -346,10 +331,7 @@ class _TrialBuilder:
     def _manifest_set_index(self, paths: tuple[str, ...], namespace: str | None, cluster_index: int) -> int:
         def compute_value() -> int:
             manifest_set = read_manifests(
-                self.shared_inputs.clusters[cluster_index],
-                paths,
-                namespace=namespace,
-                observer=self._observer,
+                self.shared_inputs.clusters[cluster_index], paths, namespace=namespace, observer=self._observer
             )
             self.shared_inputs.manifest_sets.append(manifest_set)
             return len(self.shared_inputs.manifest_sets) - 1
@@ -365,8 +347,7 @@ class _TrialBuilder:
         for change_kind, change_argument in changes:
             if isinstance(change_argument, str):
                 parsed_changes += self._memoize(
-                    (change_kind, change_argument, context),
-                    partial(parse_one_change, change_kind, change_argument),
+                    (change_kind, change_argument, context), partial(parse_one_change, change_kind, change_argument)
                 )
             else:
                 parsed_changes.append(context.patch(change_argument))

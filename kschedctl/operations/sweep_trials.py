@@ -15,9 +15,7 @@ from kschedctl._version import __version__
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import InputErrors, KschedError
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import (
-    CheckedScenario,
-)
+from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
@@ -90,9 +88,7 @@ def run_trial(shared_inputs: SharedInputs, trial: Trial) -> TrialResult:
     """Run a scenario, and return any error as its result."""
     try:
         sweep_trial = _run_scenario(
-            shared_inputs.clusters[trial.cluster],
-            shared_inputs.manifest_sets[trial.manifest_set_index],
-            trial,
+            shared_inputs.clusters[trial.cluster], shared_inputs.manifest_sets[trial.manifest_set_index], trial
         )
     except KschedError as error:
         sweep_trial = error_result(trial.axis_labels, error)
@@ -115,9 +111,7 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
     requests_before = _requests_sent(cluster)
     seeded_cluster = cluster
     if trial.seed is not None:
-        seeded_cluster = cluster.with_options(
-            replace(cluster.options, tie_break=TieBreak.RANDOM, seed=trial.seed)
-        )
+        seeded_cluster = cluster.with_options(replace(cluster.options, tie_break=TieBreak.RANDOM, seed=trial.seed))
     simulation_result = simulate_without_report(seeded_cluster, trial.question, manifest_set)
     scenario_inputs = ScenarioInputs(
         seeded_cluster.session,
@@ -126,16 +120,13 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
     )
     check_results = check_expectations(trial.expectations, simulation_result, manifest_set, scenario_inputs)
     prepared_simulation = PreparedSimulation(cluster, trial.question, manifest_set)
-    settled_cluster = prepared_simulation.settled(
-        simulation_result, Effects(drains=trial.expectations.evicts_pods)
-    )
+    settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=trial.expectations.evicts_pods))
     scenario = CheckedScenario(cluster.input, simulation_result, trial.expectations, check_results)
     caveats = prepared_simulation.checked(settled_cluster, scenario).cluster.caveats
     blocking_messages = [caveat.message for caveat in caveats if caveat.blocks]
     meets_expectations = all(check_result.passed for check_result in check_results)
     has_errors = any(
-        tracked_pod.outcome in (Outcome.INVALID, Outcome.ERROR)
-        for tracked_pod in simulation_result.unscheduled
+        tracked_pod.outcome in (Outcome.INVALID, Outcome.ERROR) for tracked_pod in simulation_result.unscheduled
     )
     return SweepTrial(
         values=list(trial.axis_labels),
@@ -161,9 +152,7 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
             ]
         ),
         only_already_pending=not blocking_messages
-        and {
-            violation.already_pending for check_result in check_results for violation in check_result.findings
-        }
+        and {violation.already_pending for check_result in check_results for violation in check_result.findings}
         == {True},
         caveats=caveats,
         new_nodes=len(simulation_result.api_state.scale_up.nodes) if cluster.autoscales else None,
@@ -189,19 +178,13 @@ def _requests_sent(cluster: Cluster) -> int:
 
 def _truncate_findings(finding_texts: Sequence[str]) -> list[str]:
     omitted_count = len(finding_texts) - _MAX_FINDINGS
-    return (
-        [*finding_texts[:_MAX_FINDINGS], f"and {omitted_count} more"]
-        if omitted_count > 0
-        else list(finding_texts)
-    )
+    return [*finding_texts[:_MAX_FINDINGS], f"and {omitted_count} more"] if omitted_count > 0 else list(finding_texts)
 
 
 def _placements_digest(simulation_result: SimulationResult) -> str:
     """Return a digest of the placements and of each workload's number of pending pods."""
     pod_node_pairs = sorted(
-        (tracked_pod.name, tracked_pod.node)
-        for tracked_pod in simulation_result.tasks
-        if tracked_pod.node is not None
+        (tracked_pod.name, tracked_pod.node) for tracked_pod in simulation_result.tasks if tracked_pod.node is not None
     )
     pending_counts: Counter[str] = Counter()
     for tracked_pod in simulation_result.tasks:
@@ -288,11 +271,7 @@ def _scheduler_key_parts(cluster: Cluster) -> Iterator[object]:
     yield replace(cluster.options, timings=None)
     yield sorted(cluster.allowed_caveats), sorted(kind.__name__ for kind in cluster.unstored)
     if (autoscaling_settings := cluster.autoscaling) is not None:
-        yield (
-            autoscaling_settings.enabled,
-            autoscaling_settings.instance_types,
-            autoscaling_settings.node_groups,
-        )
+        yield (autoscaling_settings.enabled, autoscaling_settings.instance_types, autoscaling_settings.node_groups)
 
 
 def _with_type_names(objects: Sequence[TopLevel]) -> Iterator[tuple[str, TopLevel]]:

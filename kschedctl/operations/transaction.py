@@ -73,16 +73,7 @@ from kschedctl.whatif.transaction.diagnosis import Diagnosis, NodesAlike
 from kschedctl.whatif.transaction.results import Filled, PlacementAnswer, Removed
 from kschedctl.whatif.transaction.transaction import PodLike, Transaction
 
-__all__ = [
-    "Diagnosis",
-    "Filled",
-    "NodesAlike",
-    "PlacementAnswer",
-    "PodLike",
-    "Removed",
-    "Transaction",
-    "pods_in",
-]
+__all__ = ["Diagnosis", "Filled", "NodesAlike", "PlacementAnswer", "PodLike", "Removed", "Transaction", "pods_in"]
 
 
 def pods_in(cluster: Cluster, *paths: str, namespace: str | None = None) -> list[Pod]:
@@ -95,7 +86,4 @@ def pods_in(cluster: Cluster, *paths: str, namespace: str | None = None) -> list
         InputErrors: There are several such problems.
     """
     manifest_set = with_referenced_templates(load_manifests(paths, namespace=namespace), cluster.objects)
-    return [
-        candidate.pod
-        for candidate in candidates_from_manifests(manifest_set, cluster.objects, paths).candidates
-    ]
+    return [candidate.pod for candidate in candidates_from_manifests(manifest_set, cluster.objects, paths).candidates]

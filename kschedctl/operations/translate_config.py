@@ -44,9 +44,7 @@ def translation_of(
     document = load_document(path, stdin)
     embedded_policy_text = policy_text(document.data)
     policy_document = (
-        document
-        if embedded_policy_text is None
-        else load_document(STDIN, BytesIO(embedded_policy_text.encode()))
+        document if embedded_policy_text is None else load_document(STDIN, BytesIO(embedded_policy_text.encode()))
     )
     try:
         translation = translate(policy_document.data, target_version, resolved_gates, registry)

@@ -39,9 +39,7 @@ def pending_requests_by_version(
     names_by_group_pair: dict[tuple[int, int], list[str]] = {}
     for pod_name, group_index in group_index_by_pod[0].items():
         names_by_group_pair.setdefault((group_index, group_index_by_pod[1][pod_name]), []).append(pod_name)
-    requests = [
-        [_request_for_pods(cluster, pods) for pods in names_by_group_pair.values()] for cluster in clusters
-    ]
+    requests = [[_request_for_pods(cluster, pods) for pods in names_by_group_pair.values()] for cluster in clusters]
     return requests[0], requests[1]
 
 
@@ -51,9 +49,7 @@ def _covered_pod_names(request: PodEvaluationRequest) -> list[str]:
 
 def _request_for_pods(cluster: Cluster, pod_names: Sequence[str]) -> PodEvaluationRequest:
     pod_records = [cluster.session.find(*pod_name.split("/", 1)) for pod_name in pod_names]
-    representative_pod, *equivalent_pods = (
-        pod_record for pod_record in pod_records if pod_record is not None
-    )
+    representative_pod, *equivalent_pods = (pod_record for pod_record in pod_records if pod_record is not None)
     return PodEvaluationRequest(cluster, representative_pod, cluster.place, equivalent_pods=equivalent_pods)
 
 
@@ -90,9 +86,7 @@ def simulate_in_versions(
         manifest_set = read_manifests(
             cluster, question.manifests, namespace=question.namespace, stdin=BytesIO(stdin), observer=observer
         )
-        version_reports.append(
-            simulate_with_report(cluster, question, manifest_set, observer, BytesIO(stdin)).report
-        )
+        version_reports.append(simulate_with_report(cluster, question, manifest_set, observer, BytesIO(stdin)).report)
     api_differences = api_changes(manifest_set.objects, [cluster.scheduler.gates for cluster in clusters])
     return compare_simulations(version_reports[0], version_reports[1], api_differences)
 

@@ -31,11 +31,7 @@ _MAX_WAIT_FOR_WORKERS: Final = 300.0
 
 
 def run_on_dask(
-    pickled_job: PickledJob,
-    work_items: Sequence[object],
-    address: str,
-    process_count: int,
-    max_in_flight: int,
+    pickled_job: PickledJob, work_items: Sequence[object], address: str, process_count: int, max_in_flight: int
 ) -> Iterator[Any]:
     """Yield the results as they arrive. Without an address, start a cluster of `process_count` workers on loopback."""
     with ExitStack() as exit_stack:
@@ -71,9 +67,7 @@ def _local_cluster(process_count: int) -> Any:
 def _connect(cluster: Any) -> Any:
     try:
         # A client outside the cluster can usually reach only the scheduler.
-        return distributed.Client(
-            cluster, timeout=CONNECT_TIMEOUT, set_as_default=False, direct_to_workers=False
-        )
+        return distributed.Client(cluster, timeout=CONNECT_TIMEOUT, set_as_default=False, direct_to_workers=False)
     except (OSError, ValueError, TypeError) as error:
         raise WorkerError(
             f"cannot connect to the Dask scheduler at {host_and_port(getattr(cluster, 'scheduler_address', cluster))}",

@@ -43,10 +43,7 @@ class PickledJob:
     """A function and its shared data. They stay pickled until a worker runs the first item."""
 
     def __init__(
-        self,
-        work_function: Callable[[Any, Any], Any],
-        shared_input: object,
-        by_value_modules: Sequence[ModuleType],
+        self, work_function: Callable[[Any, Any], Any], shared_input: object, by_value_modules: Sequence[ModuleType]
     ) -> None:
         import cloudpickle
 
@@ -55,9 +52,7 @@ class PickledJob:
             for module in by_value_modules:
                 cloudpickle.register_pickle_by_value(module)
                 exit_stack.callback(cloudpickle.unregister_pickle_by_value, module)
-            self._content: bytes = cloudpickle.dumps(
-                (work_function, shared_input), protocol=pickle.HIGHEST_PROTOCOL
-            )
+            self._content: bytes = cloudpickle.dumps((work_function, shared_input), protocol=pickle.HIGHEST_PROTOCOL)
 
     def __getstate__(self) -> dict[str, object]:
         """Omit the unpickled data, because Dask copies a job from workers that are using it."""

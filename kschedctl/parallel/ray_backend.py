@@ -29,11 +29,7 @@ _LOCAL_ENVIRONMENT: Final = {"RAY_USAGE_STATS_ENABLED": "0", "RAY_ENABLE_WINDOWS
 
 
 def run_on_ray(
-    pickled_job: PickledJob,
-    work_items: Sequence[object],
-    address: str,
-    process_count: int,
-    max_in_flight: int,
+    pickled_job: PickledJob, work_items: Sequence[object], address: str, process_count: int, max_in_flight: int
 ) -> Iterator[Any]:
     """Yield the results as they arrive. Without an address, use this process's Ray or start one on loopback."""
     with ExitStack() as exit_stack:
@@ -50,9 +46,7 @@ def run_on_ray(
             if isinstance(error.cause, KschedError):
                 raise error.cause from None
             last_error_line = str(error.cause).strip().rpartition("\n")[2]
-            raise WorkerError(
-                f"the Ray cluster cannot run the tasks: {last_error_line}", hint=INSTALL_HINT
-            ) from error
+            raise WorkerError(f"the Ray cluster cannot run the tasks: {last_error_line}", hint=INSTALL_HINT) from error
         except (ray.exceptions.WorkerCrashedError, ray.exceptions.OutOfMemoryError) as error:
             raise worker_exited_error() from error
         except (ray.exceptions.RayError, ConnectionError) as error:
@@ -92,9 +86,7 @@ def _connect(address: str) -> None:
         ) from error
 
 
-def _stream_results(
-    pickled_job: PickledJob, work_items: Sequence[object], max_in_flight: int
-) -> Iterator[Any]:
+def _stream_results(pickled_job: PickledJob, work_items: Sequence[object], max_in_flight: int) -> Iterator[Any]:
     # Ray would unpickle a top-level reference for every task, but leaves one in a list alone.
     remote_task, job_reference = ray.remote(_run_item), [ray.put(pickled_job)]
     unsubmitted_items, running_tasks = iter(work_items), list[Any]()

@@ -29,9 +29,7 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
 
     stage: Annotated[StageName, doc("The stage that the pods do not get past.")]
     code: Annotated[str, doc("A stable identifier for scripts, such as quota-exceeded.")]
-    kind: Annotated[str | None, doc("Kind of the blocking object. Null if no single object blocks them.")] = (
-        None
-    )
+    kind: Annotated[str | None, doc("Kind of the blocking object. Null if no single object blocks them.")] = None
     namespace: Annotated[str | None, doc("Its namespace. Null if it is cluster-scoped.")] = None
     name: Annotated[str | None, doc("Its name.")] = None
     message: Annotated[str, doc("The reason in words.")]
@@ -39,9 +37,7 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
     def failure(self, workloads: Iterable[str] = (), source: SourcePlace | None = None) -> Caveat:
         """Return it as a finding."""
         blocking_objects = (
-            [NamedObject(kind=self.kind, namespace=self.namespace, name=self.name)]
-            if self.kind and self.name
-            else []
+            [NamedObject(kind=self.kind, namespace=self.namespace, name=self.name)] if self.kind and self.name else []
         )
         return failure(
             self.code, self.message, self.stage, objects=blocking_objects, workloads=workloads, source=source

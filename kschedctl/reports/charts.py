@@ -191,14 +191,5 @@ class CurveChart(Struct, frozen=True):
     resource: str = ""
 
 
-Chart = (
-    NodeGrid
-    | StackedBars
-    | UtilizationStrips
-    | BarChart
-    | TreeChart
-    | PanelChart
-    | TimelineChart
-    | CurveChart
-)
+Chart = NodeGrid | StackedBars | UtilizationStrips | BarChart | TreeChart | PanelChart | TimelineChart | CurveChart
 """Any chart."""

@@ -111,9 +111,7 @@ class ReasonsTable(Struct, frozen=True):
     nodes: Sequence[LocatedNode] = ()
 
     @classmethod
-    def single_group(
-        cls, title: str, reasons: Sequence[NodeReason], total_nodes: int | None = None
-    ) -> ReasonsTable:
+    def single_group(cls, title: str, reasons: Sequence[NodeReason], total_nodes: int | None = None) -> ReasonsTable:
         """Build a table with a single unnamed group."""
         return cls(title, [ReasonsForPods("", "", reasons)], total_nodes)
 
@@ -224,9 +222,7 @@ class HeatMap(Struct, frozen=True):
         """Return the indexes of the rows to show, in their original order."""
         max_rows = self.limits.get(medium, len(self.rows))
         max_heat_by_row = [max((cell.heat for cell in row if cell), default=0.0) for row in self.cells]
-        hottest_row_indexes = sorted(range(len(self.rows)), key=lambda index: -max_heat_by_row[index])[
-            :max_rows
-        ]
+        hottest_row_indexes = sorted(range(len(self.rows)), key=lambda index: -max_heat_by_row[index])[:max_rows]
         return sorted(hottest_row_indexes)
 
 

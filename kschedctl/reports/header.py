@@ -31,9 +31,7 @@ def header_line(
         f", profile {scheduler.profile}" if scheduler.profile not in (None, "", "default-scheduler") else ""
     )
     source_text = ", ".join(filter(None, (*report.cluster.source, snapshot_age_text(report, now))))
-    return f"kube-scheduler {scheduler.version}{profile_clause}" + (
-        f", cluster {source_text}" if source_text else ""
-    )
+    return f"kube-scheduler {scheduler.version}{profile_clause}" + (f", cluster {source_text}" if source_text else "")
 
 
 def cluster_facts(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[tuple[str, str]]:
@@ -46,8 +44,6 @@ def already_pending_facts(cluster: ClusterSummary, *, is_only_cause: bool = Fals
     if not cluster.already_pending:
         return []
     ignore_pending_hint = (
-        ". Nothing else fails; use --ignore-pending to exclude such pods from the verdict."
-        if is_only_cause
-        else ""
+        ". Nothing else fails; use --ignore-pending to exclude such pods from the verdict." if is_only_cause else ""
     )
     return [("already pending", format_names(cluster.already_pending) + ignore_pending_hint)]

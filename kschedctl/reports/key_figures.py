@@ -40,9 +40,7 @@ def explain_key_figures(report: Explanation) -> list[KeyFigure]:
                     shortage.resource, (shortage.needs, shortage.largest_free)
                 )
                 key_figures.append(KeyFigure(f"Requested {shortage.resource}", request_text))
-                key_figures.append(
-                    KeyFigure(f"Most free {shortage.resource} on one of them", free_text, Tone.NO)
-                )
+                key_figures.append(KeyFigure(f"Most free {shortage.resource} on one of them", free_text, Tone.NO))
     return key_figures
 
 
@@ -52,12 +50,8 @@ def preempt_key_figures(report: Preemption) -> list[KeyFigure]:
         return []
     key_figures = [_count_figure("Victims", len(report.victims))]
     if report.group is None:
-        key_figures.append(
-            KeyFigure("Candidate nodes", f"{len(report.candidates)} of {report.cluster.nodes}")
-        )
-    return key_figures + _problem_figure(
-        "PDB violations", sum(victim.breaks_budget for victim in report.victims)
-    )
+        key_figures.append(KeyFigure("Candidate nodes", f"{len(report.candidates)} of {report.cluster.nodes}"))
+    return key_figures + _problem_figure("PDB violations", sum(victim.breaks_budget for victim in report.victims))
 
 
 def simulate_key_figures(report: Simulation) -> list[KeyFigure]:
@@ -83,8 +77,7 @@ def drain_key_figures(report: Drain) -> list[KeyFigure]:
         _count_figure("Nodes to drain", len(report.nodes)),
         KeyFigure("Pods evicted", f"{len(report.evicted)} of {evictable_pod_count}"),
         *_problem_figure(
-            "Pods blocked by PDBs",
-            len({pod for blocking_pdb in report.deadlocks for pod in blocking_pdb.pods}),
+            "Pods blocked by PDBs", len({pod for blocking_pdb in report.deadlocks for pod in blocking_pdb.pods})
         ),
         *_pod_problem_figures(report),
         _count_figure("Eviction waves", report.waves),
@@ -118,11 +111,7 @@ def consolidation_key_figures(report: Consolidation) -> list[KeyFigure]:
     """Sum up the removed nodes and the savings."""
     return [
         KeyFigure("Nodes to remove", f"{len(report.nodes)} of {report.total}"),
-        *(
-            [KeyFigure("Savings per hour", format_price(report.cost - report.cost_after))]
-            if report.priced
-            else []
-        ),
+        *([KeyFigure("Savings per hour", format_price(report.cost - report.cost_after))] if report.priced else []),
         _count_figure("Pods moved", report.moved),
         *_utilization_figures(report.load),
     ]
@@ -131,19 +120,14 @@ def consolidation_key_figures(report: Consolidation) -> list[KeyFigure]:
 def compare_key_figures(report: SideBySide) -> list[KeyFigure]:
     """Count the scheduled pods on each side."""
     return [
-        *(
-            KeyFigure(f"Pods scheduled: {side.label}", f"{side.placed} of {side.wanted}")
-            for side in report.sides
-        ),
+        *(KeyFigure(f"Pods scheduled: {side.label}", f"{side.placed} of {side.wanted}") for side in report.sides),
         _count_figure("Pods that differ", len(report.moved)),
     ]
 
 
 def gate_key_figures(report: Gate) -> list[KeyFigure]:
     """Count scenarios by result."""
-    return _scenario_figures(
-        report, sum(scenario.passed for scenario in report.scenarios), len(report.scenarios)
-    )
+    return _scenario_figures(report, sum(scenario.passed for scenario in report.scenarios), len(report.scenarios))
 
 
 def sweep_key_figures(report: SweepReport) -> list[KeyFigure]:

@@ -31,9 +31,7 @@ class SchedulerSummary(ReportObject, frozen=True, kw_only=True):
     """The simulated scheduler."""
 
     version: Annotated[str, doc("Minor version of kube-scheduler.")]
-    profile: Annotated[
-        str | None, doc("schedulerName of the profile used. Null if no profile handles the pod.")
-    ]
+    profile: Annotated[str | None, doc("schedulerName of the profile used. Null if no profile handles the pod.")]
     configuration: Annotated[str | None, doc("The configuration file. Null for the defaults.")]
     options: Annotated[
         dict[str, str | int], doc("Settings for the choices that are nondeterministic in kube-scheduler.")
@@ -79,9 +77,7 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     weight: Annotated[
         WeightName, doc("A blocker makes the verdict no, an unknown could change it, and a note cannot.")
     ] = "note"
-    accepted: Annotated[
-        bool, doc("Whether its code was allowed, so that it does not affect the verdict.")
-    ] = False
+    accepted: Annotated[bool, doc("Whether its code was allowed, so that it does not affect the verdict.")] = False
     stage: Annotated[StageName | None, doc("Where it stops or may stop a workload, if at one stage.")] = None
     objects: Annotated[list[NamedObject], doc("What it concerns. Empty if that is the whole result.")] = []
     workloads: Annotated[list[str], doc("Kind/name of the workloads that it blocks.")] = []
@@ -131,9 +127,7 @@ def failure(
 
 
 VerdictName = Literal["yes", "no", "unknown"]
-Verdict = Annotated[
-    VerdictName, doc("No if a finding blocks, unknown if one could change the result, else yes.")
-]
+Verdict = Annotated[VerdictName, doc("No if a finding blocks, unknown if one could change the result, else yes.")]
 Findings = Annotated[list[Caveat], doc("The failures of the simulation, then the caveats.")]
 SimulatedAnswer = Literal["yes", "no", "undecided", "error"]
 """`undecided` if it fails only for pods that were not evaluated, and `error` if a pod or scenario is invalid."""
@@ -154,9 +148,7 @@ class Report(ReportObject, frozen=True, kw_only=True):
         elif answer == "no" or any(caveat.blocks for caveat in caveats):
             verdict = "no"
         else:
-            verdict = (
-                "unknown" if answer == "undecided" or any(caveat.is_open for caveat in caveats) else "yes"
-            )
+            verdict = "unknown" if answer == "undecided" or any(caveat.is_open for caveat in caveats) else "yes"
         force_setattr(self, "verdict", verdict)
         force_setattr(self, "findings", list(dict.fromkeys(findings)))
 
@@ -208,9 +200,7 @@ class PoolReason(ReportObject, frozen=True, kw_only=True):
 
     autoscaler: Annotated[AutoscalerTitle, doc("The autoscaler.")]
     pool: Annotated[str | None, doc("The NodePool or node group. Null if the reason applies to all.")]
-    code: Annotated[
-        Literal["limit", "incompatible", "unavailable", "ignored", "unknown"], doc("The kind of reason.")
-    ]
+    code: Annotated[Literal["limit", "incompatible", "unavailable", "ignored", "unknown"], doc("The kind of reason.")]
     message: Annotated[str, doc("The reason as text.")]
     limits: Annotated[list[PoolLimitReport], doc("The limits that were reached.")]
 
@@ -251,15 +241,13 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     caveats: Annotated[list[Caveat], doc("The findings of the checks: blockers, unknowns, then notes.")]
     changes: Annotated[list[str], doc("Changes applied before single pods were evaluated, in order.")] = []
     already_pending: Annotated[
-        list[str],
-        doc("Pods that were pending before any change and still are. Empty in reports on a single pod."),
+        list[str], doc("Pods that were pending before any change and still are. Empty in reports on a single pod.")
     ] = []
     scale_up: Annotated[
         ScaleUpReport | None, doc("What the node autoscalers do. Null if they were not simulated.")
     ] = None
     live_context: Annotated[
-        str | None,
-        doc("If the last source is a live cluster: its kubeconfig context, or empty if it has none."),
+        str | None, doc("If the last source is a live cluster: its kubeconfig context, or empty if it has none.")
     ] = None
 
     @property
@@ -289,20 +277,13 @@ class PodSummary(ReportObject, frozen=True, kw_only=True):
     name: Annotated[str, doc("Name.")]
     priority: Annotated[int | None, doc("Priority after admission. Null if the pod was rejected.")]
     source: Annotated[SourcePlace | None, doc("Where it was read.")]
-    running_on: Annotated[
-        str | None,
-        doc("The node that the pod is currently bound to, if any."),
-    ]
+    running_on: Annotated[str | None, doc("The node that the pod is currently bound to, if any.")]
     workload: Annotated[
-        WorkloadSummary | None,
-        doc("The requested workload. Null if a pod was requested directly."),
+        WorkloadSummary | None, doc("The requested workload. Null if a pod was requested directly.")
     ] = None
     equal_pods: Annotated[
         list[str],
-        doc(
-            "Equivalent pending pods in the same namespace, each of which gets this result when evaluated "
-            "alone."
-        ),
+        doc("Equivalent pending pods in the same namespace, each of which gets this result when evaluated alone."),
     ] = []
 
     @property

@@ -30,8 +30,7 @@ def failure_command(failed_domains: Sequence[str], zones: Container[str | None],
     ]
     failure_flags += [f"--fail-mode {fail_mode}"] if fail_mode != "gone" else []
     return (
-        "To search for fixes, run kschedctl simulate on the same cluster "
-        f"and manifests with {' '.join(failure_flags)}"
+        f"To search for fixes, run kschedctl simulate on the same cluster and manifests with {' '.join(failure_flags)}"
     )
 
 

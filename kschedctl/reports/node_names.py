@@ -68,9 +68,7 @@ def failure_phrase(failed_domains: Sequence[str], nodes: Sequence[LocatedNode]) 
     )
 
 
-def count_by_pool_or_zone(
-    node_names: Collection[str], nodes: Sequence[LocatedNode], max_lines: int
-) -> list[str]:
+def count_by_pool_or_zone(node_names: Collection[str], nodes: Sequence[LocatedNode], max_lines: int) -> list[str]:
     """Count the named nodes by pool or by zone, largest group first: `12 in pool general`.
 
     Uses the grouping that takes in the fewest other nodes, so a zonal cause reads as zones and a taint as pools.

@@ -36,9 +36,7 @@ def quota_increases(exceeded_limits: Iterable[ExceededLimit]) -> list[QuotaIncre
     ]
 
 
-def increases_for_blocked_pods(
-    tracked_pods: Sequence[TrackedPod], quota_ledger: QuotaLedger
-) -> list[QuotaIncrease]:
+def increases_for_blocked_pods(tracked_pods: Sequence[TrackedPod], quota_ledger: QuotaLedger) -> list[QuotaIncrease]:
     """Count the pods that a quota blocks, and the StatefulSet replicas that wait for them."""
     blocked_workloads = {tracked_pod.workload for tracked_pod in tracked_pods if tracked_pod.blocked_by_quota}
     uncreated_pods = (
@@ -66,7 +64,5 @@ def quota_advice(increases: Sequence[QuotaIncrease], *, in_rollout: bool = False
         )
         for quota, limit_increases in groupby(increases, lambda increase: increase.quota)
     ]
-    rollout_note = (
-        ". Later steps of the rollout can need more, so simulate the change first" if in_rollout else ""
-    )
+    rollout_note = ". Later steps of the rollout can need more, so simulate the change first" if in_rollout else ""
     return f"Ask the quota's owner to raise {', and '.join(quota_texts)}, or change the pods to use less{rollout_note}"

@@ -38,13 +38,9 @@ _ASSIGNED_POD_EVENTS: Final = {
     Action.DELETE: _EventPhrases("a bound pod terminates", "used or reserved capacity was freed"),
     Action.ADD: _EventPhrases("a pod is bound", "a pod was bound"),
     Action.UPDATE_POD_LABEL: _EventPhrases("a bound pod's labels change", "a bound pod's labels changed"),
-    Action.UPDATE_POD_SCALE_DOWN: _EventPhrases(
-        "a bound pod lowers its requests", "a bound pod lowered its requests"
-    ),
+    Action.UPDATE_POD_SCALE_DOWN: _EventPhrases("a bound pod lowers its requests", "a bound pod lowered its requests"),
     Action.UPDATE_POD_TOLERATION: _EventPhrases("", "a bound pod's tolerations changed"),
-    Action.UPDATE_POD_SCHEDULING_GATES_ELIMINATED: _EventPhrases(
-        "", "a bound pod's scheduling gates were removed"
-    ),
+    Action.UPDATE_POD_SCHEDULING_GATES_ELIMINATED: _EventPhrases("", "a bound pod's scheduling gates were removed"),
     Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM: _EventPhrases("", "a bound pod's ResourceClaims changed"),
     Action.UPDATE: _EventPhrases("", "a bound pod changed"),
 }
@@ -107,9 +103,7 @@ def retry_clause(events: Sequence[str]) -> str:
     if not events:
         return "retried after a backoff of at most 10 s"
     if len(events) > _MAX_EVENTS + 1:
-        return (
-            f"retried when {', '.join(events[:_MAX_EVENTS])}, or on {len(events) - _MAX_EVENTS} other events"
-        )
+        return f"retried when {', '.join(events[:_MAX_EVENTS])}, or on {len(events) - _MAX_EVENTS} other events"
     events_text = events[0] if len(events) == 1 else f"{', '.join(events[:-1])} or {events[-1]}"
     return f"retried when {events_text}"
 
@@ -124,11 +118,7 @@ def _past_tense_by_event() -> Mapping[str, str]:
     from kschedctl.scheduler.queue.event_factory import (
         ClusterEventFactory,  # imported lazily because explain does not need it
     )
-    from kschedctl.scheduler.queue.scheduling_queue import (
-        BACKOFF_COMPLETE,
-        FORCE_ACTIVATE,
-        UNSCHEDULABLE_TIMEOUT,
-    )
+    from kschedctl.scheduler.queue.scheduling_queue import BACKOFF_COMPLETE, FORCE_ACTIVATE, UNSCHEDULABLE_TIMEOUT
 
     text_by_event_name = {
         BACKOFF_COMPLETE: "its backoff expired",
@@ -137,16 +127,11 @@ def _past_tense_by_event() -> Mapping[str, str]:
         UNSCHEDULABLE_TIMEOUT.name: "the five-minute timeout expired",
     }
     for version_facts in (version.facts for version in SUPPORTED):
-        event_factory = ClusterEventFactory(
-            version_facts.target_pod_event, version_facts.unscheduled_pod_event
-        )
+        event_factory = ClusterEventFactory(version_facts.target_pod_event, version_facts.unscheduled_pod_event)
         for resource in Resource:
-            phrases_by_action = _EVENTS_BY_RESOURCE.get(resource) or _generic_phrases(
-                _kind_with_article(resource)
-            )
+            phrases_by_action = _EVENTS_BY_RESOURCE.get(resource) or _generic_phrases(_kind_with_article(resource))
             text_by_event_name |= {
-                event_factory.name(resource, action): event.past_tense
-                for action, event in phrases_by_action.items()
+                event_factory.name(resource, action): event.past_tense for action, event in phrases_by_action.items()
             }
     return text_by_event_name
 

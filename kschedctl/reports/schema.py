@@ -14,9 +14,7 @@ _DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 
 def generate_schema(report_type: type[ReportObject]) -> dict[str, Any]:
     """Generate the schema of `-o json` output: one report, or a List of them."""
-    (report_schema,), definitions = msgspec.json.schema_components(
-        [report_type], ref_template="#/$defs/{name}"
-    )
+    (report_schema,), definitions = msgspec.json.schema_components([report_type], ref_template="#/$defs/{name}")
     for definition in definitions.values():
         definition["required"] = list(definition["properties"])  # every key is always written
     list_schema = {

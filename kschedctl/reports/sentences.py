@@ -28,10 +28,7 @@ UNEVALUATED_VERDICTS: Final[Mapping[OutcomeName, tuple[str, str]]] = MappingProx
             "cannot be evaluated: it uses another scheduler",
             "cannot be evaluated: they use another scheduler",
         ),
-        "Terminating": (
-            "is being deleted and will not be scheduled",
-            "are being deleted and will not be scheduled",
-        ),
+        "Terminating": ("is being deleted and will not be scheduled", "are being deleted and will not be scheduled"),
         "Error": ("cannot be evaluated: a plugin failed",) * 2,
     }
 )
@@ -56,12 +53,7 @@ def subject_text(pod: PodSummary) -> str:
     if workload is None:
         equivalent_text = f" and {plural(len(pod.equal_pods), 'equivalent pod')}" if pod.equal_pods else ""
         return pod.full_name + equivalent_text
-    if workload.from_cluster and workload.kind in (
-        "Deployment",
-        "ReplicaSet",
-        "ReplicationController",
-        "StatefulSet",
-    ):
+    if workload.from_cluster and workload.kind in ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet"):
         return f"An additional replica of {workload.kind} {workload.namespace}/{workload.name}"
     pod_description = f"A pod of {workload.kind} {workload.namespace}/{workload.name}"
     if workload.pods is None:
@@ -94,9 +86,7 @@ def pod_notes(
 def _other_replicas_hint(pod: PodSummary, workload: WorkloadSummary, cluster: ClusterSummary) -> str | None:
     """Suggest the command that evaluates a workload's other replicas, if it has any."""
     if workload.kind == "DaemonSet":
-        return (
-            "Each eligible node was checked. This is the first pod that does not fit, or else the first pod."
-        )
+        return "Each eligible node was checked. This is the first pod that does not fit, or else the first pod."
     if workload.from_cluster:
         capacity_command = f"capacity {workload.kind.lower()}/{workload.name} -n {workload.namespace}"
         return (

@@ -37,11 +37,7 @@ def scheduler_summary(
         version=str(configuration.version),
         profile=profile,
         configuration=configuration.origin,
-        options={
-            "tieBreak": str(options.tie_break),
-            "sampling": str(options.sampling),
-            "seed": options.seed,
-        },
+        options={"tieBreak": str(options.tie_break), "sampling": str(options.sampling), "seed": options.seed},
         feature_gates=configuration.gates.changed,
     )
 
@@ -77,8 +73,7 @@ def caveat_of(finding: Finding, allowed_caveat_ids: Collection[str] = ()) -> Cav
         accepted=finding.check.id in allowed_caveat_ids,
         stage=finding.check.stage.value,
         objects=[
-            NamedObject(kind=kind, namespace=namespace or None, name=name)
-            for kind, namespace, name in finding.objects
+            NamedObject(kind=kind, namespace=namespace or None, name=name) for kind, namespace, name in finding.objects
         ],
         workloads=list(map(str, finding.blocks)),
         source=None if finding.source_location is None else SourcePlace.of(finding.source_location),

@@ -23,9 +23,7 @@ def with_findings(document: ReportDocument, caveats: Sequence[Caveat]) -> Report
         return replace(document, verdict=qualified(simulated_headline, caveats))
     cause_lines = [f"{_capitalized(label)}: {text}" for label, text in blocker_facts(blockers)]
     if simulated_headline.tone is Tone.NO:
-        headline = replace(
-            simulated_headline, text=f"{simulated_headline.text}; {_summary_clauses_text(blockers)}"
-        )
+        headline = replace(simulated_headline, text=f"{simulated_headline.text}; {_summary_clauses_text(blockers)}")
         return replace(document, verdict=headline, lead_lines=[*cause_lines, *document.lead_lines])
     summary = _capitalized(_summary_clauses_text(blockers))
     headline = Headline(Tone.NO, summary, f"{summary}. If accepted: {simulated_headline.text}")
@@ -38,11 +36,7 @@ def blocker_facts(blockers: Sequence[Caveat]) -> list[tuple[str, str]]:
     shown_blockers, omitted_blockers = blockers[:_MAX_CAUSES], blockers[_MAX_CAUSES:]
     return [
         *(("cause", caveat.message) for caveat in shown_blockers),
-        *(
-            [("cause", f"{plural(len(omitted_blockers), 'more blocker')}, see -o json")]
-            if omitted_blockers
-            else []
-        ),
+        *([("cause", f"{plural(len(omitted_blockers), 'more blocker')}, see -o json")] if omitted_blockers else []),
         *(
             ("next step", next_step_text)
             for next_step_text in dict.fromkeys(caveat.next_step for caveat in shown_blockers)
@@ -65,11 +59,7 @@ def qualified(headline: Headline, caveats: Iterable[Caveat]) -> Headline:
         f"{'uncertain:' if any(caveat.is_open for caveat in limiting_caveats) else 'but'} "
         f"{_summary_clauses_text(reversed(limiting_caveats))}"
     )
-    text = (
-        f"{headline.text}, {caveat_clause}"
-        if headline.text.endswith(")")
-        else f"{headline.text} ({caveat_clause})"
-    )
+    text = f"{headline.text}, {caveat_clause}" if headline.text.endswith(")") else f"{headline.text} ({caveat_clause})"
     return replace(headline, text=text, is_qualified=True)
 
 
@@ -96,9 +86,7 @@ def caveat_facts(caveats: Iterable[Caveat]) -> list[tuple[str, str]]:
     return [
         (
             CAVEAT_LABEL,
-            f"{caveat.message} (accepted)"
-            if caveat.accepted and caveat.may_change_answer
-            else caveat.message,
+            f"{caveat.message} (accepted)" if caveat.accepted and caveat.may_change_answer else caveat.message,
         )
         for caveat in caveats
         if not caveat.blocks

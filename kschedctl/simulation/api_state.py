@@ -117,9 +117,7 @@ class ApiState(Store):
         bypassed_pdbs: The PDBs that would have refused an eviction, and whether they would refuse it permanently.
     """
 
-    def __init__(
-        self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None
-    ) -> None:
+    def __init__(self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None) -> None:
         super().__init__(objects, lazy_pods)
         self.session: Session | None = None
         self.autoscaling = AutoscalingSettings(LoadedCluster(()))
@@ -165,10 +163,7 @@ class ApiState(Store):
         forked_state.scale_up.unmodeled = self.scale_up.unmodeled  # a verdict may rest on a fork
         forked_state.watch.terminating = dict(self.watch.terminating)
         forked_state._deletions = {key: copy(self._deletions[key]) for key in self.watch.terminating}
-        forked_state.journal, forked_state.uncreated_pods = (
-            self.session.cluster.journal,
-            dict(self.uncreated_pods),
-        )
+        forked_state.journal, forked_state.uncreated_pods = (self.session.cluster.journal, dict(self.uncreated_pods))
         return forked_state
 
     @property
@@ -179,9 +174,7 @@ class ApiState(Store):
 
     def fail_domains(self, labels: Iterable[tuple[str, str]]) -> None:
         """Keep autoscalers from adding nodes with any of these labels."""
-        self.autoscaling = replace(
-            self.autoscaling, failed_domains=self.autoscaling.failed_domains.union(labels)
-        )
+        self.autoscaling = replace(self.autoscaling, failed_domains=self.autoscaling.failed_domains.union(labels))
 
     def pods_on(self, nodes: Iterable[str], *, finished: bool = False) -> list[Pod]:
         """Like `Store.pods_on`, but omit pods that name a node whose kubelet has not admitted them."""
@@ -210,11 +203,7 @@ class ApiState(Store):
         tracked_pod = self.tracked_by_key.get(object_ref)
         if object_ref not in self.uncreated_pods:
             self.watch.pods.append(
-                (
-                    old_object,
-                    new_object,
-                    None if tracked_pod is None or tracked_pod.placed else tracked_pod.record,
-                )  # type: ignore[arg-type]
+                (old_object, new_object, None if tracked_pod is None or tracked_pod.placed else tracked_pod.record)  # type: ignore[arg-type]
             )
         elif tracked_pod is not None and isinstance(new_object, Pod):
             tracked_pod.pod, tracked_pod.record = replace(tracked_pod.pod, spec=new_object.spec), None
@@ -240,9 +229,7 @@ class ApiState(Store):
         if volume is not None:
             self.put(volume)
 
-    def create_pod(
-        self, pod: Pod, origin: PodOrigin = PodOrigin.NEW, *, is_admitted: bool = False
-    ) -> TrackedPod:
+    def create_pod(self, pod: Pod, origin: PodOrigin = PodOrigin.NEW, *, is_admitted: bool = False) -> TrackedPod:
         """Request a pod. It is created once admission, quota and its controller allow it (see `pod_creation`).
 
         Args:
@@ -291,11 +278,7 @@ class ApiState(Store):
             self.tracked_pods[tracked_pod],
             self.tracked_by_key[tracked_pod.key],
             self.uncreated_pods[tracked_pod.key],
-        ) = (
-            None,
-            tracked_pod,
-            False,
-        )
+        ) = (None, tracked_pod, False)
         return tracked_pod
 
     def create_generated_claims(self, pod: Pod) -> Pod:
@@ -344,17 +327,13 @@ class ApiState(Store):
         key = pod_key(pod)
         deletion = self._deletions.get(key)
         if deletion is None:
-            deletion = Deletion(
-                pod, None if key in self.outdated_pods else origin, self.tracked_by_key.get(key)
-            )
+            deletion = Deletion(pod, None if key in self.outdated_pods else origin, self.tracked_by_key.get(key))
             if origin is PodOrigin.DISPLACED and not pod.is_terminating and pod.metadata.controller is None:
                 self.lost_pods.append(pod)
         elif deletion.replacement is None:  # the pod or its controller may have changed while it terminated
             deletion.pod = replace(deletion.pod, spec=pod.spec)
             deletion.origin = origin and deletion.origin
-        is_deleted = (
-            shutdown is ShutdownMode.IMMEDIATE or not pod.spec.node_name or key in self.uncreated_pods
-        )
+        is_deleted = shutdown is ShutdownMode.IMMEDIATE or not pod.spec.node_name or key in self.uncreated_pods
         if (
             shutdown is ShutdownMode.GRACEFUL
             and not is_deleted
@@ -365,12 +344,8 @@ class ApiState(Store):
             self._remove_pod_and_claims(key, pod)
         else:
             self._deletions[key] = deletion
-            deletion_timestamp = (
-                OVERDUE_TIMESTAMP if shutdown is ShutdownMode.STUCK else _TERMINATING_TIMESTAMP
-            )
-            terminating_pod = replace(
-                pod, metadata=replace(pod.metadata, deletion_timestamp=deletion_timestamp)
-            )
+            deletion_timestamp = OVERDUE_TIMESTAMP if shutdown is ShutdownMode.STUCK else _TERMINATING_TIMESTAMP
+            terminating_pod = replace(pod, metadata=replace(pod.metadata, deletion_timestamp=deletion_timestamp))
             (self._write_and_notify if shutdown is ShutdownMode.STUCK else self._write_journaled)(
                 Pod, key, terminating_pod
             )
@@ -387,9 +362,7 @@ class ApiState(Store):
                 self.tracked_pods.pop(tracked_pod, None)
         if is_deleted and (pod_awaiting_name := self._waiting_for_name.pop(key, None)) is not None:
             self._request_pod(
-                pod_awaiting_name,
-                pod_awaiting_name.pod,
-                is_admitted=pod_awaiting_name.origin is not PodOrigin.NEW,
+                pod_awaiting_name, pod_awaiting_name.pod, is_admitted=pod_awaiting_name.origin is not PodOrigin.NEW
             )
         elif deletion.origin is not None:
             # A replacement that waits for a stuck pod is requested now, so that reports show it as not created.
@@ -420,13 +393,7 @@ class ApiState(Store):
         self.delete_pod(pod)
 
     def preempt(
-        self,
-        victim: PodRecord,
-        node: str,
-        preemptor: TrackedPod | str,
-        shutdown: ShutdownMode,
-        *,
-        violates_pdb: bool,
+        self, victim: PodRecord, node: str, preemptor: TrackedPod | str, shutdown: ShutdownMode, *, violates_pdb: bool
     ) -> None:
         """Evict a victim of a pod or a pod group. `violates_pdb` tells whether that violates a PDB."""
         pod = self.get_or_add_pod(running_pod(victim.pod, node))

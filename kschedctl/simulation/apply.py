@@ -7,11 +7,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_node
-from kschedctl.objects.apps import (
-    Deployment,
-    Job,
-    StatefulSet,
-)
+from kschedctl.objects.apps import Deployment, Job, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -70,9 +66,7 @@ def delete_workload(world: ApiState, workload: Workload) -> None:
     for pod in world.pods_of(workload):
         world.remove(pod)
     for obj in [obj for kind in WORKLOAD_TYPES for obj in world.all(kind)]:
-        if (owner := obj.metadata.controller) and (owner.kind, obj.namespace, owner.name) == workload_key(
-            workload
-        ):
+        if (owner := obj.metadata.controller) and (owner.kind, obj.namespace, owner.name) == workload_key(workload):
             world.drop(obj)
     world.drop(workload)
     world.deployed.pop(workload_key(workload), None)
@@ -96,9 +90,7 @@ def _old_pods(api_state: ApiState, workload: Workload) -> list[Pod]:
 
 def _apply_pod(api_state: ApiState, pod: Pod) -> None:
     if not pod.name and pod.metadata.generate_name:
-        generated_name = next(
-            generated_names(pod.metadata.generate_name, api_state.pod_names_in(pod.namespace))
-        )
+        generated_name = next(generated_names(pod.metadata.generate_name, api_state.pod_names_in(pod.namespace)))
         pod = replace(pod, metadata=replace(pod.metadata, name=generated_name))
     old_pod = api_state.find(Pod, pod.name, pod.namespace)
     if old_pod is not None:
@@ -133,10 +125,7 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
     ):  # type: ignore[union-attr]
         api_state.maybe_changed_workloads.append(workload_key(workload))
     deferred_keys = (
-        workload_key(obj)
-        for release_step in api_state.release_steps
-        for obj in release_step
-        if not is_hook(obj)
+        workload_key(obj) for release_step in api_state.release_steps for obj in release_step if not is_hook(obj)
     )
     if rollout_mode is RolloutMode.RECREATE and workload_key(workload) not in deferred_keys:
         delete_old_pods(api_state, workload)
@@ -149,9 +138,7 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
         api_state.notes.append(f"{workload_key(workload)}: {no_op_note}")
 
 
-def pods_left_to_roll(
-    api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload
-) -> list[Pod]:
+def pods_left_to_roll(api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload) -> list[Pod]:
     """Return the pods that an unfinished rollout of the applied template has yet to replace."""
     if applied_workload.rollout is not RolloutMode.ROLLING:
         return []
@@ -165,8 +152,7 @@ def _needs_recreating(workload: Workload, old_workload: Workload | None) -> bool
     if not isinstance(workload, Job) or not isinstance(old_workload, Job):
         return False
     return not is_same_template(
-        replace(workload.spec.template, metadata=old_workload.spec.template.metadata),
-        old_workload.spec.template,
+        replace(workload.spec.template, metadata=old_workload.spec.template.metadata), old_workload.spec.template
     )
 
 

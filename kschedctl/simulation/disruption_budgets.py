@@ -64,16 +64,13 @@ class PdbState(Struct, eq=False):
         if spec.max_unavailable is None and spec.min_available is None:
             return "it sets neither minAvailable nor maxUnavailable"
         budget_rule = f"minAvailable {spec.min_available}"
-        budget_rule = (
-            budget_rule if spec.max_unavailable is None else f"maxUnavailable {spec.max_unavailable}"
-        )
+        budget_rule = budget_rule if spec.max_unavailable is None else f"maxUnavailable {spec.max_unavailable}"
         if not self.expected_pods:
             return f"it cannot count its pods (expectedPods: 0), so it cannot apply {budget_rule}"
         if self.healthy > self.desired_healthy:
             return "its status reports disruptionsAllowed: 0"
         health_summary = (
-            f"{self.healthy} of {self.expected_pods} pods healthy, "
-            f"{self.desired_healthy} needed by {budget_rule}"
+            f"{self.healthy} of {self.expected_pods} pods healthy, {self.desired_healthy} needed by {budget_rule}"
         )
         return (
             f"{health_summary}, which never allows an eviction"
@@ -122,11 +119,7 @@ class DisruptionBudgets:
     def _status_inputs(self, pdb_state: PdbState) -> object:
         api_state = self._api_state
         pods = api_state.candidate_pods(pdb_state.source.namespace, pdb_state.selector)
-        return (
-            api_state.ownership.revision,
-            list(pods.values()),
-            pods.keys() & api_state.uncreated_pods.keys(),
-        )
+        return (api_state.ownership.revision, list(pods.values()), pods.keys() & api_state.uncreated_pods.keys())
 
     def of(self, pod: Pod) -> list[PdbState]:
         """Return the PDBs that the Eviction API checks for a pod: none if the pod is not running."""
@@ -174,16 +167,12 @@ class DisruptionBudgets:
             api_state, pdb.namespace, pdb_state.selector, api_state.uncreated_pods
         ).status_counts(api_state, pdb)
         loaded_pdb = (
-            api_state.loaded.find(PodDisruptionBudget, pdb.name, pdb.namespace)
-            if status.is_reported
-            else None
+            api_state.loaded.find(PodDisruptionBudget, pdb.name, pdb.namespace) if status.is_reported else None
         )
         allowed_correction = 0
         if loaded_pdb is not None:
             if (cache_key := (PodDisruptionBudget, pdb_state.name)) not in api_state.loaded.shared_cache:
-                pod_counts = _PodCounts.for_selector(
-                    api_state.loaded, pdb.namespace, _pdb_selector(loaded_pdb), {}
-                )
+                pod_counts = _PodCounts.for_selector(api_state.loaded, pdb.namespace, _pdb_selector(loaded_pdb), {})
                 api_state.loaded.shared_cache[cache_key] = (
                     pod_counts.total > 0,
                     pod_counts.status_counts(api_state.loaded, loaded_pdb),
@@ -284,11 +273,7 @@ class _PodCounts:
             # Upstream expects no pods if neither limit is set, so such a PDB allows no disruption.
             return 0, 0, self._healthy_count
         expected_pods = self.total if isinstance(spec.min_available, int) else self._get_expected_scale(store)
-        return (
-            expected_pods,
-            scaled_value(spec.min_available, expected_pods, round_up=True),
-            self._healthy_count,
-        )
+        return (expected_pods, scaled_value(spec.min_available, expected_pods, round_up=True), self._healthy_count)
 
     def _get_expected_scale(self, store: Store) -> int:
         """Sum the replicas of the pods' workloads, or return 0 if one has no scale subresource.

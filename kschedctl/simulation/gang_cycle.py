@@ -23,8 +23,7 @@ from kschedctl.scheduler.plugins.gang_scheduling import (
 from kschedctl.simulation.session import Session
 
 _PERMIT_TIMEOUT_MESSAGE = (
-    f"rejected due to timeout after waiting {PERMIT_TIMEOUT_SECONDS // 60:.0f}m0s "
-    f"at plugin {GangScheduling.spec.name}"
+    f"rejected due to timeout after waiting {PERMIT_TIMEOUT_SECONDS // 60:.0f}m0s at plugin {GangScheduling.spec.name}"
 )
 
 
@@ -46,9 +45,7 @@ def evaluate_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]
     )
     with cluster.fork():
         member_results = [_schedule_member(session, pod_record) for pod_record in pending_members]
-    has_quorum = (
-        running_count + sum(member_result.node is not None for member_result in member_results) >= min_count
-    )
+    has_quorum = running_count + sum(member_result.node is not None for member_result in member_results) >= min_count
     message = "" if has_quorum else REASON_TOO_FEW_AT_PERMIT
     group_summary = GroupSummary(
         kind="Workload",
@@ -61,9 +58,7 @@ def evaluate_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]
         outcome=(GroupOutcome.SCHEDULED if has_quorum else GroupOutcome.UNSCHEDULABLE).value,
         message=message,
         members=tuple(
-            member_summary
-            if member_summary.node is None
-            else replace(member_summary, bound=has_quorum, text=message)
+            member_summary if member_summary.node is None else replace(member_summary, bound=has_quorum, text=message)
             for member_summary in member_results
         ),
     )
@@ -72,11 +67,7 @@ def evaluate_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]
     decision = session.scheduler.decide(pod, cluster)
     if decision.outcome is Outcome.SCHEDULED and not has_quorum:
         decision = decision.updated(
-            outcome=Outcome.UNSCHEDULABLE,
-            event=_PERMIT_TIMEOUT_MESSAGE,
-            selected=None,
-            tied=None,
-            scores=None,
+            outcome=Outcome.UNSCHEDULABLE, event=_PERMIT_TIMEOUT_MESSAGE, selected=None, tied=None, scores=None
         )
     yield decision.updated(group=group_summary)
 
@@ -95,9 +86,7 @@ def pending_gang_members(session: Session, pod: PodRecord) -> list[PodRecord]:
         return []
     members = GroupMembers.for_cluster(session.cluster)
     pending_pod_ids = set(members.known_pod_ids(gang_key)).difference(members.scheduled_pod_ids(gang_key))
-    return sorted(
-        (session.cluster.pods.records[i] for i in pending_pod_ids), key=lambda r: (-r.priority, r.id)
-    )
+    return sorted((session.cluster.pods.records[i] for i in pending_pod_ids), key=lambda r: (-r.priority, r.id))
 
 
 def _schedule_member(session: Session, pod: PodRecord) -> MemberSummary:
@@ -107,6 +96,4 @@ def _schedule_member(session: Session, pod: PodRecord) -> MemberSummary:
     if decision.outcome is Outcome.SCHEDULED and place_pod(decision) is None:
         node = decision.selected_node
     failure_text = "" if node is not None else decision.event or decision.message
-    return MemberSummary(
-        pod.full_name, pod.pod.spec.pod_group, node, bound=False, tried=True, text=failure_text
-    )
+    return MemberSummary(pod.full_name, pod.pod.spec.pod_group, node, bound=False, tried=True, text=failure_text)

@@ -10,12 +10,7 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup
-from kschedctl.scheduler.cache.pod_group_members import (
-    GroupKey,
-    GroupMembers,
-    pod_group_key,
-    workload_gang_key,
-)
+from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers, pod_group_key, workload_gang_key
 from kschedctl.scheduler.cache.pod_group_tree import AnyGroup, group_and_ancestors, leaf_groups
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -71,11 +66,7 @@ def evaluate_member(session: Session, pod: PodRecord) -> Iterator[Decision]:
     cluster = session.cluster
     with cluster.fork():
         GroupMembers.for_cluster(cluster).add_queued_pod(pod)
-        if (
-            workload_gang_key(pod) is not None
-            and pod_group_key(pod) is None
-            and not _is_not_queued(session, pod)
-        ):
+        if workload_gang_key(pod) is not None and pod_group_key(pod) is None and not _is_not_queued(session, pod):
             with evaluate_gang_member(session, pod) as gang_decision:
                 yield gang_decision
             return
@@ -126,9 +117,7 @@ def _decide_for_group(session: Session, pod: PodRecord) -> GroupDecision | None:
         if session.scheduler.framework(pod_record.pod.spec.scheduler_name) is not None:
             queue_run.add(pod_record)
     queued_entity = queue_run.pop()
-    if not isinstance(queued_entity, QueuedGroup) or all(
-        member.id != pod.id for member in queued_entity.pods()
-    ):
+    if not isinstance(queued_entity, QueuedGroup) or all(member.id != pod.id for member in queued_entity.pods()):
         return None
     decision = queue_run.decide(queued_entity)
     return decision if isinstance(decision, GroupDecision) else None
@@ -152,18 +141,12 @@ def _member_decision(member: MemberDecision, group_decision: GroupDecision) -> D
         return decision
     if member.error:
         return decision.updated(outcome=Outcome.ERROR, message=member.message, selected=None)
-    return decision.updated(
-        outcome=Outcome.UNSCHEDULABLE, event=member.message, selected=None, tied=None, scores=None
-    )
+    return decision.updated(outcome=Outcome.UNSCHEDULABLE, event=member.message, selected=None, tied=None, scores=None)
 
 
 def summarize_group(decision: GroupDecision) -> GroupSummary:
     """Summarize a group's scheduling attempt."""
-    root_group, node_names, pod_records = (
-        decision.root,
-        decision.cluster.nodes.names,
-        decision.cluster.pods.records,
-    )
+    root_group, node_names, pod_records = (decision.root, decision.cluster.nodes.names, decision.cluster.pods.records)
     members = GroupMembers.for_cluster(decision.cluster)
     leaf_pod_groups = list(root_group.leaves())
     is_group_waiting = any(verdict.outcome is GroupOutcome.WAITING for verdict in decision.verdicts)
@@ -179,9 +162,7 @@ def summarize_group(decision: GroupDecision) -> GroupSummary:
         message=decision.root_verdict.message,
         placement=decision.root_verdict.placement,
         placements=tuple(
-            GroupPlacementSummary(
-                placement.placement.name, placement.feasible, placement.message, placement.total
-            )
+            GroupPlacementSummary(placement.placement.name, placement.feasible, placement.message, placement.total)
             for placement in decision.root_verdict.placements
         ),
         members=tuple(

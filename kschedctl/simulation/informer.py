@@ -56,16 +56,12 @@ class Informer:
                 for (kind, key), old_object in watch_events.objects.items()
             ]
             object_changes = [
-                (old_object, new_object)
-                for old_object, new_object in object_changes
-                if old_object is not new_object
+                (old_object, new_object) for old_object, new_object in object_changes if old_object is not new_object
             ]
             pods, created_pods, bound_pods = watch_events.pods, watch_events.created, watch_events.bound
             watch_events.objects, watch_events.pods, watch_events.created, watch_events.bound = {}, [], [], []
             pods_to_retry = [
-                replica
-                for tracked_pod in bound_pods
-                for replica in self.pod_creation.next_replica(tracked_pod.pod)
+                replica for tracked_pod in bound_pods for replica in self.pod_creation.next_replica(tracked_pod.pod)
             ]
             self._put_nodes(
                 [default_node(new_object) for _, new_object in object_changes if isinstance(new_object, Node)]
@@ -96,10 +92,7 @@ class Informer:
         cluster, pod_name = self.session.cluster, pod.metadata.name
         node_row, pod_records = cluster.nodes.row_of.get(pod.spec.node_name), cluster.pods.records
         for pod_id in () if node_row is None else cluster.usage.pods[node_row]:
-            if (
-                pod_records[pod_id].pod.metadata.name == pod_name
-                and pod_records[pod_id].namespace == pod.namespace
-            ):
+            if pod_records[pod_id].pod.metadata.name == pod_name and pod_records[pod_id].namespace == pod.namespace:
                 return pod_records[pod_id]
         return None
 
@@ -146,9 +139,7 @@ class Informer:
         if self.run is not None:
             self.run.add(pod_record)
         else:
-            self.session.cluster.assume(
-                pod_record.id, self.session.cluster.nodes.row_of[pod_record.pod.node_name]
-            )
+            self.session.cluster.assume(pod_record.id, self.session.cluster.nodes.row_of[pod_record.pod.node_name])
 
     def _put_nodes(self, nodes: Sequence[Node]) -> None:
         cluster = self.session.cluster
@@ -168,9 +159,7 @@ class Informer:
     def _write_objects(self, object_changes: Sequence[_Change]) -> None:
         if object_changes:
             admit_object = self.session.admission.admit_object
-            upserted_objects = [
-                admit_object(new_object) for _, new_object in object_changes if new_object is not None
-            ]
+            upserted_objects = [admit_object(new_object) for _, new_object in object_changes if new_object is not None]
             deleted_objects = [
                 old_object
                 for old_object, new_object in object_changes

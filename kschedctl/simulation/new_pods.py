@@ -63,9 +63,7 @@ class NewPods:
         admission_results: list[PodRecord | BlockedDecision] = list(pod_records)
         if not self._controllers:
             return admission_results
-        waiting_indexes = [
-            index for index, pod_record in enumerate(pod_records) if self.selects(pod_record.pod)
-        ]
+        waiting_indexes = [index for index, pod_record in enumerate(pod_records) if self.selects(pod_record.pod)]
         for index in waiting_indexes:
             tracked_pod = self._api_state.track(to_api_pod(pod_records[index].pod))
             self._tracked_pods[tracked_pod.key] = tracked_pod
@@ -90,10 +88,7 @@ class NewPods:
             self._api_state.bind(tracked_pod, pod_record, node)
 
     def _run_admission_hooks(self, pod_record: PodRecord) -> PodRecord | BlockedDecision:
-        cluster, tracked_pod = (
-            self._session.cluster,
-            self._tracked_pods[pod_record.namespace, pod_record.name],
-        )
+        cluster, tracked_pod = (self._session.cluster, self._tracked_pods[pod_record.namespace, pod_record.name])
         hook_result = self._pod_hooks.admit(pod_record.pod)
         if isinstance(hook_result, BlockReason):
             tracked_pod.block(hook_result)

@@ -26,18 +26,14 @@ def with_taint(node: Node, taint: Taint) -> Node:
 
 def without_taint(node: Node, taint: Taint) -> Node:
     """Remove the taint with this key and effect. An empty effect matches any effect."""
-    other_taints = tuple(
-        t for t in node.spec.taints if t.key != taint.key or taint.effect not in ("", t.effect)
-    )
+    other_taints = tuple(t for t in node.spec.taints if t.key != taint.key or taint.effect not in ("", t.effect))
     return replace(node, spec=replace(node.spec, taints=other_taints))
 
 
 def with_label(node: Node, label_name: str, new_value: str | None) -> Node:
     """Set a label, or remove it if the value is None."""
     labels = {
-        label_key: label_value
-        for label_key, label_value in node.metadata.labels.items()
-        if label_key != label_name
+        label_key: label_value for label_key, label_value in node.metadata.labels.items() if label_key != label_name
     }
     if new_value is not None:
         labels[label_name] = new_value

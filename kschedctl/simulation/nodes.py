@@ -76,9 +76,7 @@ def launch_nodes(api_state: ApiState, requested_nodes: Sequence[NewNode]) -> lis
         for base_name, node_count in count_by_base_name.items()
     }
     launched_nodes = [
-        replace(
-            new_node, node=_copy_node(new_node.node, next(names_by_base[new_node.node.name]), is_clone=False)
-        )
+        replace(new_node, node=_copy_node(new_node.node, next(names_by_base[new_node.node.name]), is_clone=False))
         for new_node in requested_nodes
     ]
     start_nodes(api_state, launched_nodes)
@@ -94,20 +92,14 @@ def start_nodes(api_state: ApiState, launched_nodes: Sequence[NewNode]) -> None:
         # The kubelet always creates a CSINode, which requeues the pods that are at an attachment limit.
         if not (new_node.like_node or new_node.objects) and api_state.original.all(CsiNode):
             api_state.put(
-                CsiNode(
-                    api_version="storage.k8s.io/v1",
-                    kind="CSINode",
-                    metadata=ObjectMeta(name=new_node.node.name),
-                )
+                CsiNode(api_version="storage.k8s.io/v1", kind="CSINode", metadata=ObjectMeta(name=new_node.node.name))
             )
         if source_node := api_state.original.find(Node, new_node.like_node):
             _copy_local_objects(api_state, api_state.original, source_node, new_node.node)
         for obj in new_node.objects:
             api_state.put(replace(obj, metadata=replace(obj.metadata, name=new_node.node.name)))
     for source_node_name, nodes in by_source_node.items():
-        _start_all_daemon_pods(
-            api_state, nodes, api_state.original.find(Node, source_node_name), api_state.original
-        )
+        _start_all_daemon_pods(api_state, nodes, api_state.original.find(Node, source_node_name), api_state.original)
 
 
 def fail_domain(
@@ -117,9 +109,7 @@ def fail_domain(
     is_zone = label_key.endswith(("/zone", "/zone-id"))
     zones = {node.metadata.first_label((ZONE, BETA_ZONE)) for node in nodes} if is_zone else set()
     api_state.fail_domains([(label_key, label_value), *((ZONE, zone) for zone in zones if zone)])
-    remove_nodes(
-        api_state, [node for node in nodes if api_state.find(Node, node.name) is not None], fail_mode
-    )
+    remove_nodes(api_state, [node for node in nodes if api_state.find(Node, node.name) is not None], fail_mode)
 
 
 def put_node(api_state: ApiState, node: Node) -> None:
@@ -145,9 +135,7 @@ def _new_node_names(api_state: ApiState, base_name: str, node_count: int, *, kee
 def _copy_node(node_template: Node, node_name: str, *, is_clone: bool) -> Node:
     own_names = (node_template.name, node_template.metadata.labels.get(HOSTNAME)) if is_clone else ()
     labels = {
-        label_key: node_name
-        if label_value in own_names and label_key.endswith(_NODE_NAME_LABELS)
-        else label_value
+        label_key: node_name if label_value in own_names and label_key.endswith(_NODE_NAME_LABELS) else label_value
         for label_key, label_value in node_template.metadata.labels.items()
     }
     if _needs_hostname_label(node_template, node_name, is_clone=is_clone):
@@ -157,9 +145,7 @@ def _copy_node(node_template: Node, node_name: str, *, is_clone: bool) -> Node:
         return replace(node_template, metadata=metadata)
     taints = tuple(t for t in node_template.spec.taints if not t.key.startswith(_TRANSIENT_TAINTS))
     spec = replace(node_template.spec, unschedulable=False, taints=taints, provider_id="")
-    return replace(
-        node_template, metadata=metadata, spec=spec, status=replace(node_template.status, images=())
-    )
+    return replace(node_template, metadata=metadata, spec=spec, status=replace(node_template.status, images=()))
 
 
 def _needs_hostname_label(node_template: Node, name: str, *, is_clone: bool) -> bool:
@@ -186,9 +172,7 @@ def _copy_local_objects(api_state: ApiState, source_store: Store, source_node: N
                 if source_node.name in pod.name
                 else f"{pod.name}-{node.name}"
             )
-            api_state.put(
-                replace(replacement_pod(pod, static_pod_name), spec=replace(pod.spec, node_name=node.name))
-            )
+            api_state.put(replace(replacement_pod(pod, static_pod_name), spec=replace(pod.spec, node_name=node.name)))
 
 
 def _copy_resource_slice(device_slice: ResourceSlice, old_node: str, new_node: str) -> ResourceSlice:
@@ -217,17 +201,11 @@ def _start_all_daemon_pods(
     }
     for pod in (source_store or api_state).pods_on([source_node.name]):
         owner = pod.metadata.controller
-        if (
-            is_daemon_set_pod(pod)
-            and owner is not None
-            and (pod.namespace, owner.name) not in daemon_set_keys
-        ):
+        if is_daemon_set_pod(pod) and owner is not None and (pod.namespace, owner.name) not in daemon_set_keys:
             pod_names = generated_names(f"{owner.name}-", api_state.pod_names_in(pod.namespace))
             for node, pod_name in zip(nodes, pod_names, strict=False):
                 pinned_pod = replace(pod, spec=pin_to_node(pod.spec, node.name))
-                api_state.create_pod(
-                    replacement_pod(pinned_pod, pod_name), PodOrigin.DAEMON, is_admitted=True
-                )
+                api_state.create_pod(replacement_pod(pinned_pod, pod_name), PodOrigin.DAEMON, is_admitted=True)
 
 
 def start_daemon_pods(api_state: ApiState, daemon_set: DaemonSet, nodes: Sequence[Node]) -> None:
@@ -240,9 +218,7 @@ def start_daemon_pods(api_state: ApiState, daemon_set: DaemonSet, nodes: Sequenc
 def daemon_pods(api_state: ApiState, nodes: Collection[str]) -> list[Pod]:
     """Return the DaemonSet pods that run on some nodes or are pending for them."""
     pods = api_state.pods_on([*nodes, ""])
-    return [
-        pod for pod in pods if is_daemon_set_pod(pod) and (pod.spec.node_name or pinned_node(pod) in nodes)
-    ]
+    return [pod for pod in pods if is_daemon_set_pod(pod) and (pod.spec.node_name or pinned_node(pod) in nodes)]
 
 
 def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMode.GONE) -> None:
@@ -252,23 +228,18 @@ def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMo
         for node in nodes:
             world.put(
                 with_taint(
-                    with_taint(node, replace(UNREACHABLE_NO_EXECUTE, effect="NoSchedule")),
-                    UNREACHABLE_NO_EXECUTE,
+                    with_taint(node, replace(UNREACHABLE_NO_EXECUTE, effect="NoSchedule")), UNREACHABLE_NO_EXECUTE
                 )
             )
         evict_intolerant_pods(world, node_names, UNREACHABLE_NO_EXECUTE, ShutdownMode.STUCK)
         tolerating_pods = [
-            p
-            for p in world.pods_on(node_names)
-            if not (p.is_terminating or is_daemon_set_pod(p) or is_static_pod(p))
+            p for p in world.pods_on(node_names) if not (p.is_terminating or is_daemon_set_pod(p) or is_static_pod(p))
         ]
         for pod in tolerating_pods:
             world.put(replace(pod, status=replace(pod.status, conditions=_NOT_READY)))
         if tolerating_pods:
             pod_names_text = format_names([pod.full_name for pod in tolerating_pods])
-            world.notes.append(
-                f"not replaced, because of a toleration for unreachable nodes: {pod_names_text}"
-            )
+            world.notes.append(f"not replaced, because of a toleration for unreachable nodes: {pod_names_text}")
         return
     for pod in world.pods_on([*node_names, ""]):
         if is_daemon_set_pod(pod) or is_static_pod(pod):
@@ -280,9 +251,7 @@ def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMo
         world.drop(node)
 
 
-def evict_intolerant_pods(
-    api_state: ApiState, nodes: Collection[str], taint: Taint, shutdown: ShutdownMode
-) -> None:
+def evict_intolerant_pods(api_state: ApiState, nodes: Collection[str], taint: Taint, shutdown: ShutdownMode) -> None:
     """Evict the pods that do not tolerate a NoExecute taint indefinitely, as the taint eviction controller does.
 
     DaemonSet pods are left to their controller.

@@ -59,9 +59,7 @@ class PodCreation:
         self._replica_keys_by_owner: dict[WorkloadKey, deque[Key]] = {}
         """For each ordered StatefulSet, its pods by ordinal, starting with the first that may not be ready."""
 
-    def on_write(
-        self, old_pod: Pod | None, new_pod: Pod | None, pending_record: PodRecord | None
-    ) -> list[TrackedPod]:
+    def on_write(self, old_pod: Pod | None, new_pod: Pod | None, pending_record: PodRecord | None) -> list[TrackedPod]:
         """Update quota usage for a changed or deleted pod, and return the requests that are worth retrying."""
         pod, quotas, admit_existing = (
             old_pod or new_pod,
@@ -78,9 +76,7 @@ class PodCreation:
             if new_pod is None:
                 quotas.objects.release(pod)
                 if pod.namespace in self._over_quota_pods:
-                    self._quota_freed_by.setdefault(pod.namespace, {})[self._api_state.workload_of(pod)] = (
-                        None
-                    )
+                    self._quota_freed_by.setdefault(pod.namespace, {})[self._api_state.workload_of(pod)] = None
         self._forget_replicas(pod)
         hook_blocked_pods = self._take_blocked_by_hook() if new_pod is None else ()
         return [*self._over_quota_pods.pop(pod.namespace, ()), *hook_blocked_pods, *self.next_replica(pod)]
@@ -93,9 +89,7 @@ class PodCreation:
         """Return the waiting pod of the same StatefulSet whose turn it is, if any."""
         first_unready_pod = self._first_unready_replica(pod) if self._waiting_replicas else None
         tracked_pod = (
-            None
-            if first_unready_pod is None
-            else self._waiting_replicas.pop(pod_key(first_unready_pod), None)
+            None if first_unready_pod is None else self._waiting_replicas.pop(pod_key(first_unready_pod), None)
         )
         return [] if tracked_pod is None else [tracked_pod]
 
@@ -202,21 +196,14 @@ class PodCreation:
             if is_new_copy
             else pod
         )
-        return (
-            new_pod if isinstance(new_pod, AdmissionRejection) else session.admit(new_pod, existing=is_copy)
-        )
+        return new_pod if isinstance(new_pod, AdmissionRejection) else session.admit(new_pod, existing=is_copy)
 
     def on_idle(self) -> bool:
         """Retry the pods that a kubelet, a StatefulSet or a hook holds back. Return whether one was created."""
         rejected_pods, self._rejected_pods = self._rejected_pods, []
-        waiting_pods, self._waiting_replicas = (
-            [*self._waiting_replicas.values(), *self._take_blocked_by_hook()],
-            {},
-        )
+        waiting_pods, self._waiting_replicas = ([*self._waiting_replicas.values(), *self._take_blocked_by_hook()], {})
         self.create([], [*rejected_pods, *waiting_pods])
-        return bool(self.schedulable) or any(
-            tracked_pod.placed for tracked_pod in (*rejected_pods, *waiting_pods)
-        )
+        return bool(self.schedulable) or any(tracked_pod.placed for tracked_pod in (*rejected_pods, *waiting_pods))
 
     def release_held(self) -> None:
         """Create the pods that the hooks' controllers release without waiting for the scheduler."""
@@ -230,9 +217,7 @@ class PodCreation:
     def notes(self) -> list[str]:
         """Remarks on workloads that a quota delayed but did not block."""
         blocked_workloads = {
-            tracked_pod.workload
-            for tracked_pods in self._over_quota_pods.values()
-            for tracked_pod in tracked_pods
+            tracked_pod.workload for tracked_pods in self._over_quota_pods.values() for tracked_pod in tracked_pods
         }
         return [
             f"{workload} is delayed, but not blocked, by {block_reason}: {self._quota_wait_text(workload)}"
@@ -267,9 +252,7 @@ class PodCreation:
             return None
         if (key := workload_key(owner)) not in self._replica_keys_by_owner:
             replica_keys = [
-                pod_key(p)
-                for p in api_state.descendant_pods(key)
-                if pod_ordinal(p.name) in desired_ordinals(owner)
+                pod_key(p) for p in api_state.descendant_pods(key) if pod_ordinal(p.name) in desired_ordinals(owner)
             ]
             self._replica_keys_by_owner[key] = deque(sorted(replica_keys, key=lambda k: pod_ordinal(k[1])))
         replicas = self._replica_keys_by_owner[key]

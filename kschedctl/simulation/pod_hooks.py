@@ -52,18 +52,14 @@ class PodHooks:
         original_pod = current_pod = to_api_pod(pod)
         for hook in self._hooks:
             hook_result = (
-                hook.admit_pod(current_pod, self._api_state)
-                if hook.selects(current_pod.metadata)
-                else current_pod
+                hook.admit_pod(current_pod, self._api_state) if hook.selects(current_pod.metadata) else current_pod
             )
             if isinstance(hook_result, BlockReason):
                 return _with_blocker_in_text(hook_result, hook_result.blocker or type(hook).__name__)
             current_pod = hook_result
         if current_pod is original_pod:
             return pod
-        return replace(
-            session.admission.admit_existing(current_pod), source=pod.source, mutations=pod.mutations
-        )
+        return replace(session.admission.admit_existing(current_pod), source=pod.source, mutations=pod.mutations)
 
     def run_until_idle(self) -> None:
         """Let the hooks' controllers act without the scheduler, so that they can release the pods that they hold.

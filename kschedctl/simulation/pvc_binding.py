@@ -8,13 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.meta import (
-    NodeSelector,
-    NodeSelectorRequirement,
-    NodeSelectorTerm,
-    ObjectMeta,
-    TopLevel,
-)
+from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
 from kschedctl.objects.storage import (
@@ -60,21 +54,13 @@ def sync_unbound_claim(
     if storage_class.volume_binding_mode == "WaitForFirstConsumer" and not claim.spec.volume_name:
         return claim, None
     available_volumes = store.index(PersistentVolume, _BY_PHASE)["Available"].values()
-    if matching_volumes := [
-        volume for volume in available_volumes if _check_volume_satisfy_claim(volume, claim)
-    ]:
-        volume = min(
-            matching_volumes, key=lambda v: (v.spec.claim_ref is None, volume_capacity(v).nano, v.name)
-        )
+    if matching_volumes := [volume for volume in available_volumes if _check_volume_satisfy_claim(volume, claim)]:
+        volume = min(matching_volumes, key=lambda v: (v.spec.claim_ref is None, volume_capacity(v).nano, v.name))
         spec = replace(volume.spec, claim_ref=_claim_ref(claim))
-        return _bind_claim(claim, volume), replace(
-            volume, spec=spec, status=PersistentVolumeStatus(phase="Bound")
-        )
+        return _bind_claim(claim, volume), replace(volume, spec=spec, status=PersistentVolumeStatus(phase="Bound"))
     if not provision or claim.spec.volume_name or storage_class.provisioner in ("", NO_PROVISIONER):
         return claim, None
-    topology_terms = [
-        [(e.key, e.values) for e in t.match_label_expressions] for t in storage_class.allowed_topologies
-    ]
+    topology_terms = [[(e.key, e.values) for e in t.match_label_expressions] for t in storage_class.allowed_topologies]
     volume = _provision_volume(claim, storage_class, topology_terms)
     return _bind_claim(claim, volume), volume
 
@@ -107,14 +93,10 @@ def is_claim_unchanged(store: Store, claim: PersistentVolumeClaim) -> bool:
     if old_claim is None or old_claim.spec.volume_name:
         return old_claim is not None and claim.spec.volume_name in ("", old_claim.spec.volume_name)
     defaulted_fields = [
-        field_name
-        for field_name in ("storage_class_name", "volume_mode")
-        if getattr(claim.spec, field_name) is None
+        field_name for field_name in ("storage_class_name", "volume_mode") if getattr(claim.spec, field_name) is None
     ]
     return (
-        replace(
-            claim.spec, **{field_name: getattr(old_claim.spec, field_name) for field_name in defaulted_fields}
-        )
+        replace(claim.spec, **{field_name: getattr(old_claim.spec, field_name) for field_name in defaulted_fields})
         == old_claim.spec
     )
 
@@ -125,17 +107,11 @@ def assumed_volume_objects(store: Store, cluster: ClusterState) -> Iterator[TopL
     if cluster_storage is None:
         return
     for name, claim_reference in cluster_storage.assumed.claim_by_volume.items():
-        claim, volume = (
-            cluster_storage.catalog.claims[claim_reference.key],
-            cluster_storage.catalog.volumes[name],
-        )
+        claim, volume = (cluster_storage.catalog.claims[claim_reference.key], cluster_storage.catalog.volumes[name])
         yield replace(volume, spec=replace(volume.spec, claim_ref=_claim_ref(claim)))
         yield _bind_claim(claim, volume)
     for claim_key, name in cluster_storage.assumed.node_by_claim.items():
-        claim, node = (
-            cluster_storage.catalog.claims[claim_key],
-            cluster.nodes.objects[cluster.nodes.row_of[name]],
-        )
+        claim, node = (cluster_storage.catalog.claims[claim_key], cluster.nodes.objects[cluster.nodes.row_of[name]])
         storage_class = resolve_storage_class(store, claim) or StorageClass()
         labels = node.metadata.labels
         topology_term = [
@@ -159,9 +135,7 @@ def resolve_storage_class(store: Store, claim: PersistentVolumeClaim) -> Storage
     # Like upstream GetDefaultClass, prefer the newest default class, then the first by name.
     default_classes.sort(key=lambda storage_class: storage_class.name)
     return max(
-        default_classes,
-        key=lambda storage_class: storage_class.metadata.creation_timestamp or "",
-        default=None,
+        default_classes, key=lambda storage_class: storage_class.metadata.creation_timestamp or "", default=None
     )
 
 
@@ -169,9 +143,7 @@ def _topology_keys(store: Store, node: Node, driver: str) -> Sequence[str]:
     """Return the node labels that limit a new volume: those that the CSINode lists, or else the zone."""
     csi_node = store.find(CsiNode, node.name)
     drivers = csi_node.spec.drivers if csi_node else ()
-    return next(
-        (csi_driver.topology_keys for csi_driver in drivers if csi_driver.name == driver), (ZONE, BETA_ZONE)
-    )
+    return next((csi_driver.topology_keys for csi_driver in drivers if csi_driver.name == driver), (ZONE, BETA_ZONE))
 
 
 def _provision_volume(
@@ -182,16 +154,12 @@ def _provision_volume(
     volume_name = f"pvc-{claim.namespace}-{claim.name}"
     topology_terms = tuple(
         NodeSelectorTerm(
-            match_expressions=tuple(
-                NodeSelectorRequirement(key=k, operator="In", values=v) for k, v in topology_term
-            )
+            match_expressions=tuple(NodeSelectorRequirement(key=k, operator="In", values=v) for k, v in topology_term)
         )
         for topology_term in topology
     )
     affinity = (
-        VolumeNodeAffinity(required=NodeSelector(node_selector_terms=topology_terms))
-        if topology_terms
-        else None
+        VolumeNodeAffinity(required=NodeSelector(node_selector_terms=topology_terms)) if topology_terms else None
     )
     return PersistentVolume(
         api_version="v1",
@@ -217,7 +185,5 @@ def _claim_ref(claim: PersistentVolumeClaim) -> ObjectReference:
 
 
 def _bind_claim(claim: PersistentVolumeClaim, volume: PersistentVolume) -> PersistentVolumeClaim:
-    metadata = replace(
-        claim.metadata, annotations={**claim.metadata.annotations, BIND_COMPLETED_ANNOTATION: "yes"}
-    )
+    metadata = replace(claim.metadata, annotations={**claim.metadata.annotations, BIND_COMPLETED_ANNOTATION: "yes"})
     return replace(claim, metadata=metadata, spec=replace(claim.spec, volume_name=volume.name))

@@ -59,9 +59,7 @@ class QuotaLedger:
         """Count a new pod, or with a negative number stop counting a deleted one."""
         if self.quotas_in(pod.namespace):
             self._charges_by_namespace.setdefault(pod.namespace, []).append((pod, pod_count))
-            self._cluster.journal.record(
-                lambda: self._undo_last_charge(pod.namespace), visible_to_plugins=False
-            )
+            self._cluster.journal.record(lambda: self._undo_last_charge(pod.namespace), visible_to_plugins=False)
 
     def recount(self, namespace: str, pods: Iterable[AdmittedPod]) -> None:
         """Count exactly these pods. Usage is not tracked while a namespace has no quota."""
@@ -116,20 +114,12 @@ class QuotaLedger:
             if not matches_scopes(quota, pod):
                 continue
             for resource, container in missing_required_resources(quota, pod.spec):
-                reason_text = (
-                    f"{resource} in container {container}, which ResourceQuota {quota.full_name} requires"
-                )
+                reason_text = f"{resource} in container {container}, which ResourceQuota {quota.full_name} requires"
                 return _over_quota(quota.namespace, quota.name, reason_text)
-            if (
-                shortfall := first_exceeded_entry(quota, self.used(quota), total_usage(quota, [pod]))
-            ) is not None:
+            if (shortfall := first_exceeded_entry(quota, self.used(quota), total_usage(quota, [pod]))) is not None:
                 hard_limit, used_amount, requested_amount = shortfall.formatted_amounts
-                amounts_text = (
-                    f"{shortfall.name}: {used_amount} of {hard_limit} used, {requested_amount} requested"
-                )
-                return _over_quota(
-                    quota.namespace, quota.name, f"ResourceQuota {quota.full_name} ({amounts_text})"
-                )
+                amounts_text = f"{shortfall.name}: {used_amount} of {hard_limit} used, {requested_amount} requested"
+                return _over_quota(quota.namespace, quota.name, f"ResourceQuota {quota.full_name} ({amounts_text})")
         return None
 
     def exceeded_limits(self, pods: Sequence[tuple[AdmittedPod, int]]) -> list[ExceededLimit]:
@@ -138,9 +128,7 @@ class QuotaLedger:
         for namespace in sorted({pod.namespace for pod, _ in pods}):
             for quota in self.quotas_in(namespace):
                 usage_per_pod = [
-                    (total_usage(quota, [pod]), pod_count)
-                    for pod, pod_count in pods
-                    if pod.namespace == namespace
+                    (total_usage(quota, [pod]), pod_count) for pod, pod_count in pods if pod.namespace == namespace
                 ]
                 for resource_name, used_amount in self.used(quota).items():
                     hard_limit, requested_amount = (
@@ -175,10 +163,7 @@ class QuotaLedger:
                     if usage_per_set > ZERO:
                         set_limit = min(
                             set_limit,
-                            (
-                                parse_quantity(quota.spec.hard[resource_name])
-                                - used_by_resource[resource_name]
-                            ).nano
+                            (parse_quantity(quota.spec.hard[resource_name]) - used_by_resource[resource_name]).nano
                             // usage_per_set.nano,
                         )
         return set_limit
@@ -192,9 +177,7 @@ class QuotaLedger:
 
 
 def _over_quota(namespace: str, quota_name: str, reason_text: str) -> BlockReason:
-    return BlockReason(
-        Stage.CREATE, BlockCode.QUOTA, WorkloadKey("ResourceQuota", namespace, quota_name), reason_text
-    )
+    return BlockReason(Stage.CREATE, BlockCode.QUOTA, WorkloadKey("ResourceQuota", namespace, quota_name), reason_text)
 
 
 def _multiply(quantity: Quantity, multiplier: int) -> Quantity:

@@ -22,17 +22,12 @@ from kschedctl.workloads.daemon_set import daemon_pod_spec, pin_to_node, pinned_
 from kschedctl.workloads.pod_template import pod_from_template
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination, template_node_name
 from kschedctl.workloads.replica_sets import HASH_LABEL, is_same_template
-from kschedctl.workloads.stateful_set import (
-    REVISION_LABEL,
-    desired_ordinals,
-    expand_stateful_set,
-    pod_ordinal,
-)
+from kschedctl.workloads.stateful_set import REVISION_LABEL, desired_ordinals, expand_stateful_set, pod_ordinal
 from kschedctl.workloads.stateful_set_update import update_partition, uses_on_delete_strategy
 
 _RUNNING = PodStatus(phase="Running")
-_EDITED_IN_PLACE: Final[Mapping[str, type[StatefulSet | ReplicaSet | ReplicationController]]] = (
-    MappingProxyType({kind.__name__: kind for kind in (StatefulSet, ReplicaSet, ReplicationController)})
+_EDITED_IN_PLACE: Final[Mapping[str, type[StatefulSet | ReplicaSet | ReplicationController]]] = MappingProxyType(
+    {kind.__name__: kind for kind in (StatefulSet, ReplicaSet, ReplicationController)}
 )
 """Controllers whose pods may keep running after the template has changed."""
 
@@ -55,9 +50,7 @@ def replacement_for(store: Store, deletion: Deletion, *, is_deleted: bool) -> Po
         base_name = replacement_name if deletion.tracked_pod is None else deletion.tracked_pod.pod.name
         first_suffix = 1 if replacement_name == base_name else int(replacement_name.rpartition("-")[2]) + 1
         replacement_name = next(
-            f"{base_name}-{n}"
-            for n in count(first_suffix)
-            if store.pod((pod.namespace, f"{base_name}-{n}")) is None
+            f"{base_name}-{n}" for n in count(first_suffix) if store.pod((pod.namespace, f"{base_name}-{n}")) is None
         )
     return replacement_pod(pod, replacement_name, template_node_name(pod, store.find))
 
@@ -68,15 +61,10 @@ def rebuild_from_template(store: Store, loaded_store: Store, replacement: Pod) -
     Otherwise return None: a copy of the old pod is more accurate, because it includes what webhooks added.
     """
     owner_reference, labels = replacement.metadata.controller, replacement.metadata.labels
-    if (
-        owner_reference is None
-        or HASH_LABEL in labels
-        or (kind := _EDITED_IN_PLACE.get(owner_reference.kind)) is None
-    ):
+    if owner_reference is None or HASH_LABEL in labels or (kind := _EDITED_IN_PLACE.get(owner_reference.kind)) is None:
         return None
     owner, loaded_owner = (
-        owner_store.find(kind, owner_reference.name, replacement.namespace)
-        for owner_store in (store, loaded_store)
+        owner_store.find(kind, owner_reference.name, replacement.namespace) for owner_store in (store, loaded_store)
     )
     if owner is None:
         return None
@@ -141,9 +129,7 @@ def running_pod(pod: AdmittedPod, node: str) -> Pod:
         return source_pod
     status = replace(_RUNNING, resource_claim_statuses=claim_statuses) if claim_statuses else _RUNNING
     spec = replace(pod.spec, node_name=node)
-    if (
-        source_pod is not None and source_pod.spec.volumes
-    ):  # admission drops these, but they can block scale-down
+    if source_pod is not None and source_pod.spec.volumes:  # admission drops these, but they can block scale-down
         local_volumes = [v for v in source_pod.spec.volumes if v.is_local_storage and v not in spec.volumes]
         spec = replace(spec, volumes=(*spec.volumes, *local_volumes)) if local_volumes else spec
     return Pod(api_version="v1", kind="Pod", metadata=pod.metadata, spec=spec, status=status)

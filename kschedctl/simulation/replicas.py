@@ -56,9 +56,7 @@ def create_missing_pods(api_state: ApiState, workload: Workload, max_pods: int |
     """Create a workload's missing pods. Equivalent pods beyond `max_pods` are only counted."""
     if isinstance(workload, StatefulSet):
         # A terminating pod is recreated once it is gone, unless it was deleted by a scale-down.
-        loaded_stateful_set = (
-            api_state.loaded.find(StatefulSet, workload.name, workload.namespace) or workload
-        )
+        loaded_stateful_set = api_state.loaded.find(StatefulSet, workload.name, workload.namespace) or workload
         existing_ordinals = [
             pod_ordinal(pod.name)
             for pod in api_state.pods_of(workload)
@@ -72,9 +70,7 @@ def create_missing_pods(api_state: ApiState, workload: Workload, max_pods: int |
         nodes_with_pod = {pod.spec.node_name or pinned_node(pod) for pod in pods}
         nodes = [node for node in api_state.nodes if node.name not in nodes_with_pod]
         create_expansion(
-            api_state,
-            workload,
-            expand_daemon_set(workload, nodes, api_state.pod_names_in(workload.namespace)),
+            api_state, workload, expand_daemon_set(workload, nodes, api_state.pod_names_in(workload.namespace))
         )
         return
     desired_count = _desired_count(workload, len(pods))
@@ -82,9 +78,7 @@ def create_missing_pods(api_state: ApiState, workload: Workload, max_pods: int |
     if isinstance(workload, Job) and replaces_only_failed_pods(workload):
         missing_count = desired_count - len(all_pods)
     if missing_count > 0 and (all_pods or not is_paused_before_first_rollout(api_state, workload)):
-        create_expansion(
-            api_state, workload, _expand_additional_pods(api_state, workload, missing_count, max_pods)
-        )
+        create_expansion(api_state, workload, _expand_additional_pods(api_state, workload, missing_count, max_pods))
 
 
 def is_paused_before_first_rollout(api_state: ApiState, workload: Workload) -> bool:
@@ -116,19 +110,13 @@ def _expand_additional_pods(
         case Deployment():
             replica_sets = api_state.replica_sets_of(workload)
             return expand_deployment(
-                with_effective_template(workload, replica_sets),
-                replica_sets,
-                additional_count,
-                used_names,
-                max_pods,
+                with_effective_template(workload, replica_sets), replica_sets, additional_count, used_names, max_pods
             )
         case ReplicaSet() | ReplicationController():
             return expand_replicas(workload, additional_count, used_names, max_pods)
         case Job():
             existing_count = concurrent_pods(workload) - additional_count
-            expansion = expand_job(
-                workload, used_names, None if max_pods is None else existing_count + max_pods
-            )
+            expansion = expand_job(workload, used_names, None if max_pods is None else existing_count + max_pods)
             return Expansion(expansion.pods[max(existing_count, 0) :], counted=expansion.counted)
         case _:
             return Expansion()

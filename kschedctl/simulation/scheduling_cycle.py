@@ -36,20 +36,11 @@ class CycleResult(Struct, frozen=True):
 def nominated_candidate(decision: Decision) -> Candidate | None:
     """Return the node and victims that preemption chose, if any."""
     preemption = decision.preemption
-    return (
-        None
-        if preemption is None or preemption.nominated is None
-        else preemption.candidates[preemption.nominated]
-    )
+    return None if preemption is None or preemption.nominated is None else preemption.candidates[preemption.nominated]
 
 
 def decide(
-    scheduler: Scheduler,
-    cluster: ClusterState,
-    pod: PodRecord,
-    scope: Ints | None = None,
-    *,
-    preempt: bool = True,
+    scheduler: Scheduler, cluster: ClusterState, pod: PodRecord, scope: Ints | None = None, *, preempt: bool = True
 ) -> Decision:
     """Decide where a pod goes, and try again after each ResourceClaim that PostFilter deallocates."""
     while True:

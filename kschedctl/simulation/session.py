@@ -148,9 +148,7 @@ class Session:
             return self.scheduler
         if self._other_scheduler is None:
             options = replace(self.scheduler.options, every_failure=every_failure)
-            self._other_scheduler = _new_scheduler(
-                self.scheduler.configuration, options, self.scheduler.transport
-            )
+            self._other_scheduler = _new_scheduler(self.scheduler.configuration, options, self.scheduler.transport)
         return self._other_scheduler
 
     def with_scheduler(self, scheduler: Scheduler) -> Session:
@@ -174,13 +172,8 @@ class Session:
         """Replace everything that is neither a node nor a pod. The cluster's journal undoes it."""
         group_members = GroupMembers.for_cluster(self.cluster)
         if any(objects.all(kind) != self.cluster.objects.all(kind) for kind in _READ_BY_ADMISSION):
-            gates, reject_missing = (
-                self.scheduler.configuration.gates,
-                self.admission.context.missing_classes_refuse,
-            )
-            self.cluster.journal.record(
-                partial(setattr, self, "admission", self.admission), visible_to_plugins=False
-            )
+            gates, reject_missing = (self.scheduler.configuration.gates, self.admission.context.missing_classes_refuse)
+            self.cluster.journal.record(partial(setattr, self, "admission", self.admission), visible_to_plugins=False)
             self.admission = AdmissionChain(
                 admission_context(list(objects), gates, reject_missing_classes=reject_missing)
             )
@@ -201,28 +194,18 @@ class Session:
 
     def runs_on_fargate(self, pod: AdmittedPod) -> bool:
         """Return whether a pod gets its own Fargate node instead of going through kube-scheduler."""
-        names_fargate = (
-            pod.spec.scheduler_name == FARGATE_SCHEDULER and FARGATE_SCHEDULER not in self.scheduler_names
-        )
+        names_fargate = pod.spec.scheduler_name == FARGATE_SCHEDULER and FARGATE_SCHEDULER not in self.scheduler_names
         return names_fargate and self.mutator is not None and self.mutator.has_fargate
 
     def add_candidate(self, pod: Pod) -> PodRecord | AdmissionRejection:
         """Admit a hypothetical pod and add it to the pod table, unbound."""
         admitted_pod = self.admit(pod)
-        return (
-            admitted_pod
-            if isinstance(admitted_pod, AdmissionRejection)
-            else self.cluster.add_pod(admitted_pod)
-        )
+        return admitted_pod if isinstance(admitted_pod, AdmissionRejection) else self.cluster.add_pod(admitted_pod)
 
     def add_pending_candidate(self, pod: Pod) -> PodRecord | AdmissionRejection:
         """Like `add_candidate`, but make the pod's nominated node, if any, visible to other pods."""
         admitted_pod = self.admit(pod)
-        return (
-            admitted_pod
-            if isinstance(admitted_pod, AdmissionRejection)
-            else self.cluster.add_pending(admitted_pod)
-        )
+        return admitted_pod if isinstance(admitted_pod, AdmissionRejection) else self.cluster.add_pending(admitted_pod)
 
     def find(self, namespace: str, name: str) -> PodRecord | None:
         """Return a running or pending pod of the loaded cluster, or None."""
@@ -241,8 +224,7 @@ class Session:
             id(source_pod): pod_record
             for pod_record in self.cluster.pods.records[: self._loaded_pod_count]
             # Skip pods that were bound since loading, because binding can add labels.
-            if (source_pod := pod_record.pod.source) is not None
-            and pod_record.pod.metadata is source_pod.metadata
+            if (source_pod := pod_record.pod.source) is not None and pod_record.pod.metadata is source_pod.metadata
         }
 
     def pending(self) -> list[PodRecord]:
@@ -304,9 +286,7 @@ def as_unbound(pod_record: PodRecord) -> PodRecord:
     pod = pod_record.pod
     status = pod.status
     if status.node_allocatable_resource_claim_statuses or status.extra_node_allocatable_resources:
-        status = replace(
-            status, node_allocatable_resource_claim_statuses=(), extra_node_allocatable_resources=()
-        )
+        status = replace(status, node_allocatable_resource_claim_statuses=(), extra_node_allocatable_resources=())
     unbound_pod = AdmittedPod(pod.metadata, pod.spec, status, "", pod.source)
     return PodRecord(pod_record.id, unbound_pod, pod_record.pod_class)
 

@@ -46,9 +46,7 @@ class Simulator:
         reporting: What to record for the report. Set it before the first `settle`.
     """
 
-    def __init__(
-        self, api_state: ApiState, session: Session, controllers: list[Controller] | None = None
-    ) -> None:
+    def __init__(self, api_state: ApiState, session: Session, controllers: list[Controller] | None = None) -> None:
         self.api_state, self.session = api_state, session
         if api_state.session is None:  # a fork keeps the settings of its parent
             failed_domains, api_state.autoscaling = api_state.autoscaling.failed_domains, session.autoscaling
@@ -58,9 +56,7 @@ class Simulator:
         self.make_loop: Callable[[Informer, ReportingOptions], SchedulerLoop] = InFlightLoop
         self.reporting = ReportingOptions()
         self.informer = Informer(api_state, session)
-        self.informer.pod_creation.hooks = PodHooks(
-            api_state, (c for c in self.controllers if has_hook(type(c)))
-        )
+        self.informer.pod_creation.hooks = PodHooks(api_state, (c for c in self.controllers if has_hook(type(c))))
         self._node_autoscalers = NodeAutoscalers()
         self._kept = False
 
@@ -82,15 +78,10 @@ class Simulator:
         # The scheduler loop starts the grace periods, so it must first see those pods running.
         terminating_pods = {key: pod for key, (pod, _) in api_state.watch.terminating.items()}
         session = loaded_session.with_objects(
-            [
-                *api_state.objects_except(api_state.uncreated_pods | terminating_pods),
-                *terminating_pods.values(),
-            ],
+            [*api_state.objects_except(api_state.uncreated_pods | terminating_pods), *terminating_pods.values()],
             options,
         )
-        session.quotas = QuotaLedger(
-            session.cluster, loaded_session.loaded_pods, loaded_session.quotas.objects.loaded
-        )
+        session.quotas = QuotaLedger(session.cluster, loaded_session.loaded_pods, loaded_session.quotas.objects.loaded)
         simulator = cls(api_state, session, controllers)
         session.autoscaling = api_state.autoscaling
         for pod_write in api_state.watch.pods if api_state.all(ResourceQuota) else ():
@@ -193,9 +184,7 @@ class Simulator:
         ]
         if (scheduler_run := self.informer.run) is not None:
             for tracked_pod in tracked_pods:  # a nomination gives a pod a new record
-                tracked_pod.record = scheduler_run.cache.records.get(
-                    "/".join(tracked_pod.key), tracked_pod.record
-                )
+                tracked_pod.record = scheduler_run.cache.records.get("/".join(tracked_pod.key), tracked_pod.record)
         return tracked_pods
 
     @contextmanager
@@ -221,9 +210,7 @@ class Simulator:
             else:
                 cluster.undo_to(undo_mark)
             if not next(_FORKS_UNTIL_COLLECTION):
-                gc.collect(
-                    0
-                )  # forks hold arrays in reference cycles, and the CLI defers automatic collection
+                gc.collect(0)  # forks hold arrays in reference cycles, and the CLI defers automatic collection
 
     def keep(self) -> None:
         """Make the enclosing simulator continue from this fork, with the fork's history."""
@@ -238,13 +225,9 @@ class Simulator:
                 if pdb_state.source.status.is_reported:
                     api_state.put(replace(pdb_state.source, status=pdb_state.status()))
             for quota in api_state.all(ResourceQuota):
-                used_by_resource = {
-                    name: str(amount) for name, amount in self.session.quotas.used(quota).items()
-                }
+                used_by_resource = {name: str(amount) for name, amount in self.session.quotas.used(quota).items()}
                 api_state.put(
-                    replace(
-                        quota, status=replace(quota.status, used={**quota.status.used, **used_by_resource})
-                    )
+                    replace(quota, status=replace(quota.status, used={**quota.status.used, **used_by_resource}))
                 )
             return api_state.objects_except(api_state.uncreated_pods)
 

@@ -62,9 +62,7 @@ class _Indexes(Struct):
     shared_cache: dict[Hashable, Any] = field(default_factory=dict)
     ownership: Ownership | None = None
     by_owner: PodsByWorkload | None = None
-    by_kind: dict[type, dict[Callable[[Any], Hashable], dict[Hashable, dict[Key, Any]]]] = field(
-        default_factory=dict
-    )
+    by_kind: dict[type, dict[Callable[[Any], Hashable], dict[Hashable, dict[Key, Any]]]] = field(default_factory=dict)
 
 
 class Store:
@@ -79,9 +77,7 @@ class Store:
         journal: Records how to undo each write. None outside a fork.
     """
 
-    def __init__(
-        self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None
-    ) -> None:
+    def __init__(self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None) -> None:
         self._objects_by_kind: dict[type[TopLevel], dict[Key, TopLevel]] = defaultdict(dict)
         for obj in objects:
             self._objects_by_kind[type(obj)][pod_key(obj) if type(obj) is Pod else object_key(obj)] = obj
@@ -200,9 +196,7 @@ class Store:
         """Store or delete an object, and return its previous version."""
         old_object = self._set_and_reindex(kind, key, obj)
         if self.journal is not None:
-            self.journal.record(
-                partial(self._set_and_reindex, kind, key, old_object), visible_to_plugins=False
-            )  # type: ignore[arg-type]
+            self.journal.record(partial(self._set_and_reindex, kind, key, old_object), visible_to_plugins=False)  # type: ignore[arg-type]
         return old_object
 
     def _set_and_reindex(self, kind: type[TopLevel], key: Key, obj: TopLevel | None) -> TopLevel | None:
@@ -231,9 +225,7 @@ class Store:
             if new_pod is not None:
                 indexes.by_owner.put(new_pod)
 
-    def _reindex_workload(
-        self, workload: Workload, old_object: TopLevel | None, new_object: TopLevel | None
-    ) -> None:
+    def _reindex_workload(self, workload: Workload, old_object: TopLevel | None, new_object: TopLevel | None) -> None:
         (self.ownership.remove if new_object is None else self.ownership.put)(workload)
         pods_by_owner = self._indexes.by_owner
         # Only a changed link in the middle of a chain of owners moves pods to another workload.

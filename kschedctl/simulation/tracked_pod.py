@@ -106,9 +106,7 @@ class TrackedPod(Struct, eq=False):
         if self.kubelet_rejection is not None:
             node = WorkloadKey("Node", "", self.pod.spec.node_name)
             return BlockReason(Stage.START, BlockCode.KUBELET, node, self.message)
-        return _outcome_reason(
-            self.outcome, self.pod if self.record is None else self.record.pod, self.message
-        )
+        return _outcome_reason(self.outcome, self.pod if self.record is None else self.record.pod, self.message)
 
     @property
     def waits_for(self) -> str:
@@ -205,9 +203,7 @@ def workload_reason(tracked_pods: Iterable[TrackedPod]) -> BlockReason | None:
         dict.fromkeys(filter(None, (tracked_pod.reason for tracked_pod in tracked_pods))),
         list(Stage),
     )
-    return min(
-        reasons, key=lambda r: (r.code == BlockCode.EARLIER_REPLICA, stage_order.index(r.stage)), default=None
-    )
+    return min(reasons, key=lambda r: (r.code == BlockCode.EARLIER_REPLICA, stage_order.index(r.stage)), default=None)
 
 
 def group_by_reason(tracked_pods: Iterable[TrackedPod]) -> list[list[TrackedPod]]:

@@ -70,9 +70,7 @@ def read_members(source: Input, is_wanted: Callable[[str], bool]) -> dict[str, b
 
 @contextmanager
 def _decompressed(source: Input, archive_bytes: Buffer) -> Iterator[IO[bytes]]:
-    stream = cast(
-        IO[bytes], archive_bytes if isinstance(archive_bytes, mmap.mmap) else io.BytesIO(archive_bytes)
-    )
+    stream = cast(IO[bytes], archive_bytes if isinstance(archive_bytes, mmap.mmap) else io.BytesIO(archive_bytes))
     decompressor_module = next(
         (name for magic, name in _DECOMPRESSORS.items() if archive_bytes[: len(magic)] == magic), None
     )

@@ -82,9 +82,7 @@ def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
             )
             yield from _check_at_least("idleReplicaCount", scaled_object_spec.idle_replica_count or 0, 0)
             if not re.fullmatch(r"[0-9]{1,9}", obj.metadata.annotations.get(KEDA_PAUSED_REPLICAS, "0")):
-                yield FieldMismatch(
-                    ("metadata", "annotations", KEDA_PAUSED_REPLICAS), 'expected a count such as "2"'
-                )
+                yield FieldMismatch(("metadata", "annotations", KEDA_PAUSED_REPLICAS), 'expected a count such as "2"')
         case VerticalPodAutoscaler(spec=vpa):
             yield from _check_required(vpa.target_ref, "targetRef", "kind", "name")
             yield from _check_enum(vpa.update_policy.update_mode, _UPDATE_MODES, "updatePolicy", "updateMode")
@@ -95,9 +93,7 @@ def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
         case OpenShiftScheduler():
             yield from _check_enum(obj.spec.profile, _OPENSHIFT_PROFILES, "profile")
         case AksScheduler() if obj.spec.raw_config and not embedded_configuration(obj.spec.raw_config):
-            yield FieldMismatch(
-                ("spec", "rawConfig"), "expected one KubeSchedulerConfiguration in YAML or JSON"
-            )
+            yield FieldMismatch(("spec", "rawConfig"), "expected one KubeSchedulerConfiguration in YAML or JSON")
 
 
 def embedded_configuration(config_text: str) -> dict[str, Any]:
@@ -107,9 +103,7 @@ def embedded_configuration(config_text: str) -> dict[str, Any]:
     except KschedError:
         return {}
     raw_configuration = documents[0].data if len(documents) == 1 else None
-    if not isinstance(raw_configuration, Mapping) or not isinstance(
-        raw_configuration.get("profiles") or [], list
-    ):
+    if not isinstance(raw_configuration, Mapping) or not isinstance(raw_configuration.get("profiles") or [], list):
         return {}
     return {key: raw_configuration[key] for key in _CONFIGURATION_KEYS if key in raw_configuration}
 
@@ -135,10 +129,6 @@ def _check_at_least(field: str, field_value: int, minimum: int) -> Iterator[Fiel
         yield FieldMismatch(("spec", field), f"must be at least {minimum}, got {field_value}")
 
 
-def _check_enum(
-    field_value: str, allowed_values: tuple[str, ...], *field_path: str | int
-) -> Iterator[FieldMismatch]:
+def _check_enum(field_value: str, allowed_values: tuple[str, ...], *field_path: str | int) -> Iterator[FieldMismatch]:
     if field_value and field_value not in allowed_values:
-        yield FieldMismatch(
-            ("spec", *field_path), f"unsupported value; use one of {', '.join(allowed_values)}"
-        )
+        yield FieldMismatch(("spec", *field_path), f"unsupported value; use one of {', '.join(allowed_values)}")

@@ -90,9 +90,7 @@ def with_parsed_data(config_map: AutoscalerConfigMap, raw_object: Mapping[str, A
         return config_map
     config_map_data = raw_object["data"] if isinstance(raw_object.get("data"), Mapping) else {}
     if config_map.name == PRIORITY_CONFIG_MAP:
-        return replace(
-            config_map, kschedctl_priorities=parse_priorities(str(config_map_data.get("priorities")))
-        )
+        return replace(config_map, kschedctl_priorities=parse_priorities(str(config_map_data.get("priorities"))))
     try:
         return replace(config_map, kschedctl_status=_parse_status(str(config_map_data.get("status") or "{}")))
     except SchemaMismatchError as error:
@@ -113,9 +111,7 @@ def parse_priorities(priorities_yaml: str) -> tuple[GroupPriority, ...]:
         )
     except msgspec.ValidationError:
         return ()
-    return tuple(
-        GroupPriority(priority, patterns or ()) for priority, patterns in patterns_by_priority.items()
-    )
+    return tuple(GroupPriority(priority, patterns or ()) for priority, patterns in patterns_by_priority.items())
 
 
 def _parse_yaml(yaml_text: str) -> Any:
@@ -153,9 +149,7 @@ def _parse_text_status(status_text: str) -> Iterator[dict[str, Any]]:
     """Convert the groups of a text status to the YAML layout."""
     for node_group_section in re.split(r"(?m)^ *(?=Name:)", status_text)[1:]:
         values_by_label = dict(re.findall(r"(?m)^ *(\w+): +(\S+)", node_group_section))
-        counts_by_name = {
-            name: int(count) for name, count in re.findall(r"\b(\w+)=([0-9]{1,9})", node_group_section)
-        }
+        counts_by_name = {name: int(count) for name, count in re.findall(r"\b(\w+)=([0-9]{1,9})", node_group_section)}
         node_counts = {**counts_by_name, "registered": {"total": counts_by_name.get("registered")}}
         health = {**counts_by_name, "status": values_by_label.get("Health"), "nodeCounts": node_counts}
         yield {
@@ -174,14 +168,10 @@ def with_autoscaler_command(obj: _T, raw_object: Mapping[str, Any] | msgspec.Raw
             continue
         # OpenShift's image has a generic name.
         if _PROGRAM in (container.name, re.split("[:@]", container.image.rpartition("/")[2])[0]):
-            raw_deployment = (
-                raw_object if isinstance(raw_object, Mapping) else msgspec.json.decode(raw_object)
-            )
+            raw_deployment = raw_object if isinstance(raw_object, Mapping) else msgspec.json.decode(raw_object)
             container_data = raw_deployment["spec"]["template"]["spec"]["containers"][index] or {}
             argument_lists = [
-                container_data[key]
-                for key in ("command", "args")
-                if isinstance(container_data.get(key), list)
+                container_data[key] for key in ("command", "args") if isinstance(container_data.get(key), list)
             ]
             command_words = [str(word) for word_list in argument_lists for word in word_list]
             return replace(obj, kschedctl_autoscaler=_parse_command(container, command_words))
@@ -202,6 +192,4 @@ def _parse_command(container: Container, command_words: Sequence[str]) -> Autosc
                 NodeGroupStatus(group_bounds_match[3], int(group_bounds_match[1]), int(group_bounds_match[2]))
             )
     version_tag_match = re.search(r":v?1\.([0-9]{1,3})\b", container.image)
-    return AutoscalerCommand(
-        int(version_tag_match[1]) if version_tag_match else 0, tuple(flags), tuple(node_groups)
-    )
+    return AutoscalerCommand(int(version_tag_match[1]) if version_tag_match else 0, tuple(flags), tuple(node_groups))

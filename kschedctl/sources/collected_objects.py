@@ -57,9 +57,7 @@ class CollectedObjects(Struct):
         self.objects.append(obj)
         self.provenance.paths.append(field_path)
 
-    def _attach_source_data(
-        self, raw_object: Any, field_path: FieldPath, *, spec_is_checked: bool = False
-    ) -> None:
+    def _attach_source_data(self, raw_object: Any, field_path: FieldPath, *, spec_is_checked: bool = False) -> None:
         """Attach the source data to the last object for validation, and check it for unknown fields."""
         self.objects[-1] = with_manifest(self.objects[-1], raw_object)
         self.check_unknown_fields(
@@ -81,13 +79,9 @@ class CollectedObjects(Struct):
             for field_path, raw_quantity in quantity_check.find_invalid(self.objects[i]):
                 template_path = embedded_template_path(self.objects[i])
                 source_path = (
-                    field_path
-                    if template_path is None
-                    else path_in_custom_resource(field_path, template_path)
+                    field_path if template_path is None else path_in_custom_resource(field_path, template_path)
                 )
-                self.report_problem(
-                    self.provenance.paths[i] + source_path, quantity_message(field_path, raw_quantity)
-                )
+                self.report_problem(self.provenance.paths[i] + source_path, quantity_message(field_path, raw_quantity))
 
     def report_problem(self, field_path: FieldPath, message: str, hint: str | None = None) -> None:
         """Record a problem with the field at `field_path` in the current document."""

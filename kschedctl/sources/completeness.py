@@ -74,8 +74,7 @@ def truncated_dump_note(file: str) -> Note:
 def skipped_directories_note(directories: Sequence[str], fix_hint: str = "DIR/**") -> Note:
     """Return the note for subdirectories that hold manifests but were not read."""
     note_text = (
-        f"subdirectories were not read: {format_names(directories, _MAX_NAMES)} "
-        f"(use {fix_hint} to include them)"
+        f"subdirectories were not read: {format_names(directories, _MAX_NAMES)} (use {fix_hint} to include them)"
     )
     return Note(code=DIRECTORIES_LEFT_OUT, text=note_text)
 
@@ -85,8 +84,7 @@ def namespaces_text(namespace_names: Collection[str]) -> str:
     if not namespace_names:
         return "no namespace"
     return (
-        f"only namespace{'s' if len(namespace_names) > 1 else ''} "
-        f"{format_names(sorted(namespace_names), _MAX_NAMES)}"
+        f"only namespace{'s' if len(namespace_names) > 1 else ''} {format_names(sorted(namespace_names), _MAX_NAMES)}"
     )
 
 
@@ -107,17 +105,13 @@ def truncation_notes(pages: Iterable[ListPage]) -> Iterator[Note]:
     for page in pages:
         if page.kind in _RELEVANT_LISTS:
             # All pages of one list share a resourceVersion.
-            pages_by_list[page.kind, page.resource_version or page.file][
-                page.continue_token, page.remaining
-            ] = page
+            pages_by_list[page.kind, page.resource_version or page.file][page.continue_token, page.remaining] = page
     for list_pages in pages_by_list.values():
         total_item_counts = {page.count + page.remaining for page in list_pages.values()}
         for page in list_pages.values():
             is_continued = page.remaining and page.count and page.remaining in total_item_counts
             if (page.continue_token or page.remaining) and not is_continued:
-                remaining_items_text = (
-                    f"{page.remaining} remaining items" if page.remaining else "the remaining items"
-                )
+                remaining_items_text = f"{page.remaining} remaining items" if page.remaining else "the remaining items"
                 note_text = (
                     f"{page.file} is one page of a longer {page.kind}; {remaining_items_text} are not counted "
                     "(kubectl get -o json fetches all pages)"

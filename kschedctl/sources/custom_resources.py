@@ -20,44 +20,33 @@ if TYPE_CHECKING:
     from kschedctl.sources.custom_workloads import TemplateSource
 
 
-def template_rules(
-    collected_objects: CollectedObjects, type_meta: TypeMeta
-) -> Sequence[TemplateSource] | None:
+def template_rules(collected_objects: CollectedObjects, type_meta: TypeMeta) -> Sequence[TemplateSource] | None:
     """Return a kind's template sources: empty if it creates no pods, None if it is unknown."""
     api_group = type_meta.api_version.rpartition("/")[0]
     if not collected_objects.check_fields or "." not in api_group:
         return None
     from kschedctl.sources.custom_workloads import built_in_rules  # lazy: custom workloads are rare
 
-    rules_by_kind = (
-        built_in_rules() if collected_objects.pod_templates is None else collected_objects.pod_templates
-    )
+    rules_by_kind = built_in_rules() if collected_objects.pod_templates is None else collected_objects.pod_templates
     return rules_by_kind.get((api_group, type_meta.kind))
 
 
 def add_custom_resource(
-    collected_objects: CollectedObjects,
-    raw_object: Mapping[str, Any],
-    object_path: FieldPath,
-    type_meta: TypeMeta,
+    collected_objects: CollectedObjects, raw_object: Mapping[str, Any], object_path: FieldPath, type_meta: TypeMeta
 ) -> bool:
     """Add a custom resource's pod templates and return whether it has any."""
     rules = template_rules(collected_objects, type_meta)
     if not rules:
         return False
     try:
-        embedded_templates = [
-            pod_template for rule in rules for pod_template in rule.pod_templates(raw_object)
-        ]
+        embedded_templates = [pod_template for rule in rules for pod_template in rule.pod_templates(raw_object)]
     except BadValueError as error:
         collected_objects.report_problem((*object_path, *error.path), str(error))
         return True
     metadata = raw_object.get("metadata")
     name = (metadata.get("name") or "") if isinstance(metadata, Mapping) else ""
     if embedded_templates and not isinstance(metadata, Mapping):
-        collected_objects.report_problem(
-            (*object_path, "metadata"), f"expected a mapping, got {describe(metadata)}"
-        )
+        collected_objects.report_problem((*object_path, "metadata"), f"expected a mapping, got {describe(metadata)}")
         return True
     if embedded_templates and not isinstance(name, str):
         collected_objects.report_problem(
@@ -76,9 +65,7 @@ def _add_template(
     object_path: FieldPath,
 ) -> None:
     try:
-        workload: TopLevel = decode(
-            raw_object, ReplicaSet if pod_template.stateful_set_spec is None else StatefulSet
-        )
+        workload: TopLevel = decode(raw_object, ReplicaSet if pod_template.stateful_set_spec is None else StatefulSet)
     except SchemaMismatchError as error:
         for mismatch in error.mismatches:
             collected_objects.report_problem(
@@ -94,6 +81,4 @@ def _add_template(
             collected_objects.add_object(pvc, object_path)
     collected_objects.add_object(with_manifest(workload, raw_object), object_path)
     template_type = Pod if pod_template.data.get("kind") == "Pod" else PodTemplateSpec
-    collected_objects.check_unknown_fields(
-        pod_template.data, (*object_path, *pod_template.path), template_type
-    )
+    collected_objects.check_unknown_fields(pod_template.data, (*object_path, *pod_template.path), template_type)

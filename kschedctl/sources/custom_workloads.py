@@ -60,14 +60,10 @@ class PodTemplateRule(Struct, frozen=True):
             template = value_at(resource_section, self.template)
             if not isinstance(template, Mapping) or "spec" not in template:
                 continue
-            name = (
-                value_at(resource_section, self.name) if self.name is not None else self.fixed_suffix or key
-            )
+            name = value_at(resource_section, self.name) if self.name is not None else self.fixed_suffix or key
             replica_count = 1
             for replicas_path in self.replicas:
-                replica_count *= parse_pod_count(
-                    value_at(resource_section, replicas_path), (*path, *replicas_path)
-                )
+                replica_count *= parse_pod_count(value_at(resource_section, replicas_path), (*path, *replicas_path))
             yield EmbeddedTemplate(template, (*path, *self.template), replica_count, str(name or ""))
 
 
@@ -104,9 +100,7 @@ PodTemplates = Mapping[tuple[str, str], tuple[TemplateSource, ...]]
 """Template sources by `(group, kind)`. An empty entry means that the kind creates no pods."""
 
 
-def _matching_parts(
-    raw_resource: Mapping[str, Any], rule: PodTemplateRule
-) -> Iterator[tuple[Any, FieldPath, str]]:
+def _matching_parts(raw_resource: Mapping[str, Any], rule: PodTemplateRule) -> Iterator[tuple[Any, FieldPath, str]]:
     """Yield each part of an object that a rule applies to, with its path and, for a mapping entry, its key."""
     if rule.entries_path is None:
         yield raw_resource, (), ""
@@ -132,9 +126,7 @@ def built_in_rules() -> PodTemplates:
         **_parse_rules(json.loads(rules_json)),
         **{kind: (source,) for kind, source in OPERATORS.items()},
     }
-    return MappingProxyType(
-        {kind: tuple(map(_BatchConventions, rules)) for kind, rules in sources_by_kind.items()}
-    )
+    return MappingProxyType({kind: tuple(map(_BatchConventions, rules)) for kind, rules in sources_by_kind.items()})
 
 
 def load_pod_templates(path: str) -> PodTemplates:
@@ -162,9 +154,7 @@ def pod_templates_schema() -> dict[str, Any]:
 def _parse_rules(rules_document: Mapping[str, Any]) -> PodTemplates:
     return MappingProxyType(
         {
-            (kind_entry["group"], kind_entry["kind"]): tuple(
-                _parse_rule(raw_rule) for raw_rule in kind_entry["pods"]
-            )
+            (kind_entry["group"], kind_entry["kind"]): tuple(_parse_rule(raw_rule) for raw_rule in kind_entry["pods"])
             for kind_entry in rules_document["kinds"]
         }
     )
@@ -183,6 +173,5 @@ def _parse_rule(raw_rule: Mapping[str, Any]) -> PodTemplateRule:
 
 def _parse_pointer(json_pointer: str) -> FieldPath:
     return tuple(
-        pointer_segment.replace("~1", "/").replace("~0", "~")
-        for pointer_segment in json_pointer.split("/")[1:]
+        pointer_segment.replace("~1", "/").replace("~0", "~") for pointer_segment in json_pointer.split("/")[1:]
     )

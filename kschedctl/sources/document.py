@@ -86,9 +86,7 @@ def _json_documents(
     return read_json(content)
 
 
-def _parse_json(
-    source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None
-) -> ParsedInput:
+def _parse_json(source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None) -> ParsedInput:
     json_documents: list[tuple[JsonText, ListEnvelope | None]] = []
     try:
         json_documents.extend(_json_documents(content, decode_item))
@@ -106,9 +104,7 @@ def _parse_json(
     return parsed_input
 
 
-def _parse_yaml(
-    source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None
-) -> ParsedInput:
+def _parse_yaml(source: Input, content: Buffer, decode_item: Callable[[Any], Any] | None = None) -> ParsedInput:
     if decode_item is None or len(content) < _MIN_ITEMWISE_BYTES:
         from kschedctl.sources.yaml import read_yaml
 
@@ -121,9 +117,7 @@ def _parse_yaml(
     for i, document in enumerate(documents, start=1):
         layout = document.layout
         line_lookup = LazyYamlLines(document) if layout is None else LazyListLines(source, document, layout)
-        position = DocumentPosition(
-            source.name, i if len(documents) > 1 else None, line_lookup, document.template
-        )
+        position = DocumentPosition(source.name, i if len(documents) > 1 else None, line_lookup, document.template)
         if document.problems:
             for problem in document.problems:
                 parsed_input.problems.append(
@@ -135,9 +129,7 @@ def _parse_yaml(
 
 
 def _is_yaml(parsed_input: ParsedInput) -> bool:
-    return not parsed_input.problems and all(
-        isinstance(document.data, Mapping) for document in parsed_input.yaml
-    )
+    return not parsed_input.problems and all(isinstance(document.data, Mapping) for document in parsed_input.yaml)
 
 
 def load_documents(path: str, stdin: BinaryIO | None = None) -> list[Document]:
@@ -159,9 +151,7 @@ def read_documents(source: Input) -> list[Document]:
     """
     with paused_gc():
         parsed_input = parse(source)
-        decoded_documents = [
-            _decode_generic(json_part, parsed_input.problems) for json_part in parsed_input.json
-        ]
+        decoded_documents = [_decode_generic(json_part, parsed_input.problems) for json_part in parsed_input.json]
         documents = [document for document in decoded_documents if document is not None] + parsed_input.yaml
         for json_part in parsed_input.json:
             json_part.lines.release()

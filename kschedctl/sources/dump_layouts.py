@@ -44,9 +44,7 @@ class DumpLayout(Struct, frozen=True):
     def kind_of(self, path: str) -> Kind | None:
         """Return the kind that a file's path names, if it affects scheduling."""
         path_match = re.fullmatch(self.objects, path)
-        resource = (
-            (path_match["resource"] or "").removesuffix("-errors").replace("-", "") if path_match else ""
-        )
+        resource = (path_match["resource"] or "").removesuffix("-errors").replace("-", "") if path_match else ""
         return _KINDS_BY_RESOURCE.get(_BUNDLE_NAMES.get(resource, resource))
 
 

@@ -96,9 +96,7 @@ class Dump(Struct):
         if not listed_namespaces >= {*namespaces, *completeness.BUILT_IN_NAMESPACES}:
             fix_command = completeness.DUMP_ALL_COMMAND if layout is CLUSTER_INFO else ""
             namespace_scope_text = completeness.namespaces_text(listed_namespaces)
-            yield completeness.partial_note(
-                f"the {layout.name} has pods for {namespace_scope_text}", fix_command
-            )
+            yield completeness.partial_note(f"the {layout.name} has pods for {namespace_scope_text}", fix_command)
 
 
 def _is_versioned_copy(path: str, known_paths: set[str]) -> bool:

@@ -69,12 +69,7 @@ class EmbeddedTemplate(Struct, frozen=True):
         """Build the synthetic ReplicaSet; `owner` must have metadata."""
         metadata = owner["metadata"]
         name = metadata.get("name") or str(metadata.get("generateName") or "").rstrip("-")
-        owner_reference = {
-            "apiVersion": owner["apiVersion"],
-            "kind": owner["kind"],
-            "name": name,
-            "controller": True,
-        }
+        owner_reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": name, "controller": True}
         workload_name = (self.full_name or f"{name}-{self.name or owner['kind']}").lower() if name else ""
         annotations = {
             MADE_OF if self.is_synthesized else HELD_AT: json.dumps(self.path),
@@ -82,10 +77,7 @@ class EmbeddedTemplate(Struct, frozen=True):
             UNMODELED_UPDATE: "\n".join(self.unmodeled_update),
             ELASTIC: "true" if self.elastic else "",
             TEMPLATE_FROM: self.template_from,
-            **{
-                key: mapping_at(metadata, "annotations").get(key)
-                for key in ("helm.sh/hook", "helm.sh/hook-weight")
-            },
+            **{key: mapping_at(metadata, "annotations").get(key) for key in ("helm.sh/hook", "helm.sh/hook-weight")},
         }
         return {
             "apiVersion": "apps/v1",

@@ -139,17 +139,14 @@ def syntax_problem(error: Exception, content: Buffer, start_offset: int = 0) -> 
         return JsonProblem(1 + count_lines(content, 0, len(content)), "the JSON is truncated")
     match = _POSITION.match(str(error))
     reason, byte_offset = match.groups() if match else (str(error), None)
-    return JsonProblem(
-        1 + count_lines(content, 0, start_offset + int(byte_offset or 0)), f"not JSON: {reason}"
-    )
+    return JsonProblem(1 + count_lines(content, 0, start_offset + int(byte_offset or 0)), f"not JSON: {reason}")
 
 
 def count_lines(buffer: Buffer, start_offset: int, end_offset: int) -> int:
     """Return the number of newlines in a range of a buffer."""
     chunk_bytes = 2**24
     return sum(
-        buffer[i : min(i + chunk_bytes, end_offset)].count(b"\n")
-        for i in range(start_offset, end_offset, chunk_bytes)
+        buffer[i : min(i + chunk_bytes, end_offset)].count(b"\n") for i in range(start_offset, end_offset, chunk_bytes)
     )
 
 

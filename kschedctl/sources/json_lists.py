@@ -15,9 +15,7 @@ import msgspec
 from kschedctl.sources.content import Buffer, release_pages
 from kschedctl.sources.json import ListEnvelope
 
-_HEAD: Final = re.compile(
-    rb'\{\r?\n +"apiVersion": "v1",(\r?\n +)"items": \[(\r?\n +)(?=(\{\r?\n +"apiVersion))'
-)
+_HEAD: Final = re.compile(rb'\{\r?\n +"apiVersion": "v1",(\r?\n +)"items": \[(\r?\n +)(?=(\{\r?\n +"apiVersion))')
 _BYTES_PER_RELEASE: Final = 2**23
 
 
@@ -34,18 +32,11 @@ def read_list(content: Buffer, decode_item: Callable[[msgspec.Raw], Any]) -> Lis
     list_header_match = _HEAD.match(content)
     if (
         list_header_match is None
-        or (
-            items_end := content.rfind(
-                items_terminator := list_header_match[1] + b"],", list_header_match.end()
-            )
-        )
-        < 0
+        or (items_end := content.rfind(items_terminator := list_header_match[1] + b"],", list_header_match.end())) < 0
     ):
         return None
     try:
-        list_trailer = msgspec.json.decode(
-            b"{" + content[items_end + len(items_terminator) :], type=_ListTail
-        )
+        list_trailer = msgspec.json.decode(b"{" + content[items_end + len(items_terminator) :], type=_ListTail)
         if list_trailer.kind != "List":
             return None
         decoded_items = [
@@ -59,9 +50,7 @@ def read_list(content: Buffer, decode_item: Callable[[msgspec.Raw], Any]) -> Lis
     return ListEnvelope("v1", list_trailer.kind, decoded_items, list_trailer.metadata)
 
 
-def _split_raw_items(
-    content: Buffer, list_header_match: re.Match[bytes], items_end: int
-) -> Iterator[msgspec.Raw]:
+def _split_raw_items(content: Buffer, list_header_match: re.Match[bytes], items_end: int) -> Iterator[msgspec.Raw]:
     indent, item_opening = list_header_match[2], list_header_match[3]
     separator = indent + b"}," + indent + item_opening  # a long pattern lets the search skip most of the text
     content_view, item_start, released_offset = memoryview(content), list_header_match.end(), 0

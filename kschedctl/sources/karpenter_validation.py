@@ -48,9 +48,7 @@ def _node_pool_problems(pool: NodePool) -> Iterator[FieldMismatch]:
     if not pool.status.conditions:  # otherwise the cluster's own provider, which may be newer, has decided
         for field_path, label_key in label_key_by_path.items():
             if label_key == NODE_POOL or is_restricted(label_key):
-                yield FieldMismatch(
-                    field_path, "restricted label; use a well-known label or one in your own domain"
-                )
+                yield FieldMismatch(field_path, "restricted label; use a well-known label or one in your own domain")
 
 
 def _node_claim_problems(spec: NodeClaimSpec, path: FieldPath) -> Iterator[FieldMismatch]:
@@ -83,9 +81,7 @@ def _node_class_problems(node_class: Ec2NodeClass) -> Iterator[FieldMismatch]:
 
 def _disruption_problems(disruption: NodePoolDisruption, path: FieldPath) -> Iterator[FieldMismatch]:
     consolidation_policies = "WhenEmpty|WhenEmptyOrUnderutilized|Balanced"
-    yield from _check_enum(
-        disruption.consolidation_policy, consolidation_policies, *path, "consolidationPolicy"
-    )
+    yield from _check_enum(disruption.consolidation_policy, consolidation_policies, *path, "consolidationPolicy")
     yield from _check_pattern(disruption.consolidate_after, _DURATION_OR_NEVER, *path, "consolidateAfter")
     for index, budget in enumerate(disruption.budgets):
         field_path = (*path, "budgets", index)
@@ -98,9 +94,7 @@ def _disruption_problems(disruption: NodePoolDisruption, path: FieldPath) -> Ite
             yield from _check_enum(reason, "Empty|Underutilized|Drifted|Unhealthy", *field_path, "reasons")
 
 
-def _check_range(
-    field_value: int | None, minimum: int, maximum: int, path: FieldPath
-) -> Iterator[FieldMismatch]:
+def _check_range(field_value: int | None, minimum: int, maximum: int, path: FieldPath) -> Iterator[FieldMismatch]:
     if field_value is not None and not minimum <= field_value <= maximum:
         yield FieldMismatch(path, f"must be between {minimum} and {maximum}, got {field_value}")
 

@@ -6,22 +6,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Final
 
-from kschedctl.objects.cluster_autoscaler import (
-    DAEMON_SET_POD,
-    SAFE_LOCAL_VOLUMES,
-    SAFE_TO_EVICT,
-    SCALE_DOWN_DISABLED,
-)
+from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP_ANNOTATION
 from kschedctl.objects.platforms import AUTOPILOT_ANNOTATION
 from kschedctl.objects.sidecar_injectors import INJECTION_ANNOTATIONS
 from kschedctl.objects.workload_autoscalers import KEDA_PAUSED, KEDA_PAUSED_REPLICAS
 
 ALL_ANNOTATIONS: Final = "*"
-NODE_SELECTOR_ANNOTATIONS: Final = (
-    "scheduler.alpha.kubernetes.io/node-selector",
-    "openshift.io/node-selector",
-)
+NODE_SELECTOR_ANNOTATIONS: Final = ("scheduler.alpha.kubernetes.io/node-selector", "openshift.io/node-selector")
 KEPT_ANNOTATIONS = frozenset(
     {
         "argocd.argoproj.io/tracking-id",
@@ -60,9 +52,7 @@ def is_kept_annotation(annotation_key: str, patterns: Iterable[str]) -> bool:
     """Return whether a snapshot taken with these `--keep-annotation` patterns keeps a key."""
     if annotation_key == _LAST_APPLIED:  # a copy of the whole manifest, including env, so wildcards skip it
         return annotation_key in patterns
-    return annotation_key in KEPT_ANNOTATIONS or any(
-        fnmatchcase(annotation_key, pattern) for pattern in patterns
-    )
+    return annotation_key in KEPT_ANNOTATIONS or any(fnmatchcase(annotation_key, pattern) for pattern in patterns)
 
 
 def common_patterns(first_patterns: Sequence[str], second_patterns: Sequence[str]) -> tuple[str, ...]:
@@ -91,9 +81,7 @@ class AnnotationFilter:
         kept_keys = annotations.keys() & KEPT_ANNOTATIONS
         if self._patterns:
             kept_keys = {
-                annotation_key
-                for annotation_key in annotations
-                if is_kept_annotation(annotation_key, self._patterns)
+                annotation_key for annotation_key in annotations if is_kept_annotation(annotation_key, self._patterns)
             }
         self._has_dropped |= len(kept_keys) < len(annotations)
         return {annotation_key: annotations[annotation_key] for annotation_key in sorted(kept_keys)}

@@ -33,9 +33,7 @@ class ListRecords(Struct):
         remaining_item_count = metadata_fields.get("remainingItemCount")
         remaining_item_count = remaining_item_count if isinstance(remaining_item_count, int) else 0
         self.pages.append(
-            ListPage(
-                printable_path(file), kind, item_count, resource_version, continue_token, remaining_item_count
-            )
+            ListPage(printable_path(file), kind, item_count, resource_version, continue_token, remaining_item_count)
         )
         if LIST_HEADER_KEY in metadata_fields:
             from kschedctl.sources.snapshot_reader import read_header
@@ -44,8 +42,7 @@ class ListRecords(Struct):
                 header = read_header(metadata_fields[LIST_HEADER_KEY])
             except SchemaMismatchError as error:
                 return [
-                    FieldMismatch((LIST_HEADER_KEY, *mismatch.path), mismatch.message)
-                    for mismatch in error.mismatches
+                    FieldMismatch((LIST_HEADER_KEY, *mismatch.path), mismatch.message) for mismatch in error.mismatches
                 ]
             if header not in self.headers:  # each file of a converted directory repeats it
                 self.headers.append(header)

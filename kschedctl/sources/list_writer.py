@@ -51,9 +51,7 @@ def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None
     try:
         Path(path).mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        raise InputError(
-            f"cannot create the directory: {error.strerror or error}", place=Place(path)
-        ) from None
+        raise InputError(f"cannot create the directory: {error.strerror or error}", place=Place(path)) from None
     for kind in STORED_KINDS:
         if objects_of_kind := [obj for obj in objects if type(obj) is kind.type]:
             file_stem = kind.plural if find_kind(kind.plural) is kind else kind.resource

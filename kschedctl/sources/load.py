@@ -53,9 +53,7 @@ class LoadedObjects(Struct, frozen=True, dict=True):
         headers = (*self.snapshots, *self.other_headers)
         if not any(header.missing for header in headers):
             return headers
-        supplied_kinds = {
-            (KIND_BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in set(map(type, self.objects))
-        }
+        supplied_kinds = {(KIND_BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in set(map(type, self.objects))}
         return tuple(
             replace(
                 header,
@@ -73,9 +71,7 @@ class LoadedObjects(Struct, frozen=True, dict=True):
         """Kinds with no objects that the cluster may still have. Only a live read shows that it has none."""
         if any(header.taken_at for header in self.headers):
             return frozenset()
-        reported_missing = {
-            missing_kind.resource for header in self.headers for missing_kind in header.missing
-        }
+        reported_missing = {missing_kind.resource for header in self.headers for missing_kind in header.missing}
         unreported_kinds = frozenset(kind.type for kind in KINDS if kind.resource not in reported_missing)
         return unreported_kinds - set(map(type, self.objects))
 
@@ -97,9 +93,7 @@ class LoadedObjects(Struct, frozen=True, dict=True):
         Raises:
             KeyError: The object is not in `objects`.
         """
-        return self._provenance.place_of(
-            obj if isinstance(obj, int) else self._index_by_object_id[id(obj)], field
-        )
+        return self._provenance.place_of(obj if isinstance(obj, int) else self._index_by_object_id[id(obj)], field)
 
     @cached_property
     def _index_by_object_id(self) -> dict[int, int]:

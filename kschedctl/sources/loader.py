@@ -53,10 +53,7 @@ class DuplicateChecker:
             earlier_index = self._index_by_identity.setdefault(object_identity, i)
             if earlier_index == i:
                 continue
-            version, earlier_version = (
-                _resource_version_key(obj),
-                _resource_version_key(objects[earlier_index]),
-            )
+            version, earlier_version = (_resource_version_key(obj), _resource_version_key(objects[earlier_index]))
             in_dump = dump_start is not None and earlier_index >= dump_start
             if _without_resource_version(obj) == _without_resource_version(objects[earlier_index]):
                 self._kept_by_duplicate[i] = earlier_index
@@ -134,11 +131,7 @@ class Loader:
     def finish(self) -> tuple[Header, ...]:
         """Remove duplicates and return headers that describe the inputs other than snapshots."""
         self._duplicate_checker.remove()
-        notes = [
-            *self._notes,
-            *self.collector.notes,
-            *completeness.truncation_notes(self.collector.lists.pages),
-        ]
+        notes = [*self._notes, *self.collector.notes, *completeness.truncation_notes(self.collector.lists.pages)]
         if ("v1", "Status") in self.collector.skipped:  # what the API server sends instead of a list
             notes.append(completeness.collection_error_note("a Status object in the input"))
         if not self._is_cluster:
@@ -181,9 +174,7 @@ class Loader:
         collector.problems.clear()
         if not may_be_empty and not (parsed_input.json or parsed_input.yaml or problems):
             problems.append(
-                source.error(
-                    EMPTY_INPUT_MESSAGE if cleaned_output is None else "contains messages but no objects"
-                )
+                source.error(EMPTY_INPUT_MESSAGE if cleaned_output is None else "contains messages but no objects")
             )
         elif cleaned_output is not None:
             self._notes += cleaned_output.notes
@@ -204,9 +195,7 @@ class Loader:
         """Parse an input. Search it for tool messages only if it is not plain objects, to keep those fast."""
         decode_item = self.collector.decode_item
         parsed_input = parse(source, decode_item)
-        if not parsed_input.problems and all(
-            _looks_like_api_object(document.data) for document in parsed_input.yaml
-        ):
+        if not parsed_input.problems and all(_looks_like_api_object(document.data) for document in parsed_input.yaml):
             return parsed_input, None
         from kschedctl.sources.tool_output import clean_tool_output
 

@@ -41,9 +41,7 @@ def forbidden(kind: Kind, message: str) -> MissingKind:
 
 def unavailable(kind: Kind, message: str) -> MissingKind:
     """Record a kind that could not be listed, for example because its aggregated API server is down."""
-    return MissingKind(
-        resource=kind.resource, reason="Unavailable", message=message, weakens=_missing_effects(kind)
-    )
+    return MissingKind(resource=kind.resource, reason="Unavailable", message=message, weakens=_missing_effects(kind))
 
 
 def not_collected(kind: Kind) -> MissingKind:
@@ -77,11 +75,7 @@ def cluster_role() -> dict[str, Any]:
         "kind": "ClusterRole",
         "metadata": {"name": ROLE_NAME},
         "rules": [
-            {
-                "apiGroups": [api_group],
-                "resources": sorted(resources_by_api_group[api_group]),
-                "verbs": list(VERBS),
-            }
+            {"apiGroups": [api_group], "resources": sorted(resources_by_api_group[api_group]), "verbs": list(VERBS)}
             for api_group in sorted(resources_by_api_group)
         ]
         + [{key: list(values) for key, values in msgspec.to_builtins(_CONFIG_MAP_RULE).items()}],

@@ -23,8 +23,7 @@ def load_node_templates(path: str) -> list[Node]:
     nodes = [(obj, i) for i, obj in enumerate(loaded_objects.objects) if isinstance(obj, Node)]
     unnamed_node_locations = [loaded_objects.place_of(i) for node, i in nodes if not node.name]
     problems += [
-        InputError("Node without metadata.name", place=source_location)
-        for source_location in unnamed_node_locations
+        InputError("Node without metadata.name", place=source_location) for source_location in unnamed_node_locations
     ]
     raise_all(problems)
     return [node for node, _ in nodes]

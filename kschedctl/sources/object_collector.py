@@ -20,11 +20,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.sources.auxiliary_objects import decode_auxiliary, malformed_note
-from kschedctl.sources.cluster_autoscaler import (
-    CONFIG_MAP_MARKER,
-    is_autoscaler_config_map,
-    with_autoscaler_command,
-)
+from kschedctl.sources.cluster_autoscaler import CONFIG_MAP_MARKER, is_autoscaler_config_map, with_autoscaler_command
 from kschedctl.sources.collected_objects import CollectedObjects
 from kschedctl.sources.content import release_pages
 from kschedctl.sources.custom_resources import add_custom_resource, template_rules
@@ -66,9 +62,7 @@ class ObjectCollector(CollectedObjects):
                 self._add_snapshot(json_part.text.view, ())
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 problem = syntax_problem(error, json_part.text.buffer, json_part.text.start)
-                self.problems.append(
-                    InputError(problem.message, place=json_part.position.at_line(problem.line))
-                )
+                self.problems.append(InputError(problem.message, place=json_part.position.at_line(problem.line)))
         elif envelope is not None and envelope.items is not None and envelope.kind.endswith(_LIST):
             self._record_list(envelope.kind, len(envelope.items), envelope.metadata, ())
             self._add_items(
@@ -88,11 +82,7 @@ class ObjectCollector(CollectedObjects):
         """Decode an item of a cluster's List ahead of `add_data` or `add_json`, or return it unchanged."""
         if self.check_fields:
             return raw_object
-        obj = (
-            item_from_json(raw_object, None)
-            if raw_object.__class__ is msgspec.Raw
-            else item_from_data(raw_object)
-        )
+        obj = item_from_json(raw_object, None) if raw_object.__class__ is msgspec.Raw else item_from_data(raw_object)
         return raw_object if obj is None else self._finalize_object(obj, raw_object)
 
     def _finalize_object(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw) -> TopLevel:
@@ -116,8 +106,7 @@ class ObjectCollector(CollectedObjects):
         for i, template in enumerate(snapshot.templates):
             for quantity_path, raw_quantity in self._quantities.find_invalid(template):
                 self.report_problem(
-                    (*object_path, "podTemplates", i, *quantity_path),
-                    quantity_message(quantity_path, raw_quantity),
+                    (*object_path, "podTemplates", i, *quantity_path), quantity_message(quantity_path, raw_quantity)
                 )
         if len(self.problems) > problem_count:
             return
@@ -173,9 +162,7 @@ class ObjectCollector(CollectedObjects):
                 self.add_object(obj := self._with_digest(decoder.decode(raw_json), raw_json), object_path)
                 if self.check_fields:
                     raw_object = msgspec.json.decode(raw_json)
-                    has_repeated_spec = isinstance(obj, Pod) and self._shared_specs.share(
-                        obj, raw_object, raw_json
-                    )
+                    has_repeated_spec = isinstance(obj, Pod) and self._shared_specs.share(obj, raw_object, raw_json)
                     self._attach_source_data(
                         raw_object, object_path, spec_is_checked=has_repeated_spec and not self.unknown
                     )
@@ -232,10 +219,7 @@ class ObjectCollector(CollectedObjects):
             self.report_problem(object_path, f"this is {description}, not a cluster object", hint=hint)
         elif type_meta.kind.endswith(_LIST) and "items" in raw_object:
             self._add_list(raw_object, object_path, type_meta)
-        elif (
-            type_meta.kind == _LIST
-            or (type_meta.api_version, type_meta.kind.removesuffix(_LIST)) in KIND_BY_GVK
-        ):
+        elif type_meta.kind == _LIST or (type_meta.api_version, type_meta.kind.removesuffix(_LIST)) in KIND_BY_GVK:
             self.report_problem((*object_path, "items"), f"missing; a {type_meta.kind} requires this field")
         elif not add_custom_resource(self, raw_object, object_path, type_meta):
             self._skip_object(type_meta, object_path)

@@ -43,9 +43,7 @@ def _with_selector(raw_object: Data) -> Data:
     return {**raw_object, "spec": {**spec, "selector": {"matchLabels": dict(labels)}}}
 
 
-def _with_strategy(
-    strategy_field: str, strategy_type: str, **rolling_update_defaults: int
-) -> Callable[[Data], Data]:
+def _with_strategy(strategy_field: str, strategy_type: str, **rolling_update_defaults: int) -> Callable[[Data], Data]:
     """Apply the old default update strategy."""
 
     def convert(raw_object: Data) -> Data:
@@ -55,10 +53,7 @@ def _with_strategy(
             return raw_object
         defaulted_strategy: dict[str, Any] = {**strategy, "type": strategy_type}
         if rolling_update_defaults:
-            defaulted_strategy["rollingUpdate"] = {
-                **rolling_update_defaults,
-                **mapping_at(strategy, "rollingUpdate"),
-            }
+            defaulted_strategy["rollingUpdate"] = {**rolling_update_defaults, **mapping_at(strategy, "rollingUpdate")}
         return {**raw_object, "spec": {**spec, strategy_field: defaulted_strategy}}
 
     return convert
@@ -72,9 +67,7 @@ def _drop_empty_selector(raw_object: Data) -> Data:
         return raw_object
     return {
         **raw_object,
-        "spec": {
-            field_name: field_value for field_name, field_value in spec.items() if field_name != "selector"
-        },
+        "spec": {field_name: field_value for field_name, field_value in spec.items() if field_name != "selector"},
     }
 
 
@@ -82,9 +75,7 @@ def _wrap_in_exactly(request: Any) -> Any:
     """Move a device request's fields under `exactly`."""
     if not isinstance(request, Mapping) or "exactly" in request or "firstAvailable" in request:
         return request
-    request_fields = {
-        field_name: field_value for field_name, field_value in request.items() if field_name != "name"
-    }
+    request_fields = {field_name: field_value for field_name, field_value in request.items() if field_name != "name"}
     return {"name": request.get("name"), "exactly": request_fields}
 
 
@@ -150,9 +141,7 @@ OLDER_VERSIONS: Final[Mapping[tuple[str, str], OlderVersion]] = MappingProxyType
         ("storage.k8s.io/v1beta1", "CSIDriver"): _STORAGE,
         ("storage.k8s.io/v1beta1", "CSIStorageCapacity"): OlderVersion("storage.k8s.io/v1", "1.27"),
         ("resource.k8s.io/v1beta1", "DeviceClass"): OlderVersion(_RESOURCE_V1),
-        ("resource.k8s.io/v1beta1", "ResourceClaim"): OlderVersion(
-            _RESOURCE_V1, "", _requests_converter("spec")
-        ),
+        ("resource.k8s.io/v1beta1", "ResourceClaim"): OlderVersion(_RESOURCE_V1, "", _requests_converter("spec")),
         ("resource.k8s.io/v1beta1", "ResourceClaimTemplate"): OlderVersion(
             _RESOURCE_V1, "", _requests_converter("spec", "spec")
         ),

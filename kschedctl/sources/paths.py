@@ -70,34 +70,26 @@ def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> 
     def open_file(path: str) -> Input:
         return Input(os.path.join(directory, *path.split("/")))
 
-    _reject_charts(
-        paths if recursive else top_level_paths, lambda path: os.path.dirname(open_file(path).name)
-    )
+    _reject_charts(paths if recursive else top_level_paths, lambda path: os.path.dirname(open_file(path).name))
     # Matching with the directory's own name also recognizes BUNDLE/cluster-resources.
     directory_name = os.path.basename(os.path.abspath(directory)) + "/"
     resolved_inputs = _group_by_dump(paths, open_file, is_cluster=is_cluster, prefix=directory_name)
     if not recursive and (resolved_inputs.files or not resolved_inputs.dumps):
         subdirectories = dict.fromkeys(path.partition("/")[0] for path in paths if "/" in path)
         skipped_paths = [os.path.join(directory, name) for name in subdirectories]
-        resolved_inputs = ResolvedInputs(
-            list(map(open_file, top_level_paths)), skipped_directories=skipped_paths
-        )
+        resolved_inputs = ResolvedInputs(list(map(open_file, top_level_paths)), skipped_directories=skipped_paths)
         walk_errors = [error for error in walk_errors if error.filename == directory]
     _reject_several_dumps(resolved_inputs, Input(directory))
     if walk_errors:
         raise walk_errors[0]
     if not (resolved_inputs.files or resolved_inputs.dumps):
-        hint = (
-            f"To read subdirectories, pass '{directory}{RECURSIVE_SUFFIX}'{'' if is_cluster else ' or -R'}."
-        )
+        hint = f"To read subdirectories, pass '{directory}{RECURSIVE_SUFFIX}'{'' if is_cluster else ' or -R'}."
         raise Input(directory).error(f"the directory holds {_NO_MANIFESTS}", hint=hint if paths else None)
     return resolved_inputs
 
 
 def _resolve_archive(source: Input, *, is_cluster: bool) -> ResolvedInputs:
-    archive_members = read_members(
-        source, lambda path: bool(_MANIFEST_NAME.fullmatch(posixpath.basename(path)))
-    )
+    archive_members = read_members(source, lambda path: bool(_MANIFEST_NAME.fullmatch(posixpath.basename(path))))
     if not archive_members:
         raise source.error(f"the archive holds {_NO_MANIFESTS}")
     _reject_charts(archive_members, lambda _: source.name)
@@ -145,9 +137,7 @@ def _reject_several_dumps(resolved_inputs: ResolvedInputs, source: Input) -> Non
     """Refuse to merge dumps of different clusters or times, which would add up their capacity."""
     if len({dump.run_directory for dump in resolved_inputs.dumps}) > 1:
         dump_roots_text = format_names([dump.root for dump in resolved_inputs.dumps])
-        raise source.error(
-            f"holds several cluster dumps: {printable_path(dump_roots_text)}", hint="Pass one of them."
-        )
+        raise source.error(f"holds several cluster dumps: {printable_path(dump_roots_text)}", hint="Pass one of them.")
 
 
 def _reject_charts(paths: Iterable[str], chart_of: Callable[[str], str]) -> None:

@@ -69,9 +69,7 @@ class LazyListLines:
     def __init__(self, source: Input, document: YamlDocument, layout: ListLayout) -> None:
         self._source, self._layout = source, layout
         self._first_line, self._start_line = document.first_line, document.line
-        self._last_item_line_map: tuple[int, LineMap] | None = (
-            None  # an item's problems are looked up consecutively
-        )
+        self._last_item_line_map: tuple[int, LineMap] | None = None  # an item's problems are looked up consecutively
 
     def __call__(self, path: FieldPath) -> int | None:
         """Return the line of a field, or None if the input has changed since it was read."""
@@ -101,9 +99,7 @@ class LazyListLines:
             with paused_gc():
                 self._last_item_line_map = (
                     start_offset,
-                    yaml_line_map(
-                        self._text[start_offset - list_start : end_offset - list_start], first_line
-                    ),
+                    yaml_line_map(self._text[start_offset - list_start : end_offset - list_start], first_line),
                 )
         return self._last_item_line_map[1].line_of(path)
 

@@ -27,9 +27,7 @@ class QuantityCheck:
 
     def __init__(self) -> None:
         self._valid_quantities: set[RawQuantity] = set()
-        self._last_valid_by_plan: dict[
-            _ScanPlan, object
-        ] = {}  # replicas follow each other and share their containers
+        self._last_valid_by_plan: dict[_ScanPlan, object] = {}  # replicas follow each other and share their containers
 
     def find_invalid(self, api_struct: TopLevel) -> Iterable[tuple[FieldPath, RawQuantity]]:
         """Return an object's invalid quantities, each with its field path."""
@@ -71,9 +69,7 @@ class QuantityCheck:
             if field_value is None:
                 continue
             field_path = path + scan_step.field
-            for key, member in (
-                _keyed_items(field_value) if scan_step.is_collection else [(None, field_value)]
-            ):
+            for key, member in _keyed_items(field_value) if scan_step.is_collection else [(None, field_value)]:
                 member_path = field_path if key is None else (*field_path, key)
                 if scan_step.nested_plan is not None:
                     yield from self._find_invalid_in(member, scan_step.nested_plan, member_path)

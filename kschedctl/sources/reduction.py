@@ -49,9 +49,7 @@ def _reduce_struct(api_struct: _Struct, keep_annotations: AnnotationFilter) -> _
             if not (field_value := getattr(api_struct, field.name)):
                 continue
             if field.container is ContainerKind.LIST:
-                reduced_fields[field.name] = tuple(
-                    _reduce_struct(member, keep_annotations) for member in field_value
-                )
+                reduced_fields[field.name] = tuple(_reduce_struct(member, keep_annotations) for member in field_value)
             elif field.container is ContainerKind.MAP:
                 reduced_fields[field.name] = {
                     key: _reduce_struct(member, keep_annotations) for key, member in field_value.items()
@@ -78,13 +76,8 @@ def _reaches_rule(type_: type[Struct] | None, visited_types: set[type[Struct]]) 
 
 
 def _reduce_pod(pod: Pod, keep_annotations: AnnotationFilter) -> Pod:
-    metadata, status = (
-        _reduce_metadata(pod.metadata, keep_annotations),
-        _reduce_pod_status(pod.status, pod.spec),
-    )
-    if status.conditions and any(
-        pod_condition.type == RESIZE_EVALUATED for pod_condition in status.conditions
-    ):
+    metadata, status = (_reduce_metadata(pod.metadata, keep_annotations), _reduce_pod_status(pod.status, pod.spec))
+    if status.conditions and any(pod_condition.type == RESIZE_EVALUATED for pod_condition in status.conditions):
         metadata = replace(metadata, generation=pod.metadata.generation)
     return replace(pod, metadata=metadata, spec=_reduce_pod_spec(pod.spec, keep_annotations), status=status)
 
@@ -158,9 +151,7 @@ def _reduce_volume_spec(spec: PersistentVolumeSpec) -> PersistentVolumeSpec:
     return spec if spec.host_path is None else replace(spec, host_path=replace(spec.host_path, path=""))
 
 
-def _generic_metadata(
-    metadata: Mapping[str, object], keep_annotations: AnnotationFilter
-) -> dict[str, object]:
+def _generic_metadata(metadata: Mapping[str, object], keep_annotations: AnnotationFilter) -> dict[str, object]:
     kept_fields = {key: metadata[key] for key in ("name", "labels") if key in metadata}
     annotations = metadata.get("annotations")
     if isinstance(annotations, dict) and (kept_annotations := keep_annotations(annotations)):
@@ -211,9 +202,7 @@ def _container_statuses(
             kept_statuses.append(status)
         elif status.resources is not None or status.allocated_resources:
             # The state matters if the container was removed from the spec, or is getting its first requests.
-            needs_state = status.name not in requests or (
-                requests[status.name] and not status.allocated_resources
-            )
+            needs_state = status.name not in requests or (requests[status.name] and not status.allocated_resources)
             kept_statuses.append(status if needs_state and status.is_running else replace(status, state=None))
     return tuple(kept_statuses)
 
@@ -228,9 +217,7 @@ _RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
     Condition: lambda condition, _: _without_message(condition),
     Pod: _reduce_pod,
     PodSpec: _reduce_pod_spec,
-    NodeStatus: lambda status, _: replace(
-        status, conditions=(), node_info=_reduce_node_info(status.node_info)
-    ),
+    NodeStatus: lambda status, _: replace(status, conditions=(), node_info=_reduce_node_info(status.node_info)),
     PersistentVolumeSpec: lambda spec, _: _reduce_volume_spec(spec),
     StorageClass: lambda obj, _: replace(obj, parameters={}),
     VolumeAttributesClass: lambda obj, _: replace(obj, parameters={}),

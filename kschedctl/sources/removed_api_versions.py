@@ -43,9 +43,7 @@ _BY_VERSION: Final[Mapping[str, Mapping[str, RemovedVersion]]] = {
     "apps/v1beta2": {"ControllerRevision": RemovedVersion("1.16", "apps/v1")},
     "discovery.k8s.io/v1beta1": {"EndpointSlice": RemovedVersion("1.25", "discovery.k8s.io/v1")},
     "events.k8s.io/v1beta1": {"Event": RemovedVersion("1.25", "events.k8s.io/v1")},
-    "apiextensions.k8s.io/v1beta1": {
-        "CustomResourceDefinition": RemovedVersion("1.22", "apiextensions.k8s.io/v1")
-    },
+    "apiextensions.k8s.io/v1beta1": {"CustomResourceDefinition": RemovedVersion("1.22", "apiextensions.k8s.io/v1")},
     "apiregistration.k8s.io/v1beta1": {"APIService": RemovedVersion("1.22", "apiregistration.k8s.io/v1")},
     "admissionregistration.k8s.io/v1beta1": {
         "MutatingWebhookConfiguration": _ADMISSION,
@@ -55,9 +53,7 @@ _BY_VERSION: Final[Mapping[str, Mapping[str, RemovedVersion]]] = {
     "authorization.k8s.io/v1beta1": dict.fromkeys(
         ("LocalSubjectAccessReview", "SelfSubjectAccessReview", "SubjectAccessReview"), _REVIEWS
     ),
-    "certificates.k8s.io/v1beta1": {
-        "CertificateSigningRequest": RemovedVersion("1.22", "certificates.k8s.io/v1")
-    },
+    "certificates.k8s.io/v1beta1": {"CertificateSigningRequest": RemovedVersion("1.22", "certificates.k8s.io/v1")},
     "coordination.k8s.io/v1beta1": {"Lease": RemovedVersion("1.22", "coordination.k8s.io/v1")},
     **{
         f"rbac.authorization.k8s.io/{version}": dict.fromkeys(

@@ -35,13 +35,9 @@ def violations(schema: Schema, document_data: object) -> Iterator[ValidationErro
         return isinstance(actual_value, int) and not isinstance(actual_value, bool)
 
     def is_number(_: object, actual_value: object) -> bool:
-        return is_integer(_, actual_value) or (
-            isinstance(actual_value, float) and math.isfinite(actual_value)
-        )
+        return is_integer(_, actual_value) or (isinstance(actual_value, float) and math.isfinite(actual_value))
 
-    type_checker = Draft202012Validator.TYPE_CHECKER.redefine_many(
-        {"integer": is_integer, "number": is_number}
-    )
+    type_checker = Draft202012Validator.TYPE_CHECKER.redefine_many({"integer": is_integer, "number": is_number})
     strict_validator: Any = extend(Draft202012Validator, type_checker=type_checker)  # type: ignore[no-untyped-call]
     yield from strict_validator(schema).iter_errors(document_data)
 
@@ -143,19 +139,13 @@ def _did_you_mean(field_name: str, known_names: Sequence[str]) -> str:
 
 def _describe_integer(schema: Schema) -> str:
     minimum, maximum = schema.get("minimum", 0), schema.get("maximum")
-    return (
-        f"a whole number, {minimum} or more"
-        if maximum is None
-        else f"a whole number from {minimum} to {maximum}"
-    )
+    return f"a whole number, {minimum} or more" if maximum is None else f"a whole number from {minimum} to {maximum}"
 
 
 def _required_choice_text(schema: Schema) -> str:
     """Return the optional fields of which a mapping needs at least one."""
     required_fields = schema.get("required", ())
-    optional_fields = [
-        field_name for field_name in schema.get("properties", ()) if field_name not in required_fields
-    ]
+    optional_fields = [field_name for field_name in schema.get("properties", ()) if field_name not in required_fields]
     if schema.get("minProperties", 0) <= len(required_fields) or not optional_fields:
         return ""
     return f" with {join_with_or(optional_fields)}"
@@ -164,9 +154,7 @@ def _required_choice_text(schema: Schema) -> str:
 def _describe_value(actual_value: object) -> str:
     if isinstance(actual_value, Mapping | list) and not actual_value:
         return "an empty one"
-    field_names_text = (
-        f" with {' and '.join(map(str, actual_value))}" if isinstance(actual_value, Mapping) else ""
-    )
+    field_names_text = f" with {' and '.join(map(str, actual_value))}" if isinstance(actual_value, Mapping) else ""
     return describe(actual_value) + field_names_text
 
 
@@ -176,12 +164,6 @@ def _quoting_hint(error: ValidationError) -> str:
     if schema.get("type") == "integer" and isinstance(actual_value, str) and actual_value.isdecimal():
         return "; write it without quotes"
     needs_quotes = (
-        isinstance(actual_value, int | float)
-        and not isinstance(actual_value, bool)
-        and schema.get("type") == "string"
+        isinstance(actual_value, int | float) and not isinstance(actual_value, bool) and schema.get("type") == "string"
     )
-    return (
-        "; put quotes around it"
-        if needs_quotes and re.search(schema.get("pattern", ""), str(actual_value))
-        else ""
-    )
+    return "; put quotes around it" if needs_quotes and re.search(schema.get("pattern", ""), str(actual_value)) else ""

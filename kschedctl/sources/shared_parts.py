@@ -13,13 +13,7 @@ from msgspec.structs import force_setattr
 
 from kschedctl.objects.pod import Pod, PodSpec
 
-_SPEC_FIELDS: Final = (
-    "containers",
-    "init_containers",
-    "affinity",
-    "tolerations",
-    "topology_spread_constraints",
-)
+_SPEC_FIELDS: Final = ("containers", "init_containers", "affinity", "tolerations", "topology_spread_constraints")
 _METADATA_FIELDS: Final = ("labels", "owner_references")
 _STATUS_FIELDS: Final = ("conditions", "container_statuses")
 _MAX_CACHE_SIZE: Final = 1 << 14
@@ -91,6 +85,4 @@ class _FieldCache:
         else:
             if len(self._cache) >= _MAX_CACHE_SIZE:
                 self._cache.clear()
-            self._cache[cache_key] = tuple(
-                compress(zip(self._field_names, field_values, strict=True), field_values)
-            )
+            self._cache[cache_key] = tuple(compress(zip(self._field_names, field_values, strict=True), field_values))

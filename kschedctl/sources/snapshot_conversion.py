@@ -48,17 +48,11 @@ def to_snapshot(
         for api_version, name in sorted(loaded_objects.skipped)
         if (kind := kind_of(api_version, name)) is not None
     ]
-    previous_kept_patterns = [
-        source_header.kept_annotations for source_header in headers if source_header.is_reduced
-    ]
+    previous_kept_patterns = [source_header.kept_annotations for source_header in headers if source_header.is_reduced]
     header = replace(
         header,
-        taken_at=min(
-            (source_header.taken_at for source_header in headers if source_header.taken_at), default=""
-        ),
-        kubernetes_version=next(
-            filter(None, (source_header.kubernetes_version for source_header in headers)), ""
-        ),
+        taken_at=min((source_header.taken_at for source_header in headers if source_header.taken_at), default=""),
+        kubernetes_version=next(filter(None, (source_header.kubernetes_version for source_header in headers)), ""),
         missing=tuple(dict.fromkeys(absent_kinds)),
         notes=tuple(dict.fromkeys(notes)),
         kept_annotations=reduce(common_patterns, previous_kept_patterns, annotation_filter.intact_patterns),
@@ -73,6 +67,4 @@ def save_name_map(original_names: Mapping[str, str], path: str) -> None:
         InputError: The file cannot be written.
     """
     with open_atomic(path, private=True) as file:
-        file.write(
-            msgspec.json.format(msgspec.json.encode(dict(sorted(original_names.items()))), indent=2) + b"\n"
-        )
+        file.write(msgspec.json.format(msgspec.json.encode(dict(sorted(original_names.items()))), indent=2) + b"\n")

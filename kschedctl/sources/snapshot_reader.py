@@ -12,13 +12,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.pod_templates import unfold_pods
 from kschedctl.sources.snapshot import API_VERSION, Header, PodRow
-from kschedctl.sources.typed_decoding import (
-    FieldMismatch,
-    SchemaMismatchError,
-    decode,
-    decode_slowly,
-    describe,
-)
+from kschedctl.sources.typed_decoding import FieldMismatch, SchemaMismatchError, decode, decode_slowly, describe
 
 
 class _Body(msgspec.Struct, frozen=True, rename="camel"):
@@ -98,9 +92,7 @@ def _check_time(taken_at: str) -> None:
     except ValueError:
         has_time_zone = False
     if not has_time_zone:
-        message = (
-            f"expected a timestamp with a time zone, such as 2026-03-01T10:00:00Z, got {describe(taken_at)}"
-        )
+        message = f"expected a timestamp with a time zone, such as 2026-03-01T10:00:00Z, got {describe(taken_at)}"
         raise SchemaMismatchError([FieldMismatch(("takenAt",), message)])
 
 
@@ -142,9 +134,7 @@ def _decode_templates(raw_templates: list[msgspec.Raw]) -> list[Pod]:
                 templates.append(decode(msgspec.json.decode(raw_template), Pod))
             except SchemaMismatchError as error:
                 path: FieldPath = ("podTemplates", i)
-                mismatches += (
-                    FieldMismatch(path + mismatch.path, mismatch.message) for mismatch in error.mismatches
-                )
+                mismatches += (FieldMismatch(path + mismatch.path, mismatch.message) for mismatch in error.mismatches)
     if mismatches:
         raise SchemaMismatchError(mismatches)
     return templates

@@ -78,9 +78,7 @@ def _check_unique(columns: list[str], source_location: Place) -> None:
             raise InputError(f"duplicate column {column_name!r}", place=source_location)
 
 
-def _cells_by_column(
-    cells: list[str], columns: list[str], delimiter: str, source_location: Place
-) -> dict[str, str]:
+def _cells_by_column(cells: list[str], columns: list[str], delimiter: str, source_location: Place) -> dict[str, str]:
     # pandas writes its index as an unnamed first column.
     for column_number, (column_name, cell) in enumerate(zip_longest(columns[1:], cells[1:]), start=2):
         if cell and not column_name:

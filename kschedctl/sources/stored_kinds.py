@@ -12,9 +12,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.sources.snapshot import Header
 
 
-def unstored_kinds(
-    header: Header, present_types: Collection[type[TopLevel]] = ()
-) -> frozenset[type[TopLevel]]:
+def unstored_kinds(header: Header, present_types: Collection[type[TopLevel]] = ()) -> frozenset[type[TopLevel]]:
     """Return the kinds that a snapshot's writer did not store, given the types of the snapshot's own objects.
 
     If several releases report the same version, the writer is the earliest that knows every kind in the snapshot.
@@ -25,18 +23,13 @@ def unstored_kinds(
     if version_match is None:
         return frozenset()
     version = tuple(map(int, version_match.groups()))
-    mentioned_resources = {
-        *header.resource_versions,
-        *(missing_kind.resource for missing_kind in header.missing),
-    }
+    mentioned_resources = {*header.resource_versions, *(missing_kind.resource for missing_kind in header.missing)}
     evidenced_releases = [
         kind.stored_since
         for kind in STORED_KINDS
         if kind.resource in mentioned_resources or kind.type in present_types
     ]
-    writer_release = max(
-        (release for release in evidenced_releases if release[:3] == version), default=version
-    )
+    writer_release = max((release for release in evidenced_releases if release[:3] == version), default=version)
     return frozenset(kind.type for kind in STORED_KINDS if kind.stored_since > writer_release)
 
 

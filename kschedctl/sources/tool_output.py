@@ -67,9 +67,7 @@ def clean_tool_output(source: Input, *, is_cluster: bool) -> CleanedOutput | Non
     content = source.read()
     original_content = bytes(content[text_start(content) :])
     cleaned_output = CleanedOutput(
-        _COLOR.sub(
-            b"", original_content if b"\n" in original_content else original_content.replace(b"\r", b"\n")
-        )
+        _COLOR.sub(b"", original_content if b"\n" in original_content else original_content.replace(b"\r", b"\n"))
     )
     _remove_logs(cleaned_output, source)
     _remove_release_text(cleaned_output, source)
@@ -93,13 +91,7 @@ def chart_error(path: str) -> InputError:
 
 def _described_object(content: bytes) -> str:
     described_fields = dict(reversed(re.findall(rb"^(\w+):[ \t]+([-.\w]*)", content[: 2**16], re.MULTILINE)))
-    kind = (
-        "pod"
-        if b"Node" in described_fields
-        else "deployment"
-        if b"StrategyType" in described_fields
-        else "KIND"
-    )
+    kind = "pod" if b"Node" in described_fields else "deployment" if b"StrategyType" in described_fields else "KIND"
     name, namespace = described_fields.get(b"Name", b"NAME"), described_fields.get(b"Namespace", b"NAMESPACE")
     return f"{kind} {name.decode()} -n {namespace.decode()}"
 

@@ -96,9 +96,7 @@ class _TypeChecker:
         if not isinstance(raw_value, Mapping):
             return self._record_mismatch(field_path, f"expected a mapping, got {describe(raw_value)}")
         return {
-            field.encode_name: self.value(
-                raw_value[field.encode_name], field.type, (*field_path, field.encode_name)
-            )
+            field.encode_name: self.value(raw_value[field.encode_name], field.type, (*field_path, field.encode_name))
             for field in type_.fields
             if raw_value.get(field.encode_name) is not None
         }
@@ -116,9 +114,7 @@ class _TypeChecker:
     ) -> Any:
         if not isinstance(raw_value, list):
             list_syntax_hint = '; start each item with "- "' if isinstance(raw_value, Mapping) else ""
-            return self._record_mismatch(
-                field_path, f"expected a list, got {describe(raw_value)}{list_syntax_hint}"
-            )
+            return self._record_mismatch(field_path, f"expected a list, got {describe(raw_value)}{list_syntax_hint}")
         return [
             self._check_element(raw_element, type_.item_type, (*field_path, i))
             for i, raw_element in enumerate(raw_value)
@@ -129,17 +125,13 @@ class _TypeChecker:
 
     def _check_union(self, raw_value: Any, type_: inspect.UnionType, field_path: FieldPath) -> Any:
         allowed_types = tuple(
-            candidate_type
-            for candidate_type in type_.types
-            if not isinstance(candidate_type, inspect.NoneType)
+            candidate_type for candidate_type in type_.types if not isinstance(candidate_type, inspect.NoneType)
         )
         if len(allowed_types) == 1:
             return self.value(raw_value, allowed_types[0], field_path)
         return self._check_scalar(raw_value, allowed_types, field_path)
 
-    def _check_scalar(
-        self, raw_value: Any, allowed_types: tuple[inspect.Type, ...], field_path: FieldPath
-    ) -> Any:
+    def _check_scalar(self, raw_value: Any, allowed_types: tuple[inspect.Type, ...], field_path: FieldPath) -> Any:
         allowed_type = next(
             (candidate_type for candidate_type in allowed_types if _accepts(candidate_type, raw_value)), None
         )
@@ -148,9 +140,7 @@ class _TypeChecker:
             return self._record_mismatch(
                 field_path, f"expected {_describe_expected(allowed_types)}, {actual_description}"
             )
-        if isinstance(allowed_type, inspect.IntType) and (
-            bound_text := _out_of_range(allowed_type, raw_value)
-        ):
+        if isinstance(allowed_type, inspect.IntType) and (bound_text := _out_of_range(allowed_type, raw_value)):
             if _is_quantity(allowed_types):
                 return str(Decimal(raw_value))
             return self._record_mismatch(field_path, f"{raw_value} is out of range: {bound_text}")
@@ -183,9 +173,7 @@ def describe(raw_value: Any) -> str:
 def _accepts(type_: inspect.Type, raw_value: Any) -> bool:
     match type_:
         case inspect.StrType():
-            return isinstance(raw_value, str) and (
-                not type_.pattern or bool(re.search(type_.pattern, raw_value))
-            )
+            return isinstance(raw_value, str) and (not type_.pattern or bool(re.search(type_.pattern, raw_value)))
         case inspect.BoolType():
             return isinstance(raw_value, bool)
         case inspect.IntType():
@@ -201,11 +189,7 @@ def _describe_expected(allowed_types: tuple[inspect.Type, ...]) -> str:
     if _is_quantity(allowed_types):
         return "a quantity such as 4, 500m or 2Gi"
     if inspect.StrType in allowed_type_classes:
-        return (
-            "a whole number or a percentage such as 25%"
-            if inspect.IntType in allowed_type_classes
-            else "a string"
-        )
+        return "a whole number or a percentage such as 25%" if inspect.IntType in allowed_type_classes else "a string"
     if inspect.BoolType in allowed_type_classes:
         return "true or false"
     return "a number" if inspect.FloatType in allowed_type_classes else "a whole number"

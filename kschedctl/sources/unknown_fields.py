@@ -73,9 +73,7 @@ def _has_only_known_fields(raw_value: Any, type_: _Type) -> bool:
         known_fields = _known_fields_of(type_)
         for field_name, nested_value in raw_value.items():
             field = known_fields.get(field_name)
-            if field is None or (
-                field.type is not None and not _has_only_known_fields(nested_value, field.type)
-            ):
+            if field is None or (field.type is not None and not _has_only_known_fields(nested_value, field.type)):
                 return False
         return True
     if isinstance(raw_value, list):

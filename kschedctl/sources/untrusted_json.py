@@ -32,8 +32,7 @@ def _replace_surrogates(json_value: Any) -> Any:
             return _SURROGATE.sub("\ufffd", json_value)
         case dict():
             return {
-                _replace_surrogates(key): _replace_surrogates(nested_value)
-                for key, nested_value in json_value.items()
+                _replace_surrogates(key): _replace_surrogates(nested_value) for key, nested_value in json_value.items()
             }
         case list():
             return [_replace_surrogates(nested_value) for nested_value in json_value]

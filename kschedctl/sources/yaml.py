@@ -102,9 +102,7 @@ def split_parts(yaml_bytes: Buffer) -> Iterator[tuple[int, int, int]]:
         yield start_offset, len(yaml_bytes), line
 
 
-def _parse_documents(
-    document_bytes: bytes, first_line: int, scalar_caches: ScalarCaches
-) -> Iterator[YamlDocument]:
+def _parse_documents(document_bytes: bytes, first_line: int, scalar_caches: ScalarCaches) -> Iterator[YamlDocument]:
     """Yield the documents in a part. There is only one unless `...` or `--- text` splits the part."""
     try:
         parser = _parser(document_bytes)
@@ -125,20 +123,14 @@ def _parse_documents(
                 yield document
     except YAMLError as error:
         yield YamlDocument(
-            document_bytes,
-            first_line,
-            first_line,
-            problems=[_syntax_problem(error, document_bytes, first_line)],
+            document_bytes, first_line, first_line, problems=[_syntax_problem(error, document_bytes, first_line)]
         )
 
 
 def _syntax_problem(error: YAMLError, document_bytes: bytes, first_line: int) -> YamlProblem:
     """Describe a parser error in one line, naming tab indentation if that is the cause."""
     if isinstance(error, ReaderError):
-        offset, message = find_utf8_error(document_bytes) or (
-            int(error.position),
-            f"not YAML: {error.reason}",
-        )
+        offset, message = find_utf8_error(document_bytes) or (int(error.position), f"not YAML: {error.reason}")
         return YamlProblem(first_line + document_bytes.count(b"\n", 0, offset), message)
     if not isinstance(error, MarkedYAMLError) or error.problem_mark is None:
         return YamlProblem(first_line, f"not YAML: {error}")
@@ -150,9 +142,7 @@ def _syntax_problem(error: YAMLError, document_bytes: bytes, first_line: int) ->
     context = f"{error.context}: " if error.context else ""
     context_line = error.context_mark.line if error.context_mark is not None else offset
     start_line_hint = (
-        f" (it starts on line {first_line + context_line})"
-        if context_line < offset and "block" not in context
-        else ""
+        f" (it starts on line {first_line + context_line})" if context_line < offset and "block" not in context else ""
     )
     return YamlProblem(first_line + offset, f"not YAML: {context}{error.problem}{start_line_hint}")
 

@@ -77,9 +77,7 @@ class BlockReader:
             UnsupportedYaml: The item is invalid or not in kubectl's style.
         """
         previous_lines, self._lines = self._lines, []
-        if not (
-            reuse and len(lines) == len(previous_lines) and self._patch_changed_lines(previous_lines, lines)
-        ):
+        if not (reuse and len(lines) == len(previous_lines) and self._patch_changed_lines(previous_lines, lines)):
             self._parsed_item = self._build(lines)
         self._lines = lines
         return self._parsed_item
@@ -91,11 +89,7 @@ class BlockReader:
         for i in compress(count(), map(ne, previous_lines, lines)):
             key_prefix, _, value_text = lines[i].partition(": ")
             owning_mapping = mapping_by_line[i]
-            if (
-                owning_mapping is None
-                or not value_text
-                or not previous_lines[i].startswith(key_prefix + ": ")
-            ):
+            if owning_mapping is None or not value_text or not previous_lines[i].startswith(key_prefix + ": "):
                 return False
             _, _, key, key_line_value = parse_line(key_prefix + ":")
             if value_text != last_text:  # timestamps repeat within a pod
@@ -154,9 +148,7 @@ class BlockReader:
             raise UnsupportedYaml
         return container_by_depth[1][0]
 
-    def _continue_scalar(
-        self, lines: list[str], remaining_lines: Iterator[str], container: Any, depth: int
-    ) -> None:
+    def _continue_scalar(self, lines: list[str], remaining_lines: Iterator[str], container: Any, depth: int) -> None:
         """Reread the last value of a container, which turned out to continue on the current line."""
         if not container:
             raise UnsupportedYaml
@@ -220,9 +212,7 @@ class _ParsedLines(dict[str, _Line]):
         if not 0 < depth < _MAX_LINE_DEPTH:
             return _OTHER_LINE
         if key is None:
-            return (
-                (depth, False, None, _parse_value(value_text)) if list_marker and value_text else _OTHER_LINE
-            )
+            return (depth, False, None, _parse_value(value_text)) if list_marker and value_text else _OTHER_LINE
         if value_text or len(key) > _MAX_KEY_LENGTH:
             return _OTHER_LINE
         return depth, False, key[1:-1] if key[0] in "\"'" else key_text(key), _NESTED

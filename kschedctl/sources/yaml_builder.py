@@ -21,14 +21,7 @@ from yaml.events import (
     SequenceStartEvent,
 )
 
-from kschedctl.sources.yaml_scalars import (
-    STRING_TAG,
-    JsonScalar,
-    ScalarCache,
-    key_text,
-    resolve,
-    resolve_tagged,
-)
+from kschedctl.sources.yaml_scalars import STRING_TAG, JsonScalar, ScalarCache, key_text, resolve, resolve_tagged
 
 MAX_DEPTH = 256
 """The maximum nesting depth. Real manifests stay below 100."""
@@ -134,9 +127,7 @@ class _MergedKeys(Struct):
 class YamlBuilder:
     """Builds the data of one document from its events."""
 
-    def __init__(
-        self, get_event: Callable[[], Any], scalar_caches: ScalarCaches, document: YamlDocument
-    ) -> None:
+    def __init__(self, get_event: Callable[[], Any], scalar_caches: ScalarCaches, document: YamlDocument) -> None:
         self._get_event = get_event
         self._scalar_caches = scalar_caches
         self._document = document
@@ -156,17 +147,11 @@ class YamlBuilder:
             Refused: the document cannot be read.
             YAMLError: the YAML is invalid.
         """
-        get_event, value_cache, key_cache = (
-            self._get_event,
-            self._scalar_caches.values,
-            self._scalar_caches.keys,
-        )
+        get_event, value_cache, key_cache = (self._get_event, self._scalar_caches.values, self._scalar_caches.keys)
         container: Any = []
         mapping_key: Any = _ITEM
         anchor: str | None = None  # the innermost container's anchor
-        yaml_node_count = container_start_count = (
-            0  # YAML nodes read so far, and before the innermost container
-        )
+        yaml_node_count = container_start_count = 0  # YAML nodes read so far, and before the innermost container
         open_containers: list[tuple[Any, Any, str | None, int]] = []
         yaml_event = None
         try:
@@ -230,11 +215,7 @@ class YamlBuilder:
         if merged_keys is not None and mapping_key in merged_keys.keys:
             merged_keys.keys.discard(mapping_key)
         else:
-            hint = (
-                "Separate objects with a line that contains only ---."
-                if mapping_key == "apiVersion"
-                else None
-            )
+            hint = "Separate objects with a line that contains only ---." if mapping_key == "apiVersion" else None
             problem = YamlProblem(
                 self._event_line(yaml_event), f'the key "{mapping_key}" is given twice in one mapping', hint
             )
@@ -297,9 +278,7 @@ def _quoted_value(yaml_event: Any) -> JsonScalar:
 
 def _quoted_key(yaml_event: Any) -> str:
     return (
-        str(yaml_event.value)
-        if yaml_event.implicit[1] or yaml_event.tag == STRING_TAG
-        else key_text(yaml_event.value)
+        str(yaml_event.value) if yaml_event.implicit[1] or yaml_event.tag == STRING_TAG else key_text(yaml_event.value)
     )
 
 

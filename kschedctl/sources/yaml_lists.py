@@ -56,10 +56,7 @@ def _read_list_documents(
         if not str(envelope.data.get("kind")).endswith("List"):
             raise UnsupportedYaml
         layout = ListLayout(
-            start_offset,
-            list_trailer_match.end(),
-            item_start_offsets,
-            [line + list_header_match[0].count(b"\n")],
+            start_offset, list_trailer_match.end(), item_start_offsets, [line + list_header_match[0].count(b"\n")]
         )
         release_pages(content, start_offset, end_offset)
         raw_object = envelope.data | {"items": list(_decode_items(content, layout, decode_item))}
@@ -116,10 +113,6 @@ def _only_document(yaml_text: bytes) -> YamlDocument:
     if document.problems or extra_documents:
         raise UnsupportedYaml
     # The limit on alias expansion applies to the whole document.
-    if (
-        b"&" in yaml_text
-        and b"*" in yaml_text
-        and any(isinstance(event, AliasEvent) for event in events(yaml_text))
-    ):
+    if b"&" in yaml_text and b"*" in yaml_text and any(isinstance(event, AliasEvent) for event in events(yaml_text)):
         raise UnsupportedYaml
     return document

@@ -77,9 +77,7 @@ def resolve_tagged(scalar_text: str, tag: str) -> JsonScalar:
     if allowed_types is None:
         return scalar_text
     scalar_value = resolve(scalar_text)
-    if not isinstance(scalar_value, allowed_types) or (
-        isinstance(scalar_value, bool) and bool not in allowed_types
-    ):
+    if not isinstance(scalar_value, allowed_types) or (isinstance(scalar_value, bool) and bool not in allowed_types):
         raise ValueError(f'"{scalar_text}" is not a valid {tag.rpartition(":")[2]}')
     return scalar_value
 
@@ -128,9 +126,7 @@ def _parse_integer(number_text: str) -> int | None:
     sign, *digits = integer_match.groups()
     if len(number_text) > _MAX_INTEGER_LENGTH:
         return None
-    scalar_value = next(
-        int(digit_text, base) for digit_text, base in zip(digits, _BASES, strict=True) if digit_text
-    )
+    scalar_value = next(int(digit_text, base) for digit_text, base in zip(digits, _BASES, strict=True) if digit_text)
     scalar_value = -scalar_value if sign == "-" else scalar_value
     upper_bound = 2**63 if sign else 2**64  # only ParseUint exceeds int64, and it accepts no sign
     return scalar_value if -(2**63) <= scalar_value < upper_bound else None
@@ -139,9 +135,7 @@ def _parse_integer(number_text: str) -> int | None:
 def _json_number(scalar_value: float) -> int | float:
     """Return the float as it would be after a round trip through Go's JSON encoding."""
     if scalar_value.is_integer() and abs(scalar_value) < _JSON_EXPONENT:
-        return int(
-            Decimal(repr(scalar_value))
-        )  # the shortest decimal text, padded with zeros, as Go prints it
+        return int(Decimal(repr(scalar_value)))  # the shortest decimal text, padded with zeros, as Go prints it
     return scalar_value
 
 

@@ -134,9 +134,7 @@ class _ContractCheck:
             sorted(orders)
         except TypeError as error:
             yield f"queue_order returns values that cannot be compared: {error}"
-        yield from self._check_repeatable(
-            "queue_order", lambda: self._plugin.queue_order(self._pod, self._cluster)
-        )
+        yield from self._check_repeatable("queue_order", lambda: self._plugin.queue_order(self._pod, self._cluster))
 
     # Filter
 
@@ -168,15 +166,10 @@ class _ContractCheck:
         yield from self._check_hypothetical_rows(phase, baseline)
         yield from self._check_declared_reads(baseline)
 
-    def _check_hypothetical_rows(
-        self, phase: PreFilterPhase, baseline: list[tuple[str, ...]]
-    ) -> Iterator[str]:
+    def _check_hypothetical_rows(self, phase: PreFilterPhase, baseline: list[tuple[str, ...]]) -> Iterator[str]:
         """Check hypothetical pod additions and removals on single rows, as preemption makes them."""
         cluster, all_rows = self._cluster, np.arange(self._cluster.nodes.count)
-        if (
-            self._filter_results(self._framework.hypothetical_rows(phase, cluster, all_rows), phase)
-            != baseline
-        ):
+        if self._filter_results(self._framework.hypothetical_rows(phase, cluster, all_rows), phase) != baseline:
             yield "filter returns different results for unchanged hypothetical rows"
             return
         for other in self._other_pods():
@@ -254,8 +247,7 @@ class _ContractCheck:
         out_of_range = [int(score) for score in final.tolist() if not 0 <= score <= MAX_NODE_SCORE]
         if out_of_range:
             yield (
-                f"final score {out_of_range[0]} is outside 0 to {MAX_NODE_SCORE}: "
-                "implement normalize or stay in range"
+                f"final score {out_of_range[0]} is outside 0 to {MAX_NODE_SCORE}: implement normalize or stay in range"
             )
         if self._spec.keeps_scores and final.tolist() != raw.tolist():
             yield "normalize changes scores: set keeps_scores=False in the spec"

@@ -98,14 +98,10 @@ def session_with_plugins(
     scheduler_version: Version = DEFAULT if version is None else get_version(version)
     config = config_with_plugins(plugins)
     config["profiles"][0]["pluginConfig"] = [
-        {"name": name, "args": dict(plugin_args)}
-        for name, plugin_args in args.items()
-        if plugin_args is not None
+        {"name": name, "args": dict(plugin_args)} for name, plugin_args in args.items() if plugin_args is not None
     ]
     registry = IN_TREE.with_plugins(*plugins)
-    configuration = load_configuration(
-        config, scheduler_version, feature_gates(scheduler_version, {}), registry
-    )
+    configuration = load_configuration(config, scheduler_version, feature_gates(scheduler_version, {}), registry)
     options = SchedulingOptions(every_failure=True, score_single=True)
     return Session([_to_object(manifest) for manifest in objects], configuration, options)
 

@@ -85,9 +85,7 @@ class ManifestSet(Struct, frozen=True):
     def embedded_templates(self) -> list[TopLevel]:
         """The stand-in objects for the pod templates of custom resources."""
         return [
-            manifest_object
-            for manifest_object in self.objects
-            if embedded_template_path(manifest_object) is not None
+            manifest_object for manifest_object in self.objects if embedded_template_path(manifest_object) is not None
         ]
 
     def embedded_template_for(self, pod: Pod) -> TopLevel | None:
@@ -171,9 +169,7 @@ def with_referenced_templates(manifest_set: ManifestSet, cluster_objects: Sequen
                 hint="Pass the Deployment or ReplicaSet that holds the pod template with -f.",
             )
         spec = replace(
-            manifest_object.spec,
-            template=template_workload.spec.template,
-            selector=template_workload.spec.selector,
+            manifest_object.spec, template=template_workload.spec.template, selector=template_workload.spec.selector
         )
         objects[object_index] = replace(manifest_object, spec=spec)
     return replace(manifest_set, objects=tuple(objects))
@@ -182,9 +178,7 @@ def with_referenced_templates(manifest_set: ManifestSet, cluster_objects: Sequen
 def _missing_name_errors(loaded_input: LoadedObjects) -> Iterator[InputError]:
     """Yield an error for each unnamed object. An unnamed pod is reported as a result instead."""
     for object_index, manifest_object in enumerate(loaded_input.objects):
-        if not (
-            manifest_object.name or manifest_object.metadata.generate_name or isinstance(manifest_object, Pod)
-        ):
+        if not (manifest_object.name or manifest_object.metadata.generate_name or isinstance(manifest_object, Pod)):
             yield InputError(
                 f"{manifest_object.kind}: metadata.name: Required value: name or generateName is required",
                 place=loaded_input.place_of(object_index),

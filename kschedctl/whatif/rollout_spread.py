@@ -76,19 +76,11 @@ def spreads_after_rollout(
             framework.plugin(_PLUGIN).pre_filter(pod_record, session.cluster).state or ()
         )
         for hard_counts in constraint_counts:
-            pods_per_domain = tuple(
-                sorted(hard_counts.counts[hard_counts.eligible_domains].tolist(), reverse=True)
-            )
+            pods_per_domain = tuple(sorted(hard_counts.counts[hard_counts.eligible_domains].tolist(), reverse=True))
             constraint = hard_counts.constraint
-            is_per_revision = any(
-                requirement.key == HASH_LABEL for requirement in constraint.selector.requirements
-            )
+            is_per_revision = any(requirement.key == HASH_LABEL for requirement in constraint.selector.requirements)
             spread = SpreadAfterRollout(
-                tracked_pod.workload,
-                constraint.topology_key,
-                constraint.max_skew,
-                pods_per_domain,
-                is_per_revision,
+                tracked_pod.workload, constraint.topology_key, constraint.max_skew, pods_per_domain, is_per_revision
             )
             if (
                 len(pods_per_domain) > 1

@@ -91,9 +91,7 @@ class SimulationResult:
             for simulation_controller in simulator.controllers
             if isinstance(simulation_controller, WorkloadController)
         ]
-        self.rollouts = [
-            rollout.result() for controller in workload_controllers for rollout in controller.rollouts
-        ]
+        self.rollouts = [rollout.result() for controller in workload_controllers for rollout in controller.rollouts]
         self.notes = [
             *api_state.notes,
             *simulator.informer.pod_creation.notes,
@@ -193,8 +191,7 @@ def start_simulator(
     """Apply a plan to a copy of a cluster without settling it. See `Simulator.start` for the arguments."""
     if spec.replay is not None and spec.model is EffectsModel.IMMEDIATE:
         raise UsageError(
-            "a queue replay cannot have immediate effects",
-            hint="Remove --effects immediate or --single-pass.",
+            "a queue replay cannot have immediate effects", hint="Remove --effects immediate or --single-pass."
         )
     with paused_gc():
         # Pods are not counted against the nodes' pod limits if an autoscaler may add nodes.
@@ -204,9 +201,7 @@ def start_simulator(
     if spec.replay is not None:
         simulator.make_loop = partial(ReplayLoop, spec.replay)
         if base_session.autoscaling.enabled:
-            api_state.scale_up.add_assumptions(
-                ["In a queue replay, autoscalers act only after the last arrival"]
-            )
+            api_state.scale_up.add_assumptions(["In a queue replay, autoscalers act only after the last arrival"])
     elif spec.model is EffectsModel.IMMEDIATE:
         simulator.make_loop = SinglePassLoop if spec.single_pass else ImmediateLoop
     return simulator

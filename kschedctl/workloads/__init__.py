@@ -4,14 +4,7 @@ from kschedctl.workloads.expand import expand
 from kschedctl.workloads.generated_claims import with_generated_claims
 from kschedctl.workloads.names import generated_names
 from kschedctl.workloads.ownership import Ownership, PodsByWorkload
-from kschedctl.workloads.workload import (
-    WORKLOAD_TYPES,
-    Expansion,
-    Workload,
-    WorkloadKey,
-    replica_count,
-    workload_key,
-)
+from kschedctl.workloads.workload import WORKLOAD_TYPES, Expansion, Workload, WorkloadKey, replica_count, workload_key
 
 __all__ = [
     "WORKLOAD_TYPES",

@@ -34,17 +34,13 @@ def owned_generated_claims(pod: Pod, find_object: ObjectLookup) -> list[TopLevel
 def released_claims(pod: Pod, find_object: ObjectLookup) -> Iterator[ResourceClaim]:
     """Yield the pod's shared ResourceClaims without its reservation, deallocated if no consumer remains."""
     claim_names = [
-        pod_claim.resource_claim_name
-        for pod_claim in pod.spec.resource_claims
-        if pod_claim.resource_claim_name
+        pod_claim.resource_claim_name for pod_claim in pod.spec.resource_claims if pod_claim.resource_claim_name
     ]
     for claim_name in claim_names:
         claim = find_object(ResourceClaim, claim_name, pod.namespace)
         if claim is None:
             continue
-        remaining_consumers = tuple(
-            consumer for consumer in claim.status.reserved_for if consumer.uid != pod.uid
-        )
+        remaining_consumers = tuple(consumer for consumer in claim.status.reserved_for if consumer.uid != pod.uid)
         status = replace(claim.status, reserved_for=remaining_consumers)
         if not remaining_consumers:
             status = replace(status, allocation=None)

@@ -68,9 +68,7 @@ def _matches_node(spec: PodSpec, node: Node) -> bool:
     labels = node.metadata.labels
     if any(labels.get(key) != value for key, value in (spec.node_selector or {}).items()):
         return False
-    required_affinity = (
-        spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
-    )
+    required_affinity = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
     return required_affinity is None or any(
         t.matches(labels, node.name) for t in lenient_node_terms(required_affinity)
     )
@@ -93,9 +91,7 @@ def with_daemon_tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
     automatic_tolerations = _AUTOMATIC_TOLERATIONS + (_HOST_NETWORK_TOLERATIONS if spec.host_network else ())
     for condition, effect in automatic_tolerations:
         toleration = Toleration(key=f"node.kubernetes.io/{condition}", operator="Exists", effect=effect)
-        matching_indexes = [
-            i for i, t in enumerate(tolerations) if replace(t, toleration_seconds=None) == toleration
-        ]
+        matching_indexes = [i for i, t in enumerate(tolerations) if replace(t, toleration_seconds=None) == toleration]
         if matching_indexes:
             tolerations[matching_indexes[0]] = toleration
         else:

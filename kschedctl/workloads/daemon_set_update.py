@@ -35,9 +35,7 @@ def update_limits(daemon_set: DaemonSet, desired_pod_count: int) -> DaemonUpdate
     strategy = daemon_set.spec.update_strategy
     rolling_update = strategy.rolling_update if strategy else None
     max_unavailable = (
-        1
-        if rolling_update is None or rolling_update.max_unavailable is None
-        else rolling_update.max_unavailable
+        1 if rolling_update is None or rolling_update.max_unavailable is None else rolling_update.max_unavailable
     )
     max_surge = 0 if rolling_update is None or rolling_update.max_surge is None else rolling_update.max_surge
     limits = DaemonUpdateLimits(

@@ -27,8 +27,7 @@ def replica_deletion_order(pods: Iterable[Pod]) -> list[Pod]:
     pods_per_node = Counter(pod.spec.node_name for pod in candidate_pods)
     newest_first = _newest_first(candidate_pods)
     return sorted(
-        newest_first,
-        key=lambda pod: (*_health_rank(pod), _deletion_cost(pod), -pods_per_node[pod.spec.node_name]),
+        newest_first, key=lambda pod: (*_health_rank(pod), _deletion_cost(pod), -pods_per_node[pod.spec.node_name])
     )
 
 

@@ -4,15 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable
 
-from kschedctl.objects.apps import (
-    CronJob,
-    DaemonSet,
-    Deployment,
-    Job,
-    ReplicaSet,
-    ReplicationController,
-    StatefulSet,
-)
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.node import Node
 from kschedctl.workloads.daemon_set import expand_daemon_set
 from kschedctl.workloads.job import expand_cron_job, expand_job

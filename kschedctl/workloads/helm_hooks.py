@@ -46,15 +46,12 @@ class HelmRelease:
             else set()
         )
         workload_keys = (user_facing_key(obj) for obj in self.resources if isinstance(obj, WORKLOAD_TYPES))
-        helm_actions = {
-            "upgrade" if object_key in live_keys else "install" for object_key in workload_keys
-        } or {"install", "upgrade"}
+        helm_actions = {"upgrade" if object_key in live_keys else "install" for object_key in workload_keys} or {
+            "install",
+            "upgrade",
+        }
         self.pre_hooks, self.post_hooks = (
-            [
-                hook
-                for hook in hooks
-                if any(f"{phase}-{action}" in _hook_events(hook) for action in helm_actions)
-            ]
+            [hook for hook in hooks if any(f"{phase}-{action}" in _hook_events(hook) for action in helm_actions)]
             for phase in ("pre", "post")
         )
         running_hook_ids = set(map(id, (*self.pre_hooks, *self.post_hooks)))
@@ -70,9 +67,7 @@ def ignored_hooks(
     """
     ignored_hook_ids = set(map(id, HelmRelease(manifests, existing_objects).skipped_hooks))
     ignored_hook_ids.update(id(obj) for obj in manifests if finished and runs_to_completion(obj))
-    has_pods = any(
-        isinstance(obj, (Pod, *WORKLOAD_TYPES)) and id(obj) not in ignored_hook_ids for obj in manifests
-    )
+    has_pods = any(isinstance(obj, (Pod, *WORKLOAD_TYPES)) and id(obj) not in ignored_hook_ids for obj in manifests)
     return ignored_hook_ids if has_pods else set()
 
 

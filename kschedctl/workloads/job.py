@@ -51,9 +51,7 @@ def fails_after_evictions(job: Job, eviction_count: int) -> bool:
             if rule.action != "Count":
                 return rule.action != "Ignore"
             break
-    exceeds_backoff = (
-        spec.backoff_limit is not None and job.status.failed + eviction_count > spec.backoff_limit
-    )
+    exceeds_backoff = spec.backoff_limit is not None and job.status.failed + eviction_count > spec.backoff_limit
     return exceeds_backoff or spec.backoff_limit_per_index == 0
 
 
@@ -70,8 +68,7 @@ def expand_job(job: Job, used_names: Container[str] = frozenset(), max_pods: int
     pod_count, omitted_count = split_pod_count(concurrent_pods(job), max_pods, job)
     if job.spec.completion_mode == "Indexed":
         pods = tuple(
-            _indexed_pod(job, completion_index, labels)
-            for completion_index in _first_pending_indexes(job, pod_count)
+            _indexed_pod(job, completion_index, labels) for completion_index in _first_pending_indexes(job, pod_count)
         )
         return Expansion(pods, counted=omitted_count)
     pod_names = islice(generated_names(f"{job.name}-", used_names), pod_count)
@@ -148,7 +145,5 @@ def _parse_intervals(intervals_text: str) -> Iterator[tuple[int, int]]:
     """Parse `0,3-5` into (0, 0), (3, 5). Like the Job controller, skip malformed parts."""
     for interval_text in intervals_text.split(","):
         match = _INTERVAL.fullmatch(interval_text)
-        if match is not None and (first_index := int(match[1])) <= (
-            last_index := int(match[2] or first_index)
-        ):
+        if match is not None and (first_index := int(match[1])) <= (last_index := int(match[2] or first_index)):
             yield first_index, last_index

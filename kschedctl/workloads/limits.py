@@ -38,14 +38,10 @@ def split_pod_count(desired_count: int, max_pods: int | None, owner: TopLevel) -
     Raises:
         UsageError: More than `MAX_GENERATED_PODS` pods would be generated.
     """
-    generated_count = (
-        desired_count if max_pods is None else min(desired_count, max(max_pods, MIN_GENERATED_PODS))
-    )
+    generated_count = desired_count if max_pods is None else min(desired_count, max(max_pods, MIN_GENERATED_PODS))
     if generated_count > MAX_GENERATED_PODS:
         kind = KIND_BY_TYPE[type(owner)].kind
-        raise UsageError(
-            f"{kind} {owner.full_name} requests {desired_count:,} pods; {_LIMIT_MESSAGE}", hint=_HINT
-        )
+        raise UsageError(f"{kind} {owner.full_name} requests {desired_count:,} pods; {_LIMIT_MESSAGE}", hint=_HINT)
     return max(generated_count, 0), max(desired_count - generated_count, 0)
 
 
@@ -53,13 +49,11 @@ def check_generated_pod_count(pod_count: int) -> None:
     """Raise UsageError if all workloads together generate more than `MAX_GENERATED_PODS` pods."""
     if pod_count > MAX_GENERATED_PODS:
         raise UsageError(
-            f"the workloads request more than {MAX_GENERATED_PODS:,} pods in total; {_LIMIT_MESSAGE}",
-            hint=_HINT,
+            f"the workloads request more than {MAX_GENERATED_PODS:,} pods in total; {_LIMIT_MESSAGE}", hint=_HINT
         )
 
 
 _LIMIT_MESSAGE: Final = (
-    f"at most {MAX_GENERATED_PODS:,} can be simulated, and Kubernetes "
-    f"supports {SUPPORTED_PODS:,} in a cluster"
+    f"at most {MAX_GENERATED_PODS:,} can be simulated, and Kubernetes supports {SUPPORTED_PODS:,} in a cluster"
 )
 _HINT: Final = "Use `kschedctl capacity` to count how many fit without creating each pod."

@@ -74,10 +74,7 @@ class Ownership:
         """
         chain = self.owner_chain(pod)
         loaded_owners = [owner_key for owner_key in chain if owner_key in self._workloads]
-        if len(loaded_owners) > 1 and (loaded_owners[0].kind, loaded_owners[1].kind) == (
-            "ReplicaSet",
-            "Deployment",
-        ):
+        if len(loaded_owners) > 1 and (loaded_owners[0].kind, loaded_owners[1].kind) == ("ReplicaSet", "Deployment"):
             return loaded_owners[1]
         return loaded_owners[0] if loaded_owners else chain[-1]
 

@@ -50,8 +50,7 @@ def expand_replicas(
     )
     pod_names = islice(generated_names(f"{owner.name}-", used_names), generated_count)
     return Expansion(
-        tuple(pod_from_template(owner.spec.template, owner, name) for name in pod_names),
-        counted=omitted_count,
+        tuple(pod_from_template(owner.spec.template, owner, name) for name in pod_names), counted=omitted_count
     )
 
 
@@ -93,8 +92,7 @@ def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSe
             )
             template = replace(replica_set.spec.template, metadata=metadata)
             return replace(
-                replica_set,
-                spec=replace(replica_set.spec, replicas=deployment.spec.replicas, template=template),
+                replica_set, spec=replace(replica_set.spec, replicas=deployment.spec.replicas, template=template)
             )
     hash_value = template_hash(replace(deployment.spec.template, kschedctl_digest=""))
     hash_labels = {HASH_LABEL: hash_value}
@@ -148,9 +146,9 @@ def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpe
         container.image for container in new_template.spec.containers
     ]:
         return True  # the usual change, and cheap to see
-    if new_template.kschedctl_digest == CHANGED_DIGEST or _comparable_template(
-        old_template
-    ) != _comparable_template(new_template):
+    if new_template.kschedctl_digest == CHANGED_DIGEST or _comparable_template(old_template) != _comparable_template(
+        new_template
+    ):
         return True
     old_digest, new_digest = _template_digest(old_template), _template_digest(new_template)
     if old_digest and new_digest and UNKNOWN_DIGEST not in (old_digest, new_digest):
@@ -158,14 +156,11 @@ def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpe
     # A snapshot drops most annotations, so only those on both sides can be compared.
     annotations = new_template.metadata.annotations
     return (
-        any(annotations.get(key, value) != value for key, value in old_template.metadata.annotations.items())
-        or None
+        any(annotations.get(key, value) != value for key, value in old_template.metadata.annotations.items()) or None
     )
 
 
-def with_changed_template(
-    workload: Deployment | StatefulSet | DaemonSet,
-) -> Deployment | StatefulSet | DaemonSet:
+def with_changed_template(workload: Deployment | StatefulSet | DaemonSet) -> Deployment | StatefulSet | DaemonSet:
     """Return a workload that starts a rollout when it is applied."""
     template = replace(workload.spec.template, kschedctl_digest=CHANGED_DIGEST)
     return replace(workload, spec=replace(workload.spec, template=template))
@@ -173,9 +168,7 @@ def with_changed_template(
 
 def _template_digest(template: PodTemplateSpec) -> str:
     spec = template.spec
-    return template.kschedctl_digest or (
-        compute_digest(spec.written) if isinstance(spec, ManifestPodSpec) else ""
-    )
+    return template.kschedctl_digest or (compute_digest(spec.written) if isinstance(spec, ManifestPodSpec) else "")
 
 
 def is_owned_by_deployment(replica_set: ReplicaSet, deployment: Deployment) -> bool:
@@ -197,7 +190,5 @@ def _comparable_template(template: PodTemplateSpec) -> tuple[dict[str, str], obj
     # The digest covers local storage, which older snapshots lack.
     spec = replace(spec, volumes=tuple(volume for volume in spec.volumes if volume.has_source))
     grace_seconds = spec.termination_grace_period_seconds
-    spec = replace(
-        spec, termination_grace_period_seconds=_GRACE_SECONDS if grace_seconds is None else grace_seconds
-    )
+    spec = replace(spec, termination_grace_period_seconds=_GRACE_SECONDS if grace_seconds is None else grace_seconds)
     return labels, canonical_spec(spec)

@@ -55,9 +55,7 @@ def remaining_rollout(
     outdated_names = {pod.name for pod in old_revision_pods}
     updated_pods = [pod for pod in pods if pod.name not in outdated_names and not pod.is_terminating]
     if not updated_pods or isinstance(workload, Deployment):
-        return desired_pods[len(updated_pods) :], replica_deletion_order(updated_pods)[::-1][
-            : len(desired_pods)
-        ]
+        return desired_pods[len(updated_pods) :], replica_deletion_order(updated_pods)[::-1][: len(desired_pods)]
     slot_key: Callable[[Pod], str] = pinned_node if isinstance(workload, DaemonSet) else lambda pod: pod.name
     filled_slots = set(map(slot_key, updated_pods)) & set(map(slot_key, desired_pods))
     return [p for p in desired_pods if slot_key(p) not in filled_slots], [
@@ -70,14 +68,9 @@ def _old_replica_sets(deployment: Deployment, replica_sets: Sequence[ReplicaSet]
     owned_replica_sets = [
         replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)
     ]
-    active_set_names = {
-        replica_set.name for replica_set in owned_replica_sets if replica_set.spec.replicas != 0
-    }
+    active_set_names = {replica_set.name for replica_set in owned_replica_sets if replica_set.spec.replicas != 0}
     owned_replica_sets.sort(
-        key=lambda replica_set: (
-            replica_set.name in active_set_names,
-            replica_set.metadata.creation_timestamp or "",
-        ),
+        key=lambda replica_set: (replica_set.name in active_set_names, replica_set.metadata.creation_timestamp or ""),
         reverse=True,
     )
     for replica_set in owned_replica_sets if len(owned_replica_sets) > 1 else ():

@@ -113,9 +113,7 @@ def claim_name(stateful_set: StatefulSet, template: PersistentVolumeClaim, ordin
     return f"{template.name}-{stateful_set.name}-{ordinal}"
 
 
-def _new_claim(
-    stateful_set: StatefulSet, template: PersistentVolumeClaim, ordinal: int
-) -> PersistentVolumeClaim:
+def _new_claim(stateful_set: StatefulSet, template: PersistentVolumeClaim, ordinal: int) -> PersistentVolumeClaim:
     selector_labels = stateful_set.spec.selector.match_labels if stateful_set.spec.selector else {}
     metadata = ObjectMeta(
         name=claim_name(stateful_set, template, ordinal),

@@ -29,9 +29,7 @@ def is_deleted_by_update(stateful_set: StatefulSet, ordinal: int) -> bool:
     ordinals = desired_ordinals(stateful_set)
     if ordinal not in ordinals:
         return True
-    return not uses_on_delete_strategy(stateful_set) and ordinal >= ordinals.start + update_partition(
-        stateful_set
-    )
+    return not uses_on_delete_strategy(stateful_set) and ordinal >= ordinals.start + update_partition(stateful_set)
 
 
 def replicas_created_by_update(
@@ -55,14 +53,10 @@ def replicas_created_by_update(
     partition = ordinals.start + update_partition(stateful_set)
     old_ordinals = [i for i in ordinals if i < partition and i not in existing_ordinals]
     new_ordinals = [
-        i
-        for i in ordinals
-        if is_deleted_by_update(stateful_set, i) or (i >= partition and i not in existing_ordinals)
+        i for i in ordinals if is_deleted_by_update(stateful_set, i) or (i >= partition and i not in existing_ordinals)
     ]
     old_expansion, new_expansion = (
         expand_stateful_set(previous_stateful_set, old_ordinals),
         expand_stateful_set(stateful_set, new_ordinals),
     )
-    return Expansion(
-        (*old_expansion.pods, *new_expansion.pods), (*old_expansion.others, *new_expansion.others)
-    )
+    return Expansion((*old_expansion.pods, *new_expansion.pods), (*old_expansion.others, *new_expansion.others))

@@ -9,15 +9,7 @@ from uuid import NAMESPACE_URL, uuid5
 
 from msgspec import Struct, field
 
-from kschedctl.objects.apps import (
-    CronJob,
-    DaemonSet,
-    Deployment,
-    Job,
-    ReplicaSet,
-    ReplicationController,
-    StatefulSet,
-)
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.meta import OwnerReference, TopLevel
 from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
@@ -83,11 +75,7 @@ def controller_references(obj: TopLevel) -> tuple[OwnerReference, ...]:
     kind = KIND_BY_TYPE[type(obj)]
     return (
         OwnerReference(
-            api_version=kind.api_versions[0],
-            kind=kind.kind,
-            name=obj.name,
-            uid=object_uid(obj),
-            controller=True,
+            api_version=kind.api_versions[0], kind=kind.kind, name=obj.name, uid=object_uid(obj), controller=True
         ),
     )
 

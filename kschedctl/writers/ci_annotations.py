@@ -13,9 +13,7 @@ from kschedctl.writers.headings import sentence_case
 _STDIN_NAME: Final = "stdin"
 
 
-def finding_annotation(
-    finding: GateFinding | Caveat, owner: Expectation | ScenarioResult
-) -> tuple[SourcePlace, str]:
+def finding_annotation(finding: GateFinding | Caveat, owner: Expectation | ScenarioResult) -> tuple[SourcePlace, str]:
     """Return a finding's location and message.
 
     Annotations need a real file, so a finding in stdin or kustomize output is attached to its expectation or scenario.

@@ -8,11 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from kschedctl.safe_text import escape_workflow_commands, safe_json, safe_text
-from kschedctl.scheduler.framework.configuration import (
-    Profile,
-    SchedulerConfiguration,
-    effective_configuration,
-)
+from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration, effective_configuration
 from kschedctl.scheduler.framework.configuration.legacy import Translation
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.writers.formats import DisplayOptions
@@ -59,9 +55,7 @@ def configuration_table(configuration: SchedulerConfiguration, display: DisplayO
     config_origin = configuration.origin or "defaults"
     lines = [f"kube-scheduler {configuration.version}, configuration: {config_origin}"]
     if configuration.gates.changed:
-        gate_settings = (
-            f"{name}={str(enabled).lower()}" for name, enabled in configuration.gates.changed.items()
-        )
+        gate_settings = (f"{name}={str(enabled).lower()}" for name, enabled in configuration.gates.changed.items())
         lines.append(f"feature gates: {', '.join(gate_settings)}")
     plugin_config_by_profile = {
         profile_data["schedulerName"]: profile_data["pluginConfig"]
@@ -72,9 +66,7 @@ def configuration_table(configuration: SchedulerConfiguration, display: DisplayO
         lines += _align_rows(list(_extension_point_rows(profile)), display.width)
         lines += [
             "",
-            *_align_rows(
-                list(_argument_rows(plugin_config_by_profile[profile.scheduler_name])), display.width
-            ),
+            *_align_rows(list(_argument_rows(plugin_config_by_profile[profile.scheduler_name])), display.width),
         ]
     for extender in configuration.extenders:
         lines += ["", f"extender {extender.url_prefix}"]

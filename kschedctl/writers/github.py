@@ -26,11 +26,7 @@ def _annotation_lines(report: Gate, working_directory: Path) -> Iterator[str]:
     for scenario in report.scenarios:
         if scenario.error is not None:
             yield _workflow_command(
-                "error",
-                scenario.source,
-                f"{scenario.name} could not be run",
-                scenario.error,
-                working_directory,
+                "error", scenario.source, f"{scenario.name} could not be run", scenario.error, working_directory
             )
         for blocker in scenario.blockers:
             source_location, message = finding_annotation(blocker, scenario)

@@ -30,15 +30,10 @@ def junit_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[s
             testsuites_element.append(_build_test_suite(scenario, display.allowed_caveats))
     for counter_attribute in ("tests", "failures", "errors"):
         testsuites_element.set(
-            counter_attribute,
-            str(sum(int(suite.get(counter_attribute, "0")) for suite in testsuites_element)),
+            counter_attribute, str(sum(int(suite.get(counter_attribute, "0")) for suite in testsuites_element))
         )
     Xml.indent(testsuites_element)
-    yield (
-        '<?xml version="1.0" encoding="UTF-8"?>\n'
-        + Xml.tostring(testsuites_element, encoding="unicode")
-        + "\n"
-    )
+    yield ('<?xml version="1.0" encoding="UTF-8"?>\n' + Xml.tostring(testsuites_element, encoding="unicode") + "\n")
 
 
 def _build_test_suite(scenario: ScenarioResult, allowed_caveats: Collection[str] | None) -> Xml.Element:
@@ -57,9 +52,7 @@ def _build_test_suite(scenario: ScenarioResult, allowed_caveats: Collection[str]
                 suite, "testcase", name=_xml_safe(caveat.summary), classname=_xml_safe(scenario.name)
             )
             text = _xml_safe(f"{source_location_text(caveat.source or scenario.source)}: {caveat.message}")
-            Xml.SubElement(
-                test_case, "failure", message=_xml_safe(caveat.message), type=caveat.code
-            ).text = text
+            Xml.SubElement(test_case, "failure", message=_xml_safe(caveat.message), type=caveat.code).text = text
         elif caveat.may_change_answer:
             text = _xml_safe(f"{CAVEAT_LABEL}: {caveat.message}")
             test_case = Xml.SubElement(suite, "testcase", name=text, classname=_xml_safe(scenario.name))
@@ -91,13 +84,10 @@ def _build_test_case(scenario: ScenarioResult, expectation: Expectation) -> Xml.
     if not expectation.passed:
         first_finding = expectation.findings[0]
         other_finding_count = len(expectation.findings) - 1
-        message = first_finding.message + (
-            f" (and {other_finding_count} more)" if other_finding_count else ""
-        )
+        message = first_finding.message + (f" (and {other_finding_count} more)" if other_finding_count else "")
         failure = Xml.SubElement(test_case, "failure", message=_xml_safe(message), type=expectation.rule)
         failure.text = "\n".join(
-            _xml_safe(f"{source_location_text(finding.source)}: {finding.message}")
-            for finding in expectation.findings
+            _xml_safe(f"{source_location_text(finding.source)}: {finding.message}") for finding in expectation.findings
         )
         if advice := advice_text(scenario):
             failure.text += _xml_safe(f"\n{advice}")

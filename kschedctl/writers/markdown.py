@@ -52,9 +52,7 @@ def _on_one_line(text: str) -> str:
     if not later_lines:
         return text
     *middle_lines, last_line = later_lines
-    return " ".join(
-        [first_line.rstrip(), *(middle_line.strip() for middle_line in middle_lines), last_line.lstrip()]
-    )
+    return " ".join([first_line.rstrip(), *(middle_line.strip() for middle_line in middle_lines), last_line.lstrip()])
 
 
 def escape_markdown(text: str) -> str:
@@ -189,23 +187,15 @@ def _render_cell(cell: Cell) -> str:
 def _heat_map(heat_map: HeatMap) -> Iterator[str]:
     rows = heat_map.visible_rows(OutputMedium.MARKDOWN)
     yield f"{escape_markdown(heat_map.title)}; columns: {escape_markdown(heat_map.column_title)}"
-    cells = [
-        [escape_markdown(heat_map.rows[index]), *map(_heat_cell, heat_map.cells[index])] for index in rows
-    ]
-    yield _render_table(
-        [heat_map.row_title, *heat_map.columns], cells, [False, *(True for _ in heat_map.columns)]
-    )
+    cells = [[escape_markdown(heat_map.rows[index]), *map(_heat_cell, heat_map.cells[index])] for index in rows]
+    yield _render_table([heat_map.row_title, *heat_map.columns], cells, [False, *(True for _ in heat_map.columns)])
     if omitted_count := len(heat_map.rows) - len(rows):
         yield f"{plural(omitted_count, 'more row')} not shown"
     yield from map(escape_markdown, heat_map.notes)
 
 
 def _heat_cell(cell: HeatCell | None) -> str:
-    return (
-        ""
-        if cell is None
-        else f"{'' if cell.tone is Tone.YES else _MARKS[cell.tone]}{escape_markdown(cell.text)}"
-    )
+    return "" if cell is None else f"{'' if cell.tone is Tone.YES else _MARKS[cell.tone]}{escape_markdown(cell.text)}"
 
 
 def _render_node_names(node_names: NodeNames) -> str:

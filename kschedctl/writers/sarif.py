@@ -55,9 +55,7 @@ def _sarif_run(report: Gate, working_directory: Path) -> dict[str, Any]:
             "shortDescription": {"text": text},
             "fullDescription": {"text": text},
             "help": {
-                "text": text
-                if rule in check_descriptions
-                else f"An expectation of a kschedctl scenario: {text}"
+                "text": text if rule in check_descriptions else f"An expectation of a kschedctl scenario: {text}"
             },
             "defaultConfiguration": {"level": "error"},
         }
@@ -81,10 +79,7 @@ def _invocation(report: Gate, working_directory: Path) -> dict[str, Any]:
     """Report errors, caveats and fixes as tool notifications, since they are not findings."""
     notifications = [
         _notification(
-            "error",
-            scenario,
-            f"scenario {scenario.name} could not be run: {scenario.error}",
-            working_directory,
+            "error", scenario, f"scenario {scenario.name} could not be run: {scenario.error}", working_directory
         )
         for scenario in report.errors
     ]
@@ -109,21 +104,14 @@ def _invocation(report: Gate, working_directory: Path) -> dict[str, Any]:
 
 
 def _notification(level: str, scenario: ScenarioResult, text: str, working_directory: Path) -> dict[str, Any]:
-    return {
-        "level": level,
-        "message": {"text": text},
-        "locations": [_location(scenario.source, working_directory)],
-    }
+    return {"level": level, "message": {"text": text}, "locations": [_location(scenario.source, working_directory)]}
 
 
 def _sarif_results(
     scenario: ScenarioResult, index_by_rule: Mapping[str, int], working_directory: Path
 ) -> Iterator[dict[str, Any]]:
     located_findings: list[tuple[str, str, tuple[SourcePlace, str]]] = [
-        *(
-            (blocker.code, blocker.summary, finding_annotation(blocker, scenario))
-            for blocker in scenario.blockers
-        ),
+        *((blocker.code, blocker.summary, finding_annotation(blocker, scenario)) for blocker in scenario.blockers),
         *(
             (
                 expectation.rule,
@@ -154,10 +142,7 @@ def _location(source_location: SourcePlace, working_directory: Path) -> dict[str
     else:
         artifact_location = {"uri": quote(path_below_root), "uriBaseId": _ROOT}
     return {
-        "physicalLocation": {
-            "artifactLocation": artifact_location,
-            "region": {"startLine": source_location.line or 1},
-        }
+        "physicalLocation": {"artifactLocation": artifact_location, "region": {"startLine": source_location.line or 1}}
     }
 
 

@@ -52,8 +52,7 @@ def read_saved_reports(path: str, stdin: BinaryIO | None = None) -> SavedReports
     if raw_reports is None:
         raw_reports = _read_raw_reports(source, source_location)
     elif not all(
-        isinstance(raw_report, Mapping) and raw_report.get("apiVersion") == API_VERSION
-        for raw_report in raw_reports
+        isinstance(raw_report, Mapping) and raw_report.get("apiVersion") == API_VERSION for raw_report in raw_reports
     ):
         raise InputError(f"the page contains no {API_VERSION} report", place=source_location, hint=_HINT)
     report_kind_names = (
@@ -63,9 +62,7 @@ def read_saved_reports(path: str, stdin: BinaryIO | None = None) -> SavedReports
     )
     kind = REPORT_KINDS.get(report_kind_names.pop()) if len(report_kind_names) == 1 else None
     if kind is None:
-        raise InputError(
-            f"unknown report kind; expected one of {', '.join(REPORT_KINDS)}", place=source_location
-        )
+        raise InputError(f"unknown report kind; expected one of {', '.join(REPORT_KINDS)}", place=source_location)
     return SavedReports(kind, _decode_reports(raw_reports, kind, source_location), source_location)
 
 

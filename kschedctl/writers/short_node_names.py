@@ -85,8 +85,7 @@ class _Shortener:
 
     def _shorten_fields(self, document_part: Struct, *field_names: str) -> Any:
         return replace(
-            document_part,
-            **{field_name: self.apply(getattr(document_part, field_name)) for field_name in field_names},
+            document_part, **{field_name: self.apply(getattr(document_part, field_name)) for field_name in field_names}
         )
 
 

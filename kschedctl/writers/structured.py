@@ -48,15 +48,13 @@ def _brief_if_quiet(reports: Iterable[ReportObject], display: DisplayOptions) ->
     return (report.brief() for report in reports) if display.quiet else reports
 
 
-def _peek_reports(
-    reports: Iterable[ReportObject],
-) -> tuple[ReportObject | None, Iterator[ReportObject] | None]:
+def _peek_reports(reports: Iterable[ReportObject]) -> tuple[ReportObject | None, Iterator[ReportObject] | None]:
     """Return the first report, if any, and an iterator over all of them if there are several."""
     remaining_reports = iter(reports)
     first_two_reports = list(islice(remaining_reports, 2))
-    return (first_two_reports[0] if first_two_reports else None), chain(
-        first_two_reports, remaining_reports
-    ) if len(first_two_reports) > 1 else None
+    return (first_two_reports[0] if first_two_reports else None), chain(first_two_reports, remaining_reports) if len(
+        first_two_reports
+    ) > 1 else None
 
 
 def _report_json(report: ReportObject) -> str:

@@ -27,9 +27,7 @@ def timings_lines(timings: Timings) -> list[str]:
     ):
         plugins_by_point.setdefault(extension_point, []).append((plugin, duration_histogram))
     rows: list[tuple[str, ...]] = [("", "calls", "total", "each", "share")]
-    for extension_point, plugins in sorted(
-        plugins_by_point.items(), key=lambda item: -_sum_series(item[1]).total
-    ):
+    for extension_point, plugins in sorted(plugins_by_point.items(), key=lambda item: -_sum_series(item[1]).total):
         rows.append(_timing_row(extension_point, _sum_series(plugins), total_seconds))
         slow_plugins = [
             (plugin, duration_histogram)
@@ -111,12 +109,9 @@ def metrics_text(timings: Timings) -> str:
         ),
     ]
     if timings.pending:
-        lines += _metric_header(
-            _PENDING_METRIC, "Number of pods still pending at the end, by queue.", "gauge"
-        )
+        lines += _metric_header(_PENDING_METRIC, "Number of pods still pending at the end, by queue.", "gauge")
         lines += [
-            f"{_PENDING_METRIC}{_format_labels({'queue': queue})} {count}"
-            for queue, count in timings.pending.items()
+            f"{_PENDING_METRIC}{_format_labels({'queue': queue})} {count}" for queue, count in timings.pending.items()
         ]
     return "\n".join(lines) + "\n"
 

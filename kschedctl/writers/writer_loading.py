@@ -41,10 +41,7 @@ _DOCUMENT_FORMATS: Final[Mapping[Format, str]] = MappingProxyType(
     }
 )
 _DATA_FORMATS: Final[Mapping[Format, str]] = MappingProxyType(
-    {
-        Format.JSON: "kschedctl.writers.structured:json_pieces",
-        Format.YAML: "kschedctl.writers.structured:yaml_pieces",
-    }
+    {Format.JSON: "kschedctl.writers.structured:json_pieces", Format.YAML: "kschedctl.writers.structured:yaml_pieces"}
 )
 
 
@@ -88,9 +85,7 @@ def writer_loaders(
 def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:
     documents, render_chunks = _import_function(documents_path), _import_function(function_path)
 
-    def write(
-        reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()
-    ) -> Iterator[str]:
+    def write(reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()) -> Iterator[str]:
         def all_documents() -> Iterator[ReportDocument]:
             yield from above
             yield from _to_documents(documents, reports, look)
@@ -103,9 +98,7 @@ def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:
 def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
     documents, render_chunks = _import_function(documents_path), _import_function(function_path)
 
-    def write(
-        reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()
-    ) -> Iterator[str]:
+    def write(reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()) -> Iterator[str]:
         seen_reports: deque[Any] = deque()
 
         def recording_reports() -> Iterator[Any]:

@@ -20,14 +20,10 @@ def yaml_text(data: Any) -> str:
     is_safe = is_safe_json(msgspec.json.encode(data).decode("utf-8", "surrogatepass"))
     dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
     if is_safe:
-        dumped_yaml = str(
-            yaml.dump(data, Dumper=dumper, sort_keys=False, allow_unicode=True, width=_UNLIMITED_WIDTH)
-        )
+        dumped_yaml = str(yaml.dump(data, Dumper=dumper, sort_keys=False, allow_unicode=True, width=_UNLIMITED_WIDTH))
         if not has_ci_commands(dumped_yaml):
             return dumped_yaml
-    dumped_yaml = str(
-        yaml.dump(data, Dumper=_quoting_dumper(dumper), sort_keys=False, width=_UNLIMITED_WIDTH)
-    )
+    dumped_yaml = str(yaml.dump(data, Dumper=_quoting_dumper(dumper), sort_keys=False, width=_UNLIMITED_WIDTH))
     return escape_logging_commands(dumped_yaml, r"\x23")
 
 

@@ -20,9 +20,7 @@ def container(**fields: Any) -> dict[str, Any]:
     return {**CONTAINER, **fields}
 
 
-def pod(
-    name: str = "p", *, labels: dict[str, str] | None = None, namespace: str = "default", **spec: Any
-) -> Pod:
+def pod(name: str = "p", *, labels: dict[str, str] | None = None, namespace: str = "default", **spec: Any) -> Pod:
     """Build a pod that is valid by default. Spec fields are given in camelCase."""
     metadata = {"name": name, "namespace": namespace, "labels": labels or {}}
     return pod_from_manifest({"metadata": metadata, "spec": {"containers": [CONTAINER], **spec}})

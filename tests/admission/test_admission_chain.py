@@ -61,9 +61,7 @@ def test_pods_differing_only_in_hostname_share_a_spec() -> None:
 
 
 def test_new_pod_with_invalid_hostname_is_rejected() -> None:
-    assert isinstance(
-        AdmissionChain(admission_context()).admit_candidate(pod(hostname="no_name")), AdmissionRejection
-    )
+    assert isinstance(AdmissionChain(admission_context()).admit_candidate(pod(hostname="no_name")), AdmissionRejection)
 
 
 def test_admission_keeps_pvc_volumes_and_drops_secret_volumes() -> None:
@@ -74,9 +72,7 @@ def test_admission_keeps_pvc_volumes_and_drops_secret_volumes() -> None:
 
 def test_new_pod_with_duplicate_volume_names_is_rejected() -> None:
     volumes = [{"name": "same", "secret": {}}, {"name": "same", "emptyDir": {}}]
-    assert isinstance(
-        AdmissionChain(admission_context()).admit_candidate(pod(volumes=volumes)), AdmissionRejection
-    )
+    assert isinstance(AdmissionChain(admission_context()).admit_candidate(pod(volumes=volumes)), AdmissionRejection)
 
 
 def test_new_pod_keeps_its_node_name() -> None:
@@ -116,9 +112,7 @@ def test_admitted_pod_exposes_metadata_priority_and_nominated_node() -> None:
 _RESOURCES = st.fixed_dictionaries(
     {},
     optional={
-        "requests": st.dictionaries(
-            st.sampled_from(["cpu", "memory"]), st.sampled_from(["1", "100m", "1Gi"])
-        ),
+        "requests": st.dictionaries(st.sampled_from(["cpu", "memory"]), st.sampled_from(["1", "100m", "1Gi"])),
         "limits": st.dictionaries(
             st.sampled_from(["cpu", "memory", "hugepages-2Mi"]), st.sampled_from(["2", "2Gi", "4Mi"])
         ),
@@ -141,13 +135,9 @@ _SPECS: st.SearchStrategy[dict[str, Any]] = st.fixed_dictionaries(
         "priority": st.integers(0, 9),
         "priorityClassName": st.sampled_from(["usual", "unknown"]),
         "tolerations": st.lists(
-            st.sampled_from(
-                [{"operator": "Exists"}, {"key": "node.kubernetes.io/not-ready", "effect": "NoExecute"}]
-            )
+            st.sampled_from([{"operator": "Exists"}, {"key": "node.kubernetes.io/not-ready", "effect": "NoExecute"}])
         ),
-        "affinity": _TERM.map(
-            lambda t: {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [t]}}
-        ),
+        "affinity": _TERM.map(lambda t: {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [t]}}),
     },
 )
 

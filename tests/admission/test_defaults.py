@@ -51,8 +51,7 @@ def test_pod_level_requests_default_from_containers_and_limits(
     written: dict[str, Any], requests: dict[str, str], limits: dict[str, str]
 ) -> None:
     containers = [
-        container(name=name, resources={"requests": {"cpu": cpu}})
-        for name, cpu in (("a", "200m"), ("b", "300m"))
+        container(name=name, resources={"requests": {"cpu": cpu}}) for name, cpu in (("a", "200m"), ("b", "300m"))
     ]
     made = admitted(pod(containers=containers, resources=written)).spec.resources
     assert made == ResourceRequirements(requests=requests, limits=limits)
@@ -73,9 +72,7 @@ def test_pod_level_requests_default_from_containers_and_limits(
             ({"cpu": "5"}, {"cpu": "5"}),
             id="at least what is requested",
         ),
-        pytest.param(
-            {"requests": {"cpu": "1"}}, ["2", None], ({"cpu": "1"}, {}), id="not where one has no limit"
-        ),
+        pytest.param({"requests": {"cpu": "1"}}, ["2", None], ({"cpu": "1"}, {}), id="not where one has no limit"),
         pytest.param(
             {"requests": {"cpu": "1"}, "limits": {"cpu": "9"}},
             ["2", "1"],
@@ -104,9 +101,7 @@ def test_pod_level_limits_default_to_container_limits_since_1_37(
 
 def test_pod_level_hugepages_default_to_container_limits() -> None:
     resources = {"limits": {"hugepages-2Mi": "4Mi", "cpu": "1"}}
-    made = admitted(
-        pod(containers=[container(resources=resources)], resources={"requests": {"cpu": "1"}})
-    ).spec
+    made = admitted(pod(containers=[container(resources=resources)], resources={"requests": {"cpu": "1"}})).spec
     assert made.resources is not None
     assert made.resources.limits == {"hugepages-2Mi": "4Mi"}
     assert made.resources.requests == {"cpu": "1", "hugepages-2Mi": "4Mi"}

@@ -45,9 +45,7 @@ def test_limit_range_defaults_container_requests_and_limits(
     resulting_limits: dict[str, str],
 ) -> None:
     context = admission_context(limit_ranges=[limit_range("a", *limits)])
-    candidate = pod(
-        containers=[container(resources=written)], initContainers=[container(name="i", resources=written)]
-    )
+    candidate = pod(containers=[container(resources=written)], initContainers=[container(name="i", resources=written)])
     made = admitted(candidate, context).spec
     for each in (*made.containers, *made.init_containers):
         assert (each.resources.requests, each.resources.limits) == (requests, resulting_limits)

@@ -43,9 +43,7 @@ def test_match_label_keys_are_merged_into_preferred_affinity_terms() -> None:
     affinity = admitted(pod(labels=LABELS, **fields)).spec.affinity
     assert affinity is not None
     assert affinity.pod_affinity is not None
-    assert shown(affinity.pod_affinity.preferred[0].pod_affinity_term.label_selector) == [
-        ("hash", "In", "h1")
-    ]
+    assert shown(affinity.pod_affinity.preferred[0].pod_affinity_term.label_selector) == [("hash", "In", "h1")]
 
 
 def test_match_label_keys_are_merged_into_the_spread_selector() -> None:

@@ -29,9 +29,7 @@ def validation_errors(
     kind: type[Any], spec: Spec, gates: GroupGates = EVERY_GATE, *classes: PriorityClass
 ) -> list[str]:
     group = msgspec.convert({"metadata": {"name": "g"}, "spec": spec}, kind)
-    context = admission_context(
-        priority_classes=classes, gates=admission_gates(pod_groups=True, groups=gates)
-    )
+    context = admission_context(priority_classes=classes, gates=admission_gates(pod_groups=True, groups=gates))
     return [str(problem) for problem in new_group_problems(group, context)]
 
 
@@ -43,10 +41,7 @@ def validation_errors(
         pytest.param({}, [f"spec.schedulingPolicy: {ONE_OF}"], id="no policy"),
         pytest.param(
             {"schedulingPolicy": {"basic": {}, "gang": {"minCount": 1}}},
-            [
-                'spec.schedulingPolicy: Invalid value: "{basic, gang}": must specify exactly one of: `basic`, '
-                "`gang`"
-            ],
+            ['spec.schedulingPolicy: Invalid value: "{basic, gang}": must specify exactly one of: `basic`, `gang`'],
             id="both policies",
         ),
         pytest.param(gang(0), ["spec.schedulingPolicy.gang.minCount: Required value"], id="minCount 0"),
@@ -213,10 +208,7 @@ NESTED = "spec.compositePodGroupTemplates[0]"
         pytest.param({"compositePodGroupTemplates": [composite("a", leaf("b"))]}, [], id="composite"),
         pytest.param(
             {},
-            [
-                'spec: Invalid value: "": must specify one of: `podGroupTemplates`, '
-                "`compositePodGroupTemplates`"
-            ],
+            ['spec: Invalid value: "": must specify one of: `podGroupTemplates`, `compositePodGroupTemplates`'],
             id="nothing",
         ),
         pytest.param(

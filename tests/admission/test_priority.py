@@ -70,9 +70,7 @@ def test_without_a_default_class_the_priority_is_zero() -> None:
         ),
     ],
 )
-def test_new_pod_with_unknown_or_conflicting_priority_class_is_rejected(
-    written: dict[str, Any], text: str
-) -> None:
+def test_new_pod_with_unknown_or_conflicting_priority_class_is_rejected(written: dict[str, Any], text: str) -> None:
     assert rejection_errors(pod(**written), CONTEXT) == [text]
 
 
@@ -84,7 +82,5 @@ def test_new_pod_with_unknown_or_conflicting_priority_class_is_rejected(
         ({"priorityClassName": "high", "priority": 5}, 5),
     ],
 )
-def test_existing_pod_keeps_its_priority_regardless_of_its_class(
-    written: dict[str, Any], priority: int
-) -> None:
+def test_existing_pod_keeps_its_priority_regardless_of_its_class(written: dict[str, Any], priority: int) -> None:
     assert existing(pod(**written), CONTEXT).priority == priority

@@ -40,9 +40,7 @@ def _scoped(name, operator, *values):
         pytest.param({"scopes": ["BestEffort"]}, True, False, id="pods without requests"),
         pytest.param({"scopes": ["NotBestEffort"]}, False, True, id="pods with some"),
         pytest.param({"scopeSelector": _scoped("PriorityClass", "In", "urgent")}, False, True, id="a class"),
-        pytest.param(
-            {"scopeSelector": _scoped("PriorityClass", "NotIn", "urgent")}, True, False, id="not a class"
-        ),
+        pytest.param({"scopeSelector": _scoped("PriorityClass", "NotIn", "urgent")}, True, False, id="not a class"),
         pytest.param({"scopeSelector": _scoped("PriorityClass", "DoesNotExist")}, True, False, id="no class"),
         pytest.param({"scopes": ["CrossNamespacePodAffinity"]}, False, False, id="terms that look across"),
         pytest.param({"scopes": ["Terminating"]}, False, True, id="pods with a deadline"),
@@ -70,9 +68,7 @@ def test_quota_scopes_select_which_pods_are_counted(spec, plain, busy):
         pytest.param({"limits.cpu": "4"}, [("limits.cpu", "main")], id="limits"),
         pytest.param({"requests.cpu": "4"}, [], id="requests that are stated"),
         pytest.param({"cpu": "4", "memory": "4Gi"}, [("memory", "main")], id="the short names"),
-        pytest.param(
-            {"pods": "4", "requests.ephemeral-storage": "1Gi"}, [], id="nothing is demanded of others"
-        ),
+        pytest.param({"pods": "4", "requests.ephemeral-storage": "1Gi"}, [], id="nothing is demanded of others"),
     ],
 )
 def test_cpu_or_memory_quota_requires_containers_to_set_that_field(hard, lacking):

@@ -24,9 +24,7 @@ def test_runtime_class_adds_overhead_node_selector_and_tolerations() -> None:
 
 def test_pod_overhead_equal_to_the_runtime_class_is_accepted() -> None:
     kata = context(runtime_class("kata", overhead=OVERHEAD))
-    assert admitted(pod(runtimeClassName="kata", overhead={"cpu": "0.25"}), kata).spec.overhead == {
-        "cpu": "250m"
-    }
+    assert admitted(pod(runtimeClassName="kata", overhead={"cpu": "0.25"}), kata).spec.overhead == {"cpu": "250m"}
 
 
 def test_runtime_class_without_scheduling_adds_no_node_selector() -> None:

@@ -467,8 +467,7 @@ SPREADING = [
     row(
         "action",
         spread({"whenUnsatisfiable": "Never"}),
-        f'{SPREAD}.whenUnsatisfiable: Unsupported value: "Never": supported values: "DoNotSchedule", '
-        '"ScheduleAnyway"',
+        f'{SPREAD}.whenUnsatisfiable: Unsupported value: "Never": supported values: "DoNotSchedule", "ScheduleAnyway"',
     ),
     row(
         "repeated",
@@ -710,12 +709,9 @@ def test_invalid_pod_spec_is_rejected_with_the_api_server_errors(spec: Spec, err
     ],
     ids=["no-name", "name", "generate-name", "namespace", "labels", "annotations"],
 )
-def test_invalid_pod_metadata_is_rejected_with_the_api_server_errors(
-    metadata: Spec, errors: list[str]
-) -> None:
+def test_invalid_pod_metadata_is_rejected_with_the_api_server_errors(metadata: Spec, errors: list[str]) -> None:
     assert (
-        rejection_errors(msgspec.convert({"metadata": metadata, "spec": {"containers": [CONTAINER]}}, Pod))
-        == errors
+        rejection_errors(msgspec.convert({"metadata": metadata, "spec": {"containers": [CONTAINER]}}, Pod)) == errors
     )
 
 
@@ -725,18 +721,12 @@ def test_invalid_pod_metadata_is_rejected_with_the_api_server_errors(
         resources({"cpu": "0"}, {"cpu": "1E", "memory": "9Ei"}),
         resources({"deviceclass.resource.kubernetes.io/gpu": 1}),
         resources({"hugepages-2Mi": "4Mi", "memory": "1Gi"}, {"hugepages-2Mi": "4Mi"}),
-        ports(
-            {"containerPort": 80, "hostPort": 80}, {"containerPort": 80, "hostPort": 80, "protocol": "UDP"}
-        ),
+        ports({"containerPort": 80, "hostPort": 80}, {"containerPort": 80, "hostPort": 80, "protocol": "UDP"}),
         ports(
             {"containerPort": 80, "hostPort": 80, "hostIP": "127.0.0.1"},
             {"containerPort": 80, "hostPort": 80},
         ),
-        {
-            "initContainers": [
-                container(name=n, ports=[{"containerPort": 1, "hostPort": 1}]) for n in ("a", "b")
-            ]
-        },
+        {"initContainers": [container(name=n, ports=[{"containerPort": 1, "hostPort": 1}]) for n in ("a", "b")]},
         {"initContainers": [container(name="i", restartPolicy="Always")]},
         node_preference(1, matchExpressions=[need("k", "In", "bad value")]),
         node_terms({}, {"matchExpressions": [need("k", "Gt", "many")]}),
@@ -809,7 +799,5 @@ def test_bind_mount_options_are_validated_only_if_the_gate_is_on(
 @pytest.mark.parametrize("value", ["five", "+5", "05", "-0", "9223372036854775808", "99999999999999999999"])
 def test_lt_toleration_rejects_non_canonical_integers(value: str) -> None:
     gates = admission_gates(toleration_comparison_operators=True)
-    errors = rejection_errors(
-        pod(**toleration(key="k", operator="Lt", value=value)), admission_context(gates=gates)
-    )
+    errors = rejection_errors(pod(**toleration(key="k", operator="Lt", value=value)), admission_context(gates=gates))
     assert {error.partition(":")[0] for error in errors} == {"spec.tolerations[0].value"}

@@ -49,9 +49,7 @@ def test_zero_max_surge_with_zero_max_unavailable_is_rejected(surge, unavailable
     assert validation_errors("Deployment", {**SELECTED, "strategy": {"type": "Recreate", **rolling}}) == []
 
 
-@pytest.mark.parametrize(
-    "rolling", [{"maxSurge": 0}, {"maxUnavailable": 0}, {"maxSurge": 0, "maxUnavailable": 1}, {}]
-)
+@pytest.mark.parametrize("rolling", [{"maxSurge": 0}, {"maxUnavailable": 0}, {"maxSurge": 0, "maxUnavailable": 1}, {}])
 def test_rolling_update_that_can_make_progress_is_accepted(rolling):
     assert validation_errors("Deployment", {**SELECTED, "strategy": {"rollingUpdate": rolling}}) == []
 
@@ -89,10 +87,7 @@ def test_replication_controller_selector_defaults_to_or_matches_labels(spec, pro
 @pytest.mark.parametrize(
     ("kind", "spec", "path"),
     [
-        *(
-            pytest.param(kind, {**SELECTED, "replicas": -2}, "spec.replicas", id=kind)
-            for kind in BY_SELECTOR[:3]
-        ),
+        *(pytest.param(kind, {**SELECTED, "replicas": -2}, "spec.replicas", id=kind) for kind in BY_SELECTOR[:3]),
         pytest.param(
             "ReplicationController",
             {"replicas": -2, "template": SELECTED["template"]},

@@ -130,9 +130,7 @@ def test_fix_to_a_resource_claim_template_recreates_the_existing_pod(tmp_path):
         "metadata": {
             "name": "new-g-x7k2p",
             "namespace": "default",
-            "ownerReferences": [
-                {"apiVersion": "v1", "kind": "Pod", "name": "new", "uid": "u", "controller": True}
-            ],
+            "ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "new", "uid": "u", "controller": True}],
         },
         "spec": _DEVICES,
     }
@@ -147,9 +145,7 @@ def test_fix_to_a_resource_claim_template_recreates_the_existing_pod(tmp_path):
     assert fix.commands[-1].endswith(
         'pod new -n default -o yaml > "$saved" && cat "$saved" | kubectl replace --force -f -'
     )
-    files = _apply_edits(
-        {"cluster.json": cluster[:-2], "asked.json": [pod("new", **_WITH_DEVICES)]}, fix, tmp_path
-    )
+    files = _apply_edits({"cluster.json": cluster[:-2], "asked.json": [pod("new", **_WITH_DEVICES)]}, fix, tmp_path)
     assert _explained(tmp_path / "after", files).selected_node == "n1"
 
 
@@ -196,9 +192,7 @@ def test_template_patch_is_valid_for_fields_defaulted_by_admission(tmp_path):
     (tmp_path / "cluster.json").write_text(json.dumps(_listed(cluster)))
     result = _existing(Cluster.load(str(tmp_path / "cluster.json")), "web-x").suggestions
     patches = {fix.changes[0].kind: fix.changes[0].edits[0].patch for fix in result if len(fix.changes) == 1}
-    assert patches["priority"] == [
-        {"op": "add", "path": "/spec/template/spec/priorityClassName", "value": "urgent"}
-    ]
+    assert patches["priority"] == [{"op": "add", "path": "/spec/template/spec/priorityClassName", "value": "urgent"}]
     (request,) = patches["request"]
     assert request["op"] == "add"
     assert request["path"].startswith("/spec/template/spec/containers/0/resources")
@@ -206,9 +200,7 @@ def test_template_patch_is_valid_for_fields_defaulted_by_admission(tmp_path):
 
 def test_multi_object_file_gets_an_edit_instead_of_a_command(tmp_path):
     objects = [_TEMPLATE, _workload("Deployment", pod=_WITH_DEVICES)]
-    result = _explained(
-        tmp_path, {"cluster.json": [node("n1"), _DEVICE_CLASS, _SLICE], "asked.json": objects}
-    )
+    result = _explained(tmp_path, {"cluster.json": [node("n1"), _DEVICE_CLASS, _SLICE], "asked.json": objects})
     fix = result.suggestions[0]
     assert fix.commands == []
     (edit,) = fix.changes[0].edits
@@ -224,9 +216,7 @@ def _explained(folder: Path, files):
     folder.mkdir(exist_ok=True)
     for name, objects in files.items():
         (folder / name).write_text(json.dumps(objects[0] if len(objects) == 1 else _listed(objects)))
-    (question,) = requests_from_manifests(
-        Cluster.load(str(folder / "cluster.json")), [str(folder / "asked.json")]
-    )
+    (question,) = requests_from_manifests(Cluster.load(str(folder / "cluster.json")), [str(folder / "asked.json")])
     return explain_request(question, FULL_LIMITS)
 
 

@@ -55,13 +55,8 @@ def suggested():
             for data in scenario["pods"]:
                 pod = with_manifest(msgspec.convert(data, Pod), data)
                 with evaluate_pod(session, pod) as decision:
-                    if (
-                        not isinstance(decision, AdmissionRejection)
-                        and decision.outcome is Outcome.UNSCHEDULABLE
-                    ):
-                        made = suggest_fixes(
-                            session, pod, decision, limits=SearchLimits(allow_disruptive=True)
-                        )
+                    if not isinstance(decision, AdmissionRejection) and decision.outcome is Outcome.UNSCHEDULABLE:
+                        made = suggest_fixes(session, pod, decision, limits=SearchLimits(allow_disruptive=True))
                         result[name].append((scenario, data, session, made))
     return result
 

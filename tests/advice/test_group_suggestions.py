@@ -120,8 +120,7 @@ def test_composite_group_suggests_lower_min_group_count():
     groups = [group(name, 2, parent="root", version="1.37", **parents) for name in ("a", "b")]
     objects = [node("n1", cpu="2"), composite("root", 2), *groups]
     objects = [
-        obj | {"apiVersion": "scheduling.k8s.io/v1alpha3"} if obj["kind"] == "PodGroup" else obj
-        for obj in objects
+        obj | {"apiVersion": "scheduling.k8s.io/v1alpha3"} if obj["kind"] == "PodGroup" else obj for obj in objects
     ]
     pods = [*members("a", 2, cpu="1"), *members("b", 2, cpu="1")]
     assert "Lower minGroupCount to 1" in _texts(objects, pods, gates=_TOPOLOGY | {"CompositePodGroup": True})

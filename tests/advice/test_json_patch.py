@@ -15,9 +15,7 @@ from kschedctl.advice.json_patch import add_op, add_with_parents, apply_patch, p
         pytest.param({"a": [1, 3]}, add_op(2, "a", 1), {"a": [1, 2, 3]}, id="into a list"),
         pytest.param({"a": [1]}, add_op(2, "a", "-"), {"a": [1, 2]}, id="at the end of a list"),
         pytest.param({"a": [1, 2]}, remove_op("a", 0), {"a": [2]}, id="out of a list"),
-        pytest.param(
-            {}, add_with_parents({}, 1, "a", "b", "-"), {"a": {"b": [1]}}, id="with what is on the way"
-        ),
+        pytest.param({}, add_with_parents({}, 1, "a", "b", "-"), {"a": {"b": [1]}}, id="with what is on the way"),
         pytest.param(
             {"a": {"b": [0]}},
             add_with_parents({"a": {"b": [0]}}, 1, "a", "b", "-"),

@@ -54,9 +54,7 @@ def _cluster(rng: random.Random) -> list[Data]:
             cpu=rng.choice(("1", "2")),
             memory=rng.choice(("2Gi", "4Gi")),
             labels={"disk": rng.choice(("ssd", "hdd"))} | rng.choice(({}, {}, {_RACK: rng.choice("xy")})),
-            taints=rng.choice(
-                ((), (), ("dedicated=db:NoSchedule",), ("old=1:NoExecute", "dedicated=db:NoSchedule"))
-            ),
+            taints=rng.choice(((), (), ("dedicated=db:NoSchedule",), ("old=1:NoExecute", "dedicated=db:NoSchedule"))),
             cordoned=rng.random() < 0.25,
         )
         for i in range(rng.randint(2, 5))
@@ -143,9 +141,7 @@ def _single_changes(prover: FixVerifier):
             )
             yield FixStep("uncordon", item.name, (edit,))
         for at in range(len(item.spec.taints)):
-            yield FixStep(
-                "taint", f"{item.name} {at}", (ObjectPatch(target, (remove_op("spec", "taints", at),)),)
-            )
+            yield FixStep("taint", f"{item.name} {at}", (ObjectPatch(target, (remove_op("spec", "taints", at),)),))
         for p in cluster.usage.pods[row]:
             record = cluster.pods.records[p]
             ending = record.pod.is_terminating
@@ -174,9 +170,7 @@ def _single_changes(prover: FixVerifier):
         patch = PodPatch((remove_op("spec", "affinity", key),))
         yield FixStep("affinity-drop", key, (patch,), cost_factor=_conditions(item[_REQUIRED]))
     for at in range(len(spec.get("topologySpreadConstraints", ()))):
-        yield FixStep(
-            "spread-drop", str(at), (PodPatch((remove_op("spec", "topologySpreadConstraints", at),)),)
-        )
+        yield FixStep("spread-drop", str(at), (PodPatch((remove_op("spec", "topologySpreadConstraints", at),)),))
         for skew in (2, 3):
             operation = add_with_parents(document, skew, "spec", "topologySpreadConstraints", at, "maxSkew")
             size = 1 + 0.1 * (skew - 1)
@@ -195,15 +189,11 @@ def _label_changes(prover: FixVerifier):
     wanted = {(_RACK, "x"), (_RACK, "y"), *spec.get("nodeSelector", {}).items()}
     required = spec.get("affinity", {}).get("nodeAffinity", {}).get(_REQUIRED, {"nodeSelectorTerms": []})
     expressions = [e for term in required["nodeSelectorTerms"] for e in term["matchExpressions"]]
-    wanted |= {
-        (e["key"], value) for e in expressions for value in e.get("values", ()) if e["operator"] == "In"
-    }
+    wanted |= {(e["key"], value) for e in expressions for value in e.get("values", ()) if e["operator"] == "In"}
     for item in cluster.nodes.objects:
         for key, value in sorted(wanted):
             if key not in item.metadata.labels or key != _RACK:
-                patch = ObjectPatch(
-                    Reference("Node", "", item.name), (add_op(value, "metadata", "labels", key),)
-                )
+                patch = ObjectPatch(Reference("Node", "", item.name), (add_op(value, "metadata", "labels", key),))
                 yield FixStep("label-node", f"{item.name} {key}={value}", (patch,))
     where = ("spec", "affinity", "nodeAffinity", _REQUIRED, "nodeSelectorTerms", 0, "matchExpressions")
     for at, expression in enumerate(expressions):
@@ -241,9 +231,7 @@ def _prove(prover: FixVerifier, changes: FixSteps, **options):
     sizes = [n.status.allocatable for n in prover.session.cluster.nodes.objects if n.name in proof.nodes]
 
     def leaves_a_tenth(size, name):
-        return 10 * to_resource_units(name, requests[name]) <= 9 * to_resource_units(
-            name, parse_quantity(size[name])
-        )
+        return 10 * to_resource_units(name, requests[name]) <= 9 * to_resource_units(name, parse_quantity(size[name]))
 
     return proof if any(all(leaves_a_tenth(size, cut.dedup_key) for cut in cuts) for size in sizes) else None
 
@@ -253,9 +241,7 @@ def _cheapest(prover: FixVerifier) -> tuple[float, str] | None:
     for change in _single_changes(prover):
         proof = _prove(prover, (change,), allow_preemption=change.kind == "priority")
         if proof is not None:
-            lost = (
-                sum(move.target_node is None for move in proof.evicted_pods) if change.kind == "move" else 0
-            )
+            lost = sum(move.target_node is None for move in proof.evicted_pods) if change.kind == "move" else 0
             cost = fix_cost((change,)) + 3 * lost + 0.5 * len(proof.victims)
             result.append((round(cost, 2), f"{change.kind} {change.text}"))
     return min(result, default=None)
@@ -322,8 +308,7 @@ def test_no_pair_of_changes_is_cheaper_than_the_suggested_fix(part):
 def _patches_overlap(*pair: FixStep) -> bool:
     """Return whether two changes patch overlapping paths."""
     paths = [
-        {str(o["path"]) for e in change.edits if isinstance(e, PodPatch) for o in e.operations}
-        for change in pair
+        {str(o["path"]) for e in change.edits if isinstance(e, PodPatch) for o in e.operations} for change in pair
     ]
     return any(one.startswith(other) or other.startswith(one) for one in paths[0] for other in paths[1])
 

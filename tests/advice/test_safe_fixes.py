@@ -44,9 +44,7 @@ def deployed(name, cpu, *nodes, kind="Deployment", **metadata):
     """Return a workload with one pod per node. An empty node name makes the pod pending."""
     workload = m.workload(kind, name, m.pod_spec(cpu), replicas=len(nodes))
     workload["metadata"] |= metadata
-    owner = (
-        {"kind": "ReplicaSet", "name": f"{name}-1"} if kind == "Deployment" else {"kind": kind, "name": name}
-    )
+    owner = {"kind": "ReplicaSet", "name": f"{name}-1"} if kind == "Deployment" else {"kind": kind, "name": name}
     pods = [m.pod(f"{name}-{index}", m.pod_spec(cpu, nodeName=on)) for index, on in enumerate(nodes)]
     for item, on in zip(pods, nodes, strict=True):
         item["metadata"] |= {
@@ -259,9 +257,7 @@ def test_autoscaled_deployment_is_scaled_through_its_hpa(fixes):
 
 def test_simulated_manifest_is_patched_in_its_file(fixes):
     (fix,) = fixes("simulate", [m.node("a")], m.deployment("web", 1, m.pod_spec(4200)))
-    assert [command.split()[:5] for command in fix["commands"]] == [
-        ["kubectl", "patch", "--local", "-f", "new.json"]
-    ]
+    assert [command.split()[:5] for command in fix["commands"]] == [["kubectl", "patch", "--local", "-f", "new.json"]]
 
 
 def test_piped_manifest_gets_an_edit_instead_of_a_command(tmp_path):
@@ -358,9 +354,7 @@ def test_no_node_is_added_in_an_evacuated_zone(fixes):
     ],
 )
 def test_pdb_without_a_fix_has_a_next_step(shown, pdbs, step):
-    output = shown(
-        "drain a", [m.node("a"), m.node("b"), *deployed("db", 100, "a", kind="StatefulSet"), *pdbs]
-    )
+    output = shown("drain a", [m.node("a"), m.node("b"), *deployed("db", 100, "a", kind="StatefulSet"), *pdbs])
     assert "verified" not in output
     assert step in output.partition("Next step:")[2]
 

@@ -92,9 +92,7 @@ def _suggested(objects, candidate):
     ("objects", "candidate", "expected"),
     [
         pytest.param([_class()], _mounting("data"), "Create PVC data with StorageClass fast", id="missing"),
-        pytest.param(
-            [_class()], pod("new", volumes=[_ephemeral()]), "Wait for PVC new-scratch", id="ephemeral"
-        ),
+        pytest.param([_class()], pod("new", volumes=[_ephemeral()]), "Wait for PVC new-scratch", id="ephemeral"),
         pytest.param(
             [_class()],
             pod("new", volumes=[_ephemeral("gone")]),
@@ -106,9 +104,7 @@ def _suggested(objects, candidate):
                 _class(),
                 _claim(
                     "new-scratch",
-                    metadata={
-                        "ownerReferences": [{"kind": "Pod", "name": "old", "uid": "x", "controller": True}]
-                    },
+                    metadata={"ownerReferences": [{"kind": "Pod", "name": "old", "uid": "x", "controller": True}]},
                 ),
             ],
             pod("new", volumes=[_ephemeral()]),
@@ -281,10 +277,7 @@ def test_volume_in_other_zone_suggests_new_node_before_deleting_pvc():
     assert last.text == "Delete PVC data0-db-1 and its data"
     assert last.cost > first.cost
     (loss,) = last.changes
-    assert (
-        loss.note
-        == "the replica starts empty, and pv-data0-db-1 is deleted unless its reclaim policy is Retain"
-    )
+    assert loss.note == "the replica starts empty, and pv-data0-db-1 is deleted unless its reclaim policy is Retain"
     assert loss.command.count('> "$saved" && kubectl delete') == 2
 
 
@@ -332,9 +325,7 @@ def test_pvc_deletion_is_suggested_only_if_the_template_can_provision(storage_cl
     ("set_is_there", "expected"),
     [
         pytest.param(True, "Wait for PVC data0-db-1", id="of the template of the set"),
-        pytest.param(
-            False, "Create PVC data0-db-1 with StorageClass fast", id="by hand, where nobody knows the set"
-        ),
+        pytest.param(False, "Create PVC data0-db-1 with StorageClass fast", id="by hand, where nobody knows the set"),
     ],
 )
 def test_missing_replica_pvc_suggests_waiting_or_creating_it(set_is_there, expected):

@@ -67,9 +67,7 @@ def _texts(objects, candidate):
             "and read its logs to see why it has not initialized n1",
             id="a taint that stands for a fault",
         ),
-        pytest.param(
-            [node("n1")], pod("new", nodeSelector={"disk": "ssd"}), "Label n1 with disk=ssd", id="label"
-        ),
+        pytest.param([node("n1")], pod("new", nodeSelector={"disk": "ssd"}), "Label n1 with disk=ssd", id="label"),
         pytest.param(
             [node("n1")],
             pod("new", nodeSelector={"disk": "ssd"}),
@@ -137,9 +135,7 @@ def test_fix_reports_the_node_that_a_fresh_scheduling_run_would_pick():
     loaded = session(objects, every_failure=True, tie_break=TieBreak.UPSTREAM)
     with evaluate_pod(loaded, candidate) as decision:
         result = suggest_fixes(loaded, candidate, decision, limits=FULL_LIMITS)
-    assert {fix.text: fix.verification.node for fix in result}[
-        "Remove node affinity metadata.name In [n3]"
-    ] == "n1"
+    assert {fix.text: fix.verification.node for fix in result}["Remove node affinity metadata.name In [n3]"] == "n1"
 
 
 def test_fix_that_cannot_be_simulated_is_not_suggested(monkeypatch):
@@ -179,9 +175,7 @@ def _term(key, operator, *values):
     ("terms", "expected"),
     [
         pytest.param([_term("gen", "Gt", "5")], "Change node affinity to gen Gt 2", id="greater than"),
-        pytest.param(
-            [_term("gen", "Gt", "1.5")], "Change node affinity to gen Gt 1", id="greater than a fraction"
-        ),
+        pytest.param([_term("gen", "Gt", "1.5")], "Change node affinity to gen Gt 1", id="greater than a fraction"),
         pytest.param([_term("gen", "Lt", "1")], "Change node affinity to gen Lt 4", id="less than"),
         pytest.param(
             [_term("gen", "In", "5"), _term("disk", "Exists")],
@@ -191,9 +185,7 @@ def _term(key, operator, *values):
     ],
 )
 def test_unsatisfiable_node_affinity_is_relaxed_or_removed(terms, expected):
-    required = {
-        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
-    }
+    required = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
     assert expected in _texts([node("n1", labels={"gen": "3"})], pod("new", affinity=required))
 
 
@@ -229,9 +221,7 @@ def test_fixes_contain_no_unnecessary_change():
 def test_eviction_fix_reports_where_the_evicted_pod_moves():
     objects = [node("n1", cpu="2"), node("n2", cpu="1500m"), pod("p", "n1", cpu="1500m", owner=_REPLICA_SET)]
     result = next(
-        fix
-        for fix in _suggested(objects, pod("new", cpu="2"), limits=FULL_LIMITS)
-        if fix.text.endswith("from n1")
+        fix for fix in _suggested(objects, pod("new", cpu="2"), limits=FULL_LIMITS) if fix.text.endswith("from n1")
     )
     (move,) = result.verification.evicted_pods
     assert (move.pod, move.source, move.target_node) == ("default/p", "n1", "n2")
@@ -359,10 +349,7 @@ def test_huge_device_count_is_lowered_to_the_available_devices():
     ]
     texts = _texts(objects, pod("train", cpu="2", resourceClaims=[{"name": "c", "resourceClaimName": "c"}]))
 
-    assert (
-        texts[0]
-        == "Lower the cpu request to 900m and lower request r of ResourceClaim c from 2147483647 to 30"
-    )
+    assert texts[0] == "Lower the cpu request to 900m and lower request r of ResourceClaim c from 2147483647 to 30"
 
 
 def test_no_eviction_if_the_replacement_returns_to_the_node():

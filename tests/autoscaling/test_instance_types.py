@@ -160,9 +160,7 @@ def test_node_pool_labels_replace_those_of_the_catalogue_template(load):
         file.resolve([])
 
 
-@pytest.mark.parametrize(
-    ("zone", "zone_id"), [("a", {ZONE_ID: "id-a"}), ("b", {ZONE_ID: "id-b"}), ("new", {})]
-)
+@pytest.mark.parametrize(("zone", "zone_id"), [("a", {ZONE_ID: "id-a"}), ("b", {ZONE_ID: "id-b"}), ("new", {})])
 def test_moving_a_node_to_a_zone_updates_all_its_zone_labels(zone, zone_id):
     pool = {"pool": "a", "security-zone": "dmz", INSTANCE_TYPE: "m5.large"}
     nodes = [node("a1", "a", pool), node("a2", "a"), node("b1", "b")]

@@ -25,14 +25,10 @@ _PLOTS = {
 
 def parsed(arguments: Sequence[str] | None = None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks", description=__doc__)
-    parser.add_argument(
-        "--sizes", nargs="+", choices=SIZES, default=list(SIZES), help="100, 1,000 or 5,000 nodes"
-    )
+    parser.add_argument("--sizes", nargs="+", choices=SIZES, default=list(SIZES), help="100, 1,000 or 5,000 nodes")
     parser.add_argument("--nodes", nargs="+", type=int, help="node counts to use instead of --sizes")
     parser.add_argument("--pods-per-node", type=int, default=30, help="running pods on each node")
-    parser.add_argument(
-        "--share", type=float, default=1.0, help="scale factor for the number of pending pods"
-    )
+    parser.add_argument("--share", type=float, default=1.0, help="scale factor for the number of pending pods")
     parser.add_argument("--only", nargs="+", choices=["start_up", *GROUPS], help="run only these groups")
     parser.add_argument("--repeat", type=int, default=3, help="number of runs; the median is reported")
     parser.add_argument("-o", "--output", type=Path, help="write the results as JSON")

@@ -46,9 +46,7 @@ class BigCluster:
     def objects(self) -> Iterator[Data]:
         """Yield the nodes, controllers, PDBs and pods."""
         chance = random.Random(self.seed)
-        apps = [
-            _App(i, replicas, self.nodes // 3, chance) for i, replicas in enumerate(self._replicas(chance))
-        ]
+        apps = [_App(i, replicas, self.nodes // 3, chance) for i, replicas in enumerate(self._replicas(chance))]
         names = [f"node-{i:05d}" for i in range(self.nodes)]
         free = self._free(apps)
         for i, name in enumerate(names):
@@ -150,9 +148,7 @@ class _App:
         spec = self._spec()
         spec["selector"] = {"matchLabels": self._labels}
         name = f"{self.name}-5d4f8c7b9"
-        return self._made(
-            "apps/v1", "ReplicaSet", name, spec, ownerReferences=self._owner("Deployment", self.name)
-        )
+        return self._made("apps/v1", "ReplicaSet", name, spec, ownerReferences=self._owner("Deployment", self.name))
 
     def budget(self, *, with_status: bool) -> Data:
         """Build the PDB. Every third app sets maxUnavailable to a number, the others to a percentage."""

@@ -67,8 +67,7 @@ def running(node_count: int, per_node: int, *, cpu: str = "700m", padded: bool =
 def pad(data: Data) -> None:
     """Pad a pod to about 4 kB, as in the output of `kubectl get pods -o json`."""
     fields: Data = {
-        f"f:field-{i}": {"f:containers": {'k:{"name":"main"}': {"f:image": {}, "f:resources": {}}}}
-        for i in range(6)
+        f"f:field-{i}": {"f:containers": {'k:{"name":"main"}': {"f:image": {}, "f:resources": {}}}} for i in range(6)
     }
     data["metadata"]["managedFields"] = [
         {"manager": who, "operation": "Update", "apiVersion": "v1", "time": CREATED, "fieldsV1": fields}
@@ -143,9 +142,7 @@ SHAPES: Final[dict[str, Callable[[str], Data]]] = {
 def candidates(shape: str, count: int, *, apps: int = 50) -> Iterator[Data]:
     """Yield pending pods of one shape, cycling through the apps and five CPU requests."""
     for i in range(count):
-        data = pod(
-            f"new-{i}", f"new-{i % apps}", cpu=f"{100 + 50 * (i % 5)}m", memory=f"{128 * (1 + i % 4)}Mi"
-        )
+        data = pod(f"new-{i}", f"new-{i % apps}", cpu=f"{100 + 50 * (i % 5)}m", memory=f"{128 * (1 + i % 4)}Mi")
         data["spec"] |= SHAPES[shape](f"new-{i % apps}")
         yield data
 

@@ -97,9 +97,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         with tempfile.TemporaryDirectory(prefix="kschedctl-growth-") as folder:
             for figure in measured(Path(folder), asked.share):
                 figures.append(figure)
-                print(
-                    json.dumps([figure.benchmark, figure.nodes, figure.value, figure.unit]), file=sys.stderr
-                )
+                print(json.dumps([figure.benchmark, figure.nodes, figure.value, figure.unit]), file=sys.stderr)
     print(table(figures))
     if asked.output:
         save(asked.output, figures)

@@ -34,9 +34,7 @@ def scenario(name: str) -> Data:
         status = {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]}
         for replica in range(50):
             metadata = {"name": f"app{number}-{replica}", "namespace": "default", "labels": labels}
-            objects.append(
-                {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status}
-            )
+            objects.append({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status})
     types = [_instance_type(*parts, random) for parts in product(GIB_PER_CPU, range(10), MAX_PODS)]
     return {"name": name, "instanceTypes": types, "objects": objects}
 
@@ -60,9 +58,7 @@ def _instance_type(category: str, generation: int, cpus: int, random: Random) ->
 
 def _node_pool() -> Data:
     node_class = {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"}
-    conditions = [
-        {"type": kind, "status": "True"} for kind in ("ValidationSucceeded", "NodeClassReady", "Ready")
-    ]
+    conditions = [{"type": kind, "status": "True"} for kind in ("ValidationSucceeded", "NodeClassReady", "Ready")]
     return {
         "apiVersion": "karpenter.sh/v1",
         "kind": "NodePool",
@@ -84,9 +80,7 @@ def _daemon_set(name: str) -> Data:
 
 def _pod_spec(millicores: int, mib: int) -> Data:
     return {
-        "containers": [
-            {"name": "main", "resources": {"requests": {"cpu": f"{millicores}m", "memory": f"{mib}Mi"}}}
-        ]
+        "containers": [{"name": "main", "resources": {"requests": {"cpu": f"{millicores}m", "memory": f"{mib}Mi"}}}]
     }
 
 
@@ -96,9 +90,7 @@ def measure(path: Path, real: Path | None, repeat: int) -> None:
     for _ in range(repeat):
         ours.append(kschedctl("conformance", "--emit", str(path)))
         if real:
-            theirs.append(
-                execute("sh", "-c", 'exec "$0" < "$1"', str(real.resolve()), str(path), expected=(0,))
-            )
+            theirs.append(execute("sh", "-c", 'exec "$0" < "$1"', str(real.resolve()), str(path), expected=(0,)))
     for program, runs in (("kschedctl", ours), ("Karpenter", theirs))[: 2 if real else 1]:
         run = median_run(runs)
         result = json.loads(run.output)

@@ -80,8 +80,7 @@ def works(share: float, trace: Path | None) -> Iterator[Work]:
 def measured(work: Work, folder: Path, upstream: str | None, repeat: int) -> Figures:
     """Return median times, alternating between kschedctl and kube-scheduler."""
     cluster, pods = (
-        _list(folder / f"{name}.json", items)
-        for name, items in (("cluster", work.nodes), ("pods", work.pods))
+        _list(folder / f"{name}.json", items) for name, items in (("cluster", work.nodes), ("pods", work.pods))
     )
     loops, processes, theirs = [], [], []
     for _ in range(repeat):
@@ -107,9 +106,7 @@ def table(found: Sequence[Figures]) -> str:
 def main(arguments: Sequence[str] | None = None) -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.loops", description=__doc__)
     parser.add_argument("--only", nargs="+", metavar="TEXT", help="run only cases whose name contains TEXT")
-    parser.add_argument(
-        "--openb", type=Path, metavar="FOLDER", help="directory with nodes.csv.gz and pods.csv.gz"
-    )
+    parser.add_argument("--openb", type=Path, metavar="FOLDER", help="directory with nodes.csv.gz and pods.csv.gz")
     parser.add_argument("--upstream", metavar="PROGRAM", help="program that runs kube-scheduler's loop")
     parser.add_argument("--share", type=float, default=1.0, help="scale factor for node and pod counts")
     parser.add_argument("--repeat", type=int, default=3, help="number of runs; the median is reported")

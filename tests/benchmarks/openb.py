@@ -41,9 +41,7 @@ PACKED = {
                     "args": {
                         "scoringStrategy": {
                             "type": "MostAllocated",
-                            "resources": [
-                                {"name": name, "weight": 1} for name in ("cpu", "memory", GPU, MILLI)
-                            ],
+                            "resources": [{"name": name, "weight": 1} for name in ("cpu", "memory", GPU, MILLI)],
                         }
                     },
                 }

@@ -28,9 +28,7 @@ def _cluster() -> Iterator[dict[str, Any]]:
     for index in range(40):
         yield _node(f"node-{index}", 8, 4, _ZONES[index % 3])
         for app in range(rng.randint(5, 7)):
-            pod = _pods(f"app-{app}", 1000, 4000, nodeName=f"node-{index}", priority=0 if app else -10)[
-                "template"
-            ]
+            pod = _pods(f"app-{app}", 1000, 4000, nodeName=f"node-{index}", priority=0 if app else -10)["template"]
             owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": f"app-{app}", "controller": True}
             pod["metadata"] |= {"name": f"app-{app}-{index}", "ownerReferences": [owner]}
             yield {"apiVersion": "v1", "kind": "Pod", **pod}

@@ -46,9 +46,7 @@ def growth_plot(figures: Sequence[Figure], unit: str, title: str, of: str = " no
     parts += [_tick_y(up.place(y), f"{number(y)} {unit}") for y in up.steps()]
     ends = sorted(lines, key=lambda name: -lines[name][-1][1])
     for place, name in enumerate(ends):
-        parts += _line(
-            name, [(across.place(x), up.place(y)) for x, y in lines[name]], place, lines[name][-1][1]
-        )
+        parts += _line(name, [(across.place(x), up.place(y)) for x, y in lines[name]], place, lines[name][-1][1])
     return _document(title, parts)
 
 
@@ -74,9 +72,7 @@ class _Scale:
         powers = self.powers()
         if len(powers) > 2 or self._high - self._low < 0.4:
             return powers
-        fine = [
-            n * 10.0**p for p in range(math.floor(self._low), math.ceil(self._high) + 1) for n in (1, 2, 5)
-        ]
+        fine = [n * 10.0**p for p in range(math.floor(self._low), math.ceil(self._high) + 1) for n in (1, 2, 5)]
         return [y for y in fine if self._low <= math.log10(y) <= self._high]
 
 

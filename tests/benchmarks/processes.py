@@ -49,9 +49,7 @@ def execute(*command: str, expected: Sequence[int] = (0, 1)) -> Run:
         out.seek(0)
         err.seek(0)
         if process.returncode not in expected:
-            raise RuntimeError(
-                f"{' '.join(command)}: exit {process.returncode}: {err.read()[-2000:].decode()}"
-            )
+            raise RuntimeError(f"{' '.join(command)}: exit {process.returncode}: {err.read()[-2000:].decode()}")
         per_megabyte = 1 << 20 if sys.platform == "darwin" else 1 << 10
         return Run(
             seconds,

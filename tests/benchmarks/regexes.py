@@ -28,9 +28,7 @@ def patterns() -> Iterator[tuple[str, re.Pattern, bool]]:
         for part in pkgutil.walk_packages(root.__path__, f"{root.__name__}."):
             if part.name.endswith("__main__") or part.name.startswith("kschedctl.commands"):
                 continue
-            if part.name.endswith(".ray_backend") and not importlib.util.find_spec(
-                "ray"
-            ):  # an optional extra
+            if part.name.endswith(".ray_backend") and not importlib.util.find_spec("ray"):  # an optional extra
                 continue
             module = importlib.import_module(part.name)
             for name, value in vars(module).items():
@@ -55,10 +53,7 @@ def matches(pattern: re.Pattern, searched: bool, length: int) -> Iterator[Callab
 def growth(pattern: re.Pattern, searched: bool) -> float:
     """Return how many times as long the slowest long text takes as the slowest short one."""
     short, long = (
-        max(
-            min(repeat(call, timer=process_time, number=1, repeat=3))
-            for call in matches(pattern, searched, length)
-        )
+        max(min(repeat(call, timer=process_time, number=1, repeat=3)) for call in matches(pattern, searched, length))
         for length in (SHORT, LONG)
     )
     return long / short

@@ -156,9 +156,7 @@ def table(found: Sequence[tuple[Case, Run, Run | None]]) -> str:
     for case, run, baseline in found:
         ratio = "" if baseline is None else f"{run.processor / baseline.processor:.2f}"
         aim = "" if case.megabytes is None else number(case.megabytes)
-        rows.append(
-            [case.name, number(run.processor), number(case.seconds), number(run.megabytes), aim, ratio]
-        )
+        rows.append([case.name, number(run.processor), number(case.seconds), number(run.megabytes), aim, ratio])
     return markdown(["case", "s", "target", "MB", "target", "vs baseline"], rows)
 
 

@@ -168,9 +168,7 @@ def test_throughput_benchmark_subtracts_upstream_startup_time(
 
     loops.main(["--share", "0.002", "--repeat", "1", "--only", "mixed", "--upstream", "true"])
 
-    rows = [
-        [cell.strip() for cell in line.split("|")[1:-1]] for line in capsys.readouterr().out.splitlines()[2:]
-    ]
+    rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in capsys.readouterr().out.splitlines()[2:]]
     assert [row[:3] for row in rows] == [["200 classes, shapes mixed", "10", "10"]]
     assert float(rows[0][5]) == 20
 

@@ -138,9 +138,7 @@ def test_daemonset_in_manifests_reduces_capacity(run, tmp_path):
         sets[name] = json.loads(run("capacity", str(path), *CLUSTER, "-o", "json").out)
 
     assert [pod["source"] for pod in sets["with daemons"]["pods"]] == ["shop/Deployment/web"]
-    assert sets["with daemons"]["daemons"] == [
-        {"workload": "shop/DaemonSet/agent2", "placed": 3, "wanted": 6}
-    ]
+    assert sets["with daemons"]["daemons"] == [{"workload": "shop/DaemonSet/agent2", "placed": 3, "wanted": 6}]
     assert sets["with daemons"]["sets"] < sets["web"]["sets"]
 
 

@@ -30,17 +30,11 @@ def test_example_workflow_runs_gate_and_writes_report_files(run, tmp_path, monke
     (tmp_path / "scenarios").mkdir()
     scenario = (ROOT / "fixtures/gate-release/room.yaml").read_text()
     scenario = scenario.replace("cluster: [../release-shop/cluster.yaml, csi-nodes.yaml]\n", "")
-    (tmp_path / "scenarios/room.yaml").write_text(
-        scenario.replace("manifests:\n  - ../release-shop/manifests\n", "")
-    )
-    release = "\n---\n".join(
-        path.read_text() for path in sorted(ROOT.glob("fixtures/release-shop/manifests/*"))
-    )
+    (tmp_path / "scenarios/room.yaml").write_text(scenario.replace("manifests:\n  - ../release-shop/manifests\n", ""))
+    release = "\n---\n".join(path.read_text() for path in sorted(ROOT.glob("fixtures/release-shop/manifests/*")))
     (tmp_path / "rendered.yaml").write_text(release)
     monkeypatch.chdir(tmp_path)
-    cluster = [
-        str(ROOT / "fixtures" / path) for path in ("release-shop/cluster.yaml", "gate-release/csi-nodes.yaml")
-    ]
+    cluster = [str(ROOT / "fixtures" / path) for path in ("release-shop/cluster.yaml", "gate-release/csi-nodes.yaml")]
     assert run("snapshot", "convert", *cluster, "-o", "prod.json.gz").code == 0
 
     (command,) = (text for text in commands_in(name) if text.startswith("kschedctl "))

@@ -71,9 +71,7 @@ def test_compares_against_another_scheduler_config_or_cluster(run, tmp_path):
         )
     )
     zones = "fixtures/zone-drain/cluster.yaml"
-    report = json.loads(
-        run("compare", "-c", zones, "--to-scheduler-config", str(config), "--anew", "-o", "json").out
-    )
+    report = json.loads(run("compare", "-c", zones, "--to-scheduler-config", str(config), "--anew", "-o", "json").out)
     now, packed = report["sides"]
     assert (now["label"], packed["label"]) == ("now", "packed.yaml")
     assert packed["nodesUsed"] <= now["nodesUsed"]

@@ -36,9 +36,7 @@ def test_kubectl_completion_script_completes_command_prefix():
     if shutil.which("kschedctl", path=BIN) is None:
         pytest.skip("needs an installed kschedctl")
     environment = {**os.environ, "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}"}
-    result = subprocess.run(
-        [FOLDER / KUBECTL, "snap"], env=environment, capture_output=True, text=True, check=False
-    )
+    result = subprocess.run([FOLDER / KUBECTL, "snap"], env=environment, capture_output=True, text=True, check=False)
     first, *_, last = result.stdout.splitlines()
     assert (first.split("\t")[0], last) == ("snapshot", ":0")
 

@@ -47,14 +47,10 @@ def test_view_json_and_yaml_output_are_equal(run):
     assert json.loads(run("config", "view", "-o", "json").out) == yaml.safe_load(run("config", "view").out)
 
 
-@pytest.mark.parametrize(
-    ("version", "score"), [("1.36", "DynamicResources x2"), ("1.34", "InterPodAffinity x2")]
-)
+@pytest.mark.parametrize(("version", "score"), [("1.36", "DynamicResources x2"), ("1.34", "InterPodAffinity x2")])
 def test_view_table_shows_version_profile_and_plugin_weights(run, version, score):
     text = run("config", "view", "-o", "table", "--kubernetes-version", version).out
-    assert text.startswith(
-        f"kube-scheduler {version}, configuration: defaults\n\nprofile default-scheduler\n"
-    )
+    assert text.startswith(f"kube-scheduler {version}, configuration: defaults\n\nprofile default-scheduler\n")
     assert score in text
     assert max(map(len, text.splitlines())) <= 80
 

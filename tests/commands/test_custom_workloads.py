@@ -65,9 +65,7 @@ ROLLOUT = custom("argoproj.io/v1alpha1", "Rollout", replicas=3, template=templat
 CASES = [
     pytest.param(ROLLOUT, 3, id="Rollout"),
     pytest.param(custom("argoproj.io/v1alpha1", "Rollout", template=template()), 1, id="without a number"),
-    pytest.param(
-        custom("apps.kruise.io/v1alpha1", "CloneSet", replicas=2, template=template()), 2, id="CloneSet"
-    ),
+    pytest.param(custom("apps.kruise.io/v1alpha1", "CloneSet", replicas=2, template=template()), 2, id="CloneSet"),
     pytest.param(
         custom(
             "batch.volcano.sh/v1alpha1",
@@ -152,8 +150,7 @@ def test_updated_custom_resource_replaces_its_running_pods(simulated):
     }
     mine = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-1", "controller": True}
     running = [
-        pod_of(f"web-1-{i}")
-        | {"spec": template("3")["spec"] | {"nodeName": "n1"}, "status": {"phase": "Running"}}
+        pod_of(f"web-1-{i}") | {"spec": template("3")["spec"] | {"nodeName": "n1"}, "status": {"phase": "Running"}}
         for i in range(2)
     ]
     for item in running:
@@ -169,9 +166,7 @@ def test_updated_custom_resource_replaces_its_running_pods(simulated):
 
 
 def test_gate_scenario_refers_to_custom_resource_by_kind(run, simulated, tmp_path):
-    big = custom(
-        "batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 2, "template": template("9")}]
-    )
+    big = custom("batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 2, "template": template("9")}])
     simulated(big)
     scenario = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Scenario", "metadata": {"name": "one"}}
     scenario |= {
@@ -189,9 +184,7 @@ def test_gate_scenario_refers_to_custom_resource_by_kind(run, simulated, tmp_pat
 
 
 def test_suggested_fix_patches_the_custom_resource(run, simulated):
-    big = custom(
-        "batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 2, "template": template("9")}]
-    )
+    big = custom("batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 2, "template": template("9")}])
     report = simulated(big, verb="explain")
 
     edits = [edit for s in report["suggestions"] for change in s["changes"] for edit in change["edits"]]
@@ -200,18 +193,13 @@ def test_suggested_fix_patches_the_custom_resource(run, simulated):
 
 
 def test_suggested_kubectl_command_includes_api_group(simulated):
-    big = custom(
-        "batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 1, "template": template("9")}]
-    )
+    big = custom("batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 1, "template": template("9")}])
     (group,) = simulated(big)["pending"]
 
     commands = [command for suggestion in group["suggestions"] for command in suggestion["commands"]]
     assert any(
-        command.startswith("kubectl patch job.batch.volcano.sh web -n default --type=json")
-        for command in commands
-    ) or any(
-        command.startswith("kubectl get job.batch.volcano.sh web -n default -o yaml") for command in commands
-    )
+        command.startswith("kubectl patch job.batch.volcano.sh web -n default --type=json") for command in commands
+    ) or any(command.startswith("kubectl get job.batch.volcano.sh web -n default -o yaml") for command in commands)
 
 
 def spark(kind="Scala", executor=None, **spec):
@@ -270,9 +258,7 @@ def test_spark_executor_node_selector_is_applied(simulated):
     ]
     edits = [edit for s in group["suggestions"] for change in s["changes"] for edit in change["edits"]]
     assert edits
-    assert "SparkApplication" not in {
-        edit["target"]["kind"] for edit in edits
-    }  # it has no pod template to edit
+    assert "SparkApplication" not in {edit["target"]["kind"] for edit in edits}  # it has no pod template to edit
 
 
 def test_invalid_spark_memory_size_is_rejected(run, simulated, tmp_path):
@@ -316,10 +302,7 @@ def test_pod_templates_flag_adds_user_defined_kinds(simulated, own):
 
     assert pods(report) == {"Shop/web": 2, "Rollout/web": 3}
     assert "kinds-not-evaluated" not in caveats(report)
-    assert (
-        "1 Shop (example.com/v1), 1 Sign (example.com/v1)"
-        in caveats(simulated(shop, sign))["kinds-not-evaluated"]
-    )
+    assert "1 Shop (example.com/v1), 1 Sign (example.com/v1)" in caveats(simulated(shop, sign))["kinds-not-evaluated"]
 
 
 @pytest.mark.parametrize(
@@ -364,12 +347,8 @@ def test_invalid_pod_templates_file_is_rejected(run, simulated, own, change, mes
             "spec.tasks[0].template.spec.containers: expected",
             id="shape",
         ),
-        pytest.param(
-            ROLLOUT | {"metadata": ["web"]}, "metadata: expected a mapping, got a list", id="metadata"
-        ),
-        pytest.param(
-            ROLLOUT | {"metadata": {"name": 7}}, "metadata.name: expected a string, got the", id="name"
-        ),
+        pytest.param(ROLLOUT | {"metadata": ["web"]}, "metadata: expected a mapping, got a list", id="metadata"),
+        pytest.param(ROLLOUT | {"metadata": {"name": 7}}, "metadata.name: expected a string, got the", id="name"),
         pytest.param(ROLLOUT | {"metadata": {}}, "name or generateName is required", id="no name"),
         pytest.param(
             custom("argoproj.io/v1alpha1", "Rollout", template={"metadata": "web", "spec": {}}),

@@ -48,10 +48,7 @@ def caveats(report):
 def test_subdirectories_are_skipped_with_caveat_by_default(run, release, verb):
     result = caveats(run_json(run, verb, "-f", release))
 
-    assert (
-        result["directories-left-out"]
-        == "subdirectories were not read: release/addons (use -R to include them)"
-    )
+    assert result["directories-left-out"] == "subdirectories were not read: release/addons (use -R to include them)"
 
 
 @pytest.mark.parametrize(
@@ -113,8 +110,8 @@ def test_gate_reads_manifests_recursively(run, release, tmp_path):
 
     assert result.code == 0
     assert (
-        json.loads(run("gate", "one.yaml", "-R", "-f", release, "-o", "json").out)["scenarios"][0][
-            "simulation"
-        ]["placed"]
+        json.loads(run("gate", "one.yaml", "-R", "-f", release, "-o", "json").out)["scenarios"][0]["simulation"][
+            "placed"
+        ]
         == 3
     )

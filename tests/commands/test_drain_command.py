@@ -103,8 +103,6 @@ def test_missing_or_comma_separated_node_names_exit_2_with_hint(run, arguments, 
 
 @pytest.mark.parametrize("effects", ["in-flight", "immediate"])
 def test_json_report_records_effects_flag(run, effects):
-    result = run(
-        "drain", "w1", "-c", "fixtures/release-shop/cluster.yaml", "--effects", effects, "-o", "json"
-    )
+    result = run("drain", "w1", "-c", "fixtures/release-shop/cluster.yaml", "--effects", effects, "-o", "json")
 
     assert json.loads(result.out)["effects"] == effects

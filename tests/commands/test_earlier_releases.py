@@ -24,9 +24,7 @@ def record(name):
 
 def test_flags_are_accepted(run):
     for command, flags in record("flags.json").items():
-        result = run(
-            *f"{command} --help {' '.join(flags)}".split()
-        )  # flags are parsed before help is printed
+        result = run(*f"{command} --help {' '.join(flags)}".split())  # flags are parsed before help is printed
         assert result.code == 0, f"{command}: {result.err}"
 
 
@@ -56,9 +54,7 @@ def check_calls(function, old_parameters):
     named = [p for p in old if p.kind not in (p.VAR_POSITIONAL, p.VAR_KEYWORD)]
     for given in (named, [p for p in named if p.default is p.empty]):
         positional = [p for p in given if p.kind != p.KEYWORD_ONLY]
-        bound = inspect.signature(function).bind(
-            *positional, **{p.name: p for p in given if p not in positional}
-        )
+        bound = inspect.signature(function).bind(*positional, **{p.name: p for p in given if p not in positional})
         if any(bound.arguments.get(p.name) is not p for p in positional if p.kind != p.POSITIONAL_ONLY):
             raise TypeError(f"the parameters were ({old_parameters})")
 

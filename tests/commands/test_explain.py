@@ -171,9 +171,7 @@ def test_json_has_first_failed_filter_and_all_failed_filters(run):
 def write_cluster(tmp_path, *nodes, pods=(), more=""):
     path = tmp_path / "cluster.yaml"
     placed = "".join(POD % name + f"  nodeName: {node}\n---\n" for name, node in pods)
-    path.write_text(
-        "".join(NODE % node for node in nodes) + placed.replace("---\n  nodeName", "  nodeName") + more
-    )
+    path.write_text("".join(NODE % node for node in nodes) + placed.replace("---\n  nodeName", "  nodeName") + more)
     return str(path)
 
 
@@ -205,9 +203,7 @@ def test_each_pod_is_evaluated_independently(run, tmp_path):
 
 def test_priority_class_in_manifest_applies_to_pod(run, tmp_path):
     cluster = write_cluster(tmp_path, "n1")
-    pod_class = (
-        "apiVersion: scheduling.k8s.io/v1\nkind: PriorityClass\nmetadata: {name: high}\nvalue: 7\n---\n"
-    )
+    pod_class = "apiVersion: scheduling.k8s.io/v1\nkind: PriorityClass\nmetadata: {name: high}\nvalue: 7\n---\n"
     pod = POD % "a" + "  priorityClassName: high\n"
     pod = pod.replace("---\n", "")
     result = run("explain", "-", "-c", cluster, "-o", "json", stdin=(pod_class + pod).encode())
@@ -277,9 +273,7 @@ def test_kubernetes_version_defaults_to_snapshot_version(run, tmp_path):
 
 
 def test_a_workload_is_explained_by_one_of_its_pods(run, tmp_path):
-    report = json.loads(
-        run("explain", "-", "-c", write_cluster(tmp_path, "n1"), "-o", "json", stdin=DEPLOYMENT).out
-    )
+    report = json.loads(run("explain", "-", "-c", write_cluster(tmp_path, "n1"), "-o", "json", stdin=DEPLOYMENT).out)
     assert report["pod"]["name"].startswith("web-")
     assert report["selectedNode"] == "n1"
 
@@ -332,9 +326,7 @@ def test_unsupported_resource_slice_is_a_caveat_only_for_dra_pods(run, tmp_path,
 def test_quiet_still_warns_about_version_mismatch(run, tmp_path):
     path = tmp_path / "prod.yaml"
     path.write_text(SNAPSHOT)
-    result = run(
-        "explain", "-", "-c", str(path), "-q", "--kubernetes-version", "1.36", stdin=(POD % "a").encode()
-    )
+    result = run("explain", "-", "-c", str(path), "-q", "--kubernetes-version", "1.36", stdin=(POD % "a").encode())
     assert result.out == "✗ default/a is unschedulable: the cluster has no nodes\n"
     assert result.err == "warning: the cluster runs v1.34.1; this result is for 1.36\n"
 
@@ -376,9 +368,7 @@ def test_pod_of_another_scheduler_is_reported_and_exits_1(run, tmp_path):
             "expects two node names, got 'a'",
             id="one node only",
         ),
-        pytest.param(
-            explain_args("explain-tie", "--versus", "a,x"), "node 'x' not found", id="no second node"
-        ),
+        pytest.param(explain_args("explain-tie", "--versus", "a,x"), "node 'x' not found", id="no second node"),
         pytest.param(
             explain_args("explain-tie", "--uncordon", "n99"),
             "n99",
@@ -403,9 +393,7 @@ def test_pod_of_another_scheduler_is_reported_and_exits_1(run, tmp_path):
             "is not a Kubernetes version",
             id="version",
         ),
-        pytest.param(
-            explain_args("explain-tie", "--feature-gates", "Nope=true"), "'Nope' is unknown", id="gate"
-        ),
+        pytest.param(explain_args("explain-tie", "--feature-gates", "Nope=true"), "'Nope' is unknown", id="gate"),
         pytest.param(
             ("explain", "pod/none", "-c", "fixtures/explain-tie/cluster.yaml"),
             "pod default/none not found",
@@ -491,14 +479,10 @@ def test_missing_pvc_is_reported_with_hint(run):
     volumes = [{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}]
     spec = {"containers": [{"name": "c", "image": "x"}], "volumes": volumes}
     manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec}
-    result = run(
-        "explain", "-", "-c", "fixtures/quickstart/cluster.yaml", stdin=json.dumps(manifest).encode()
-    )
+    result = run("explain", "-", "-c", "fixtures/quickstart/cluster.yaml", stdin=json.dumps(manifest).encode())
     assert result.code == 1
     assert 'persistentvolumeclaim "data" not found' in result.out
-    assert "Hint: PersistentVolumeClaim default/data is not in the input; add its" in " ".join(
-        result.out.split()
-    )
+    assert "Hint: PersistentVolumeClaim default/data is not in the input; add its" in " ".join(result.out.split())
 
 
 @pytest.mark.parametrize(
@@ -516,18 +500,14 @@ def test_exits_0_when_no_pods_are_pending(run, in_the_root, output, text):
 
 
 def test_pods_displaced_by_node_removal_are_scheduled_first(run, in_the_root):
-    result = run(
-        *explain_args("explain-nowhere", "--remove-node", "n6", "--add-node", "like=n2", "-o", "json")
-    )
+    result = run(*explain_args("explain-nowhere", "--remove-node", "n6", "--add-node", "like=n2", "-o", "json"))
     answer = json.loads(result.out)
     assert answer["cluster"]["changes"] == ["remove-node n6", "add-node like=n2"]
     assert answer["selectedNode"] == "n2-new-1"
 
 
 def test_cluster_input_without_pods_fails_strict_caveats(run, tmp_path):
-    result = run(
-        "explain", "-", "-c", write_cluster(tmp_path, "n1"), "--strict-caveats", stdin=(POD % "a").encode()
-    )
+    result = run("explain", "-", "-c", write_cluster(tmp_path, "n1"), "--strict-caveats", stdin=(POD % "a").encode())
     assert result.code == 2
     assert "no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty" in " ".join(
         result.out.split()

@@ -51,9 +51,7 @@ def test_failing_init_container_is_named(run):
 
     report = json.loads(run("explain", "pod/web", "-c", cluster(data), "-o", "json").out)
 
-    assert report["notStarted"]["containers"] == [
-        {"name": "migrate", "reason": "CrashLoopBackOff", "init": True}
-    ]
+    assert report["notStarted"]["containers"] == [{"name": "migrate", "reason": "CrashLoopBackOff", "init": True}]
 
 
 def test_bound_pending_pods_are_listed_after_unschedulable_pods(run):

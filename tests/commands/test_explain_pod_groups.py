@@ -94,9 +94,9 @@ def test_victims_and_placements_are_in_json(run):
 
 
 def test_json_group_is_null_for_pod_without_group(run):
-    assert groups_of(
-        run, "explain", "fixtures/quickstart/pod.yaml", "-c", "fixtures/quickstart/cluster.yaml"
-    ) == [None]
+    assert groups_of(run, "explain", "fixtures/quickstart/pod.yaml", "-c", "fixtures/quickstart/cluster.yaml") == [
+        None
+    ]
 
 
 @pytest.mark.parametrize(("name", "exists", "known"), [("too-few", True, 2), ("no-group", False, 1)])

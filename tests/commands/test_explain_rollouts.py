@@ -12,12 +12,8 @@ LABELS = {"app": "web"}
 TERM = {"topologyKey": HOST, "labelSelector": {"matchLabels": LABELS}}
 CONFLICTS = {
     "resources": {"cpu": "3"},
-    "anti-affinity": {
-        "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [TERM]}}
-    },
-    "host port": {
-        "containers": [{"name": "c", "image": "app", "ports": [{"containerPort": 80, "hostPort": 80}]}]
-    },
+    "anti-affinity": {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [TERM]}}},
+    "host port": {"containers": [{"name": "c", "image": "app", "ports": [{"containerPort": 80, "hostPort": 80}]}]},
     "spread": {"topologySpreadConstraints": [{**TERM, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}]},
     "volume": {"volumes": [{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}]},
 }

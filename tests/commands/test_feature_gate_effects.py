@@ -119,7 +119,5 @@ def test_large_cluster_reports_that_feature_gate_may_change_result(told, monkeyp
     tolerant = pod("p", tolerations=[_LEVEL])
 
     (note,) = told([_TAINTED], tolerant, "--kubernetes-version", "1.35")
-    assert note.startswith(
-        "feature gate TaintTolerationComparisonOperators may change the result; the cluster"
-    )
+    assert note.startswith("feature gate TaintTolerationComparisonOperators may change the result; the cluster")
     assert told([_TAINTED], pod("p")) == []

@@ -60,10 +60,7 @@ def test_member_times_out_and_releases_node_if_gang_does_not_fit(ask):
     code, result = ask("p", "q", cpu=3)
     assert code == 1
     assert (result["p"]["outcome"], result["p"]["selectedNode"]) == ("Unschedulable", None)
-    assert (
-        result["p"]["event"]["message"]
-        == "rejected due to timeout after waiting 5m0s at plugin GangScheduling"
-    )
+    assert result["p"]["event"]["message"] == "rejected due to timeout after waiting 5m0s at plugin GangScheduling"
     assert [member["node"] for member in result["p"]["group"]["members"]] == ["a", None]
     assert "Insufficient cpu" in result["q"]["event"]["message"]
 
@@ -87,9 +84,7 @@ def test_workload_ref_is_ignored_with_caveat_in_1_37(run, tmp_path):
     result = run("explain", str(path), "-c", str(cluster), *options)
     assert (result.code, result.err) == (1, "")
     reported = {item["code"]: item["message"] for item in json.loads(result.out)["cluster"]["caveats"]}
-    assert reported["pod-groups-unknown"].endswith(
-        "Kubernetes 1.37 uses spec.schedulingGroup, not spec.workloadRef"
-    )
+    assert reported["pod-groups-unknown"].endswith("Kubernetes 1.37 uses spec.schedulingGroup, not spec.workloadRef")
     assert "scheduling.k8s.io/v1alpha1 is not served" in reported["api-not-served"]
 
 

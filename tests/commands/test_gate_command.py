@@ -168,9 +168,7 @@ def test_scenario_schema_is_valid_json_schema():
 
 
 def test_github_annotations_escape_special_characters(run, tmp_path):
-    path = scenario(
-        tmp_path, metadata={"name": "a, b: 100%"}, expectations={"headroom": {"example.com/gpu": "5%"}}
-    )
+    path = scenario(tmp_path, metadata={"name": "a, b: 100%"}, expectations={"headroom": {"example.com/gpu": "5%"}})
     result = run("gate", path, *CLUSTER, "-o", "github")
 
     assert (

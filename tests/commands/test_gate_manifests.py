@@ -241,6 +241,4 @@ def test_workload_in_unserved_api_version_exits_2_with_location(run, scenario, k
 
     assert result.code == 2
     text = " ".join(result.out.split())
-    assert (
-        f'release.yaml, document 2, line 10 (shop/templates/web.yaml): no matches for kind "{kind}"' in text
-    )
+    assert f'release.yaml, document 2, line 10 (shop/templates/web.yaml): no matches for kind "{kind}"' in text

@@ -30,9 +30,7 @@ def inputs(tmp_path, monkeypatch):
     [
         pytest.param("takenAt", "yesterday", "takenAt: expected a timestamp with a time zone", id="no time"),
         pytest.param("takenAt", "2026-03-01", "takenAt: expected a timestamp with a time zone", id="a day"),
-        pytest.param(
-            "takenAt", "2026-03-01T10:00:00", "takenAt: expected a timestamp with a time zone", id="no zone"
-        ),
+        pytest.param("takenAt", "2026-03-01T10:00:00", "takenAt: expected a timestamp with a time zone", id="no zone"),
         pytest.param("takenAt", 5, "takenAt: expected a string", id="a number"),
         pytest.param(
             "takenAt", "\u202e", "takenAt: expected a timestamp with a time zone", id="a misleading character"
@@ -47,9 +45,7 @@ def test_invalid_snapshot_timestamp_is_rejected(run, verb, field, value, message
 
 
 @pytest.mark.parametrize("verb", [INFO, ASK], ids=["info", "explain"])
-@pytest.mark.parametrize(
-    "old", [b"Ready", b"prod", b"worker-1", b"takenAt", b"2026", b'"template": 0', b'"name"']
-)
+@pytest.mark.parametrize("old", [b"Ready", b"prod", b"worker-1", b"takenAt", b"2026", b'"template": 0', b'"name"'])
 @pytest.mark.parametrize("new", [b"\xff", b"\xed\xa0\x80", b"1e999", b"\x00", b'"', b"\\ud800"])
 def test_corrupt_snapshot_bytes_cause_no_internal_error(run, verb, old, new):
     text = json.dumps(SHOP).encode()
@@ -89,9 +85,7 @@ def test_overwritten_snapshot_keeps_mode_0600(run):
 @pytest.mark.parametrize("other", ["s.json", "./s.json", "link.json"])
 def test_name_map_and_snapshot_must_be_different_files(run, other):
     Path("link.json").symlink_to("s.json")
-    result = run(
-        "snapshot", "convert", "cluster.json", "--redact", "names", "--names-to", other, "-o", "s.json"
-    )
+    result = run("snapshot", "convert", "cluster.json", "--redact", "names", "--names-to", other, "-o", "s.json")
     assert result.code == 2
     assert "--names-to and -o must not name the same file" in result.err
     assert not Path("s.json").exists()

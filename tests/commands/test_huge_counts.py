@@ -35,9 +35,7 @@ WORKLOADS = [
     workload_manifest("apps/v1", "Deployment", replicas=HUGE, selector=SELECTOR, template=TEMPLATE),
     workload_manifest("apps/v1", "ReplicaSet", replicas=HUGE, selector=SELECTOR, template=TEMPLATE),
     workload_manifest("v1", "ReplicationController", replicas=HUGE, selector={"a": "b"}, template=TEMPLATE),
-    workload_manifest(
-        "apps/v1", "StatefulSet", replicas=HUGE, selector=SELECTOR, template=TEMPLATE, serviceName="s"
-    ),
+    workload_manifest("apps/v1", "StatefulSet", replicas=HUGE, selector=SELECTOR, template=TEMPLATE, serviceName="s"),
     workload_manifest(
         "apps/v1",
         "StatefulSet",
@@ -47,9 +45,7 @@ WORKLOADS = [
         volumeClaimTemplates=[CLAIM],
     ),
     workload_manifest("batch/v1", "Job", parallelism=HUGE, template=ONCE),
-    workload_manifest(
-        "batch/v1", "Job", parallelism=HUGE, completions=HUGE, completionMode="Indexed", template=ONCE
-    ),
+    workload_manifest("batch/v1", "Job", parallelism=HUGE, completions=HUGE, completionMode="Indexed", template=ONCE),
     workload_manifest(
         "batch/v1",
         "CronJob",
@@ -112,9 +108,7 @@ def test_replicas_of_another_scheduler_are_counted_separately(run):
     spec = WORKLOADS[0]["spec"] | {"template": other}
     Path("w.json").write_text(json.dumps(WORKLOADS[0] | {"spec": spec}))
     output = run_bounded(run, "simulate", "-f", "w.json", "-c", "cluster.json").out
-    assert "0 of 1,000,000,000 pods scheduled, 1,000,000,000 left to another scheduler" in " ".join(
-        output.split()
-    )
+    assert "0 of 1,000,000,000 pods scheduled, 1,000,000,000 left to another scheduler" in " ".join(output.split())
 
 
 def test_gate_counts_all_pending_replicas(run):
@@ -243,7 +237,5 @@ def test_capacity_of_huge_node_is_capped_at_150000_pods(run, options, sets):
 
 @pytest.mark.parametrize("replicas", [-1, -HUGE])
 def test_negative_replica_count_causes_no_internal_error(run, replicas):
-    Path("w.json").write_text(
-        json.dumps(WORKLOADS[0] | {"spec": WORKLOADS[0]["spec"] | {"replicas": replicas}})
-    )
+    Path("w.json").write_text(json.dumps(WORKLOADS[0] | {"spec": WORKLOADS[0]["spec"] | {"replicas": replicas}}))
     assert run_bounded(run, "simulate", "-f", "w.json", "-c", "cluster.json").code in (0, 2)

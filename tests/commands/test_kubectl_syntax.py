@@ -81,8 +81,6 @@ def test_all_namespaces_flag_overrides_namespace_flag(run, tmp_path, monkeypatch
         for namespace in ("here", "there")
     )
     (tmp_path / "cluster.yaml").write_text(pods)
-    assert run(verb, option, "-c", "cluster.yaml", "-o", "name") == run(
-        verb, "-c", "cluster.yaml", "-o", "name"
-    )
+    assert run(verb, option, "-c", "cluster.yaml", "-o", "name") == run(verb, "-c", "cluster.yaml", "-o", "name")
     assert run(verb, "-n", "here", option, "-c", "cluster.yaml", "-o", "name").out.count("\n") == 2
     assert run(verb, "-n", "here", "-c", "cluster.yaml", "-o", "name").out.count("\n") == 1

@@ -33,9 +33,7 @@ def renamed(monkeypatch, tmp_path):
     text = re.sub(r"\bw[1-6]\b", lambda match: NAMES[match[0]], (shop / "cluster.yaml").read_text())
     (tmp_path / "cluster.yaml").write_text(text)
     (tmp_path / "manifests").symlink_to(shop / "manifests")
-    (tmp_path / "large.json").write_text(
-        json.dumps(pod("reindex", namespace="shop", cpu="3900m", memory="15Gi"))
-    )
+    (tmp_path / "large.json").write_text(json.dumps(pod("reindex", namespace="shop", cpu="3900m", memory="15Gi")))
     monkeypatch.chdir(tmp_path)
 
 
@@ -68,9 +66,7 @@ def test_node_names_are_whole_or_unambiguously_shortened(run, monkeypatch, verb,
 
     assert max(map(len, out.splitlines())) <= (160 if (verb, output) == ("preempt", "wide") else width)
     joined = re.sub(r"(\(gke-\S+-)\n +(\S+-new-1\))", r"\1\2", out)  # too long for one line
-    words = {
-        word.partition(":")[0].removesuffix("-new-1") for word in re.findall(r"(?:gke|ip)-[^\s;,)]+", joined)
-    }
+    words = {word.partition(":")[0].removesuffix("-new-1") for word in re.findall(r"(?:gke|ip)-[^\s;,)]+", joined)}
     cut = {word for word in words if "…" in word}
     assert words - cut <= {*NAMES.values(), *(name.partition(".")[0] for name in NAMES.values())}
     for word in cut:

@@ -65,9 +65,7 @@ def test_ctrl_c_during_import_exits_130_without_traceback():
         "from commands.main import run\n"
         "run(['--help'])"
     )
-    result = subprocess.run(
-        [sys.executable, "-c", code], cwd=ROOT, capture_output=True, check=False, text=True
-    )
+    result = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, check=False, text=True)
 
     assert (result.returncode, result.stdout, result.stderr) == (130, "", "interrupted\n")
 
@@ -86,9 +84,7 @@ def modules_imported_by(*arguments):
     return modules
 
 
-@pytest.mark.parametrize(
-    "module", ["numpy", "rich", "yaml", "msgspec", "kubernetes", "networkx", "jsonschema"]
-)
+@pytest.mark.parametrize("module", ["numpy", "rich", "yaml", "msgspec", "kubernetes", "networkx", "jsonschema"])
 def test_help_imports_nothing_heavy(module):
     assert module not in modules_imported_by("--help")
 

@@ -88,14 +88,10 @@ spec: {{workloadRef: {{name: w, podGroup: g}}, containers: [{{name: c, image: x}
 """
 
 
-@pytest.mark.parametrize(
-    ("count", "code"), [pytest.param(2, 0, id="enough"), pytest.param(3, 1, id="too few")]
-)
+@pytest.mark.parametrize(("count", "code"), [pytest.param(2, 0, id="enough"), pytest.param(3, 1, id="too few")])
 def test_simulate_enforces_gang_min_count_in_1_35(run, tmp_path, count, code):
     path = tmp_path / "gang.yaml"
-    path.write_text(
-        WORKLOAD.format(count=count) + "".join(WORKER.format(i=i) for i in range(2)), encoding="utf-8"
-    )
+    path.write_text(WORKLOAD.format(count=count) + "".join(WORKER.format(i=i) for i in range(2)), encoding="utf-8")
     gates = ("--kubernetes-version", "1.35", "--feature-gates", "GenericWorkload=true,GangScheduling=true")
     result = run("simulate", "-f", str(path), "-c", "fixtures/quickstart/cluster.yaml", *gates, "-o", "json")
     assert (result.code, result.err) == (code, "")

@@ -30,9 +30,7 @@ _CASE = "fixtures/cases/11-victim-of-other-scheduler"
             ["it uses another scheduler", "has no configuration for", "--scheduler-config FILE"],
             id="a candidate",
         ),
-        pytest.param(
-            ("simulate", "--scale", "deployment/batch=9"), ["left to another scheduler"], id="more of them"
-        ),
+        pytest.param(("simulate", "--scale", "deployment/batch=9"), ["left to another scheduler"], id="more of them"),
     ],
 )
 def test_pods_of_other_schedulers_are_not_reported_as_pending(run, in_the_root, arguments, told):

@@ -61,9 +61,7 @@ def pending(message):
     """Build a pending pod with a scheduler message in its PodScheduled condition."""
     data = pod("waiting")
     data["status"] = {
-        "conditions": [
-            {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
-        ]
+        "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}]
     }
     return data
 
@@ -97,9 +95,7 @@ EVENT = ("explain", "pod/waiting")
         pytest.param([], pod("new"), ("capacity", "new.json", "--headroom", f"cpu={DIGITS}%"), 2, id="headroom"),
     ],
 )  # fmt: skip
-def test_huge_numbers_in_strings_cause_no_internal_error(
-    run, tmp_path, monkeypatch, cluster, new, command, code
-):
+def test_huge_numbers_in_strings_cause_no_internal_error(run, tmp_path, monkeypatch, cluster, new, command, code):
     monkeypatch.chdir(tmp_path)
     nodes = [] if any(item["kind"] == "Node" for item in cluster) else [node("n1"), node("n2")]
     Path("cluster.json").write_text("\n".join(map(json.dumps, [*nodes, *cluster])))

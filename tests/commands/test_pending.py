@@ -27,9 +27,7 @@ LOW = pod("low", "n1", cpu="2", priority=-10)
 SMALL = [pod(f"small-{i}", cpu="100m") for i in (1, 2, 3)]
 LARGE = [web(i) for i in range(1, 7)]
 GATED = pod("gated", schedulingGates=[{"name": "wait"}])
-EAGER = [
-    pod(f"eager-{i}", cpu="2", priority=7, nodeSelector={"kubernetes.io/hostname": "n1"}) for i in (1, 2)
-]
+EAGER = [pod(f"eager-{i}", cpu="2", priority=7, nodeSelector={"kubernetes.io/hostname": "n1"}) for i in (1, 2)]
 MIXED = [*NODES, LOW, *SMALL, *LARGE, GATED, *EAGER]
 
 
@@ -60,9 +58,7 @@ def test_output_matches_golden_file(asked, golden, verb, output):
 
 @pytest.mark.parametrize("verb", VERBS)
 def test_equivalent_pods_are_grouped_and_each_listed_once(asked, verb):
-    reported = [
-        [item["pod"]["name"], *item["pod"]["equalPods"]] for item in items(asked(MIXED, verb, "-o", "json"))
-    ]
+    reported = [[item["pod"]["name"], *item["pod"]["equalPods"]] for item in items(asked(MIXED, verb, "-o", "json"))]
     assert reported == [
         ["eager-1", "eager-2"],
         ["gated"],

@@ -129,12 +129,8 @@ def test_reports_no_new_nodes_needed_when_all_pods_fit(run):
     ("own", "asked", "offered"),
     [
         pytest.param({}, {"example.com/new": "1"}, {"example.com/new": "2"}, id="that no node has"),
-        pytest.param(
-            {"example.com/old": "3"}, {"example.com/new": "1"}, {"example.com/new": "2"}, id="another one"
-        ),
-        pytest.param(
-            {"example.com/old": "8Ei"}, {"example.com/old": "1"}, {"example.com/old": "2"}, id="8Ei"
-        ),
+        pytest.param({"example.com/old": "3"}, {"example.com/new": "1"}, {"example.com/new": "2"}, id="another one"),
+        pytest.param({"example.com/old": "8Ei"}, {"example.com/old": "1"}, {"example.com/old": "2"}, id="8Ei"),
     ],
 )
 def test_plan_handles_rare_or_huge_extended_resources(run, tmp_path, monkeypatch, own, asked, offered):

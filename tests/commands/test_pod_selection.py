@@ -146,9 +146,7 @@ def test_bare_pod_is_reported_by_name_without_workload(asked, verb):
         ),
         pytest.param([node("n1")], [], None, id="the same node"),
         pytest.param([plain("ConfigMap", "c", data={})], [], None, id="what scheduling does not read"),
-        pytest.param(
-            [plain("Service", "web", spec={"selector": {"app": "web"}})], [], None, id="what pods come with"
-        ),
+        pytest.param([plain("Service", "web", spec={"selector": {"app": "web"}})], [], None, id="what pods come with"),
         pytest.param([workload(replicas=2)], [], None, id="a workload"),
     ],
 )
@@ -175,10 +173,7 @@ def test_pod_with_node_name_gets_scheduler_bypass_caveat(asked, verb):
 
 MEMBER = {"schedulingGroup": {"podGroupName": "train-w"}}
 OLD_MEMBER = {"workloadRef": {"name": "train", "podGroup": "train-w", "podGroupReplicaKey": "0"}}
-LEFT_OUT = (
-    "pod group default/train-w is ignored: it requires feature gate "
-    "GenericWorkload, which is off by default in"
-)
+LEFT_OUT = "pod group default/train-w is ignored: it requires feature gate GenericWorkload, which is off by default in"
 BOTH_GATES = "(--feature-gates GenericWorkload=true,GangScheduling=true)"
 
 
@@ -280,8 +275,7 @@ def test_pod_group_with_negative_min_count_is_rejected(asked, verb):
     assert result.code == 2
     assert (
         "pod.yaml, document 1, line 1: spec.schedulingPolicy.gang.minCount: the API server would reject PodGroup "
-        "default/train-w: Invalid value: -1: must be greater than or equal to 1"
-        in " ".join(result.err.split())
+        "default/train-w: Invalid value: -1: must be greater than or equal to 1" in " ".join(result.err.split())
     )
 
 

@@ -112,9 +112,7 @@ def test_schema_rejects_unknown_outcome(run):
     ("candidate", "code", "verdict"),
     [
         pytest.param(pod("x", "1"), 0, "default/x fits on n1 without preemption", id="fits anyway"),
-        pytest.param(
-            pod("x", "4", priority=9), 1, "is unschedulable, and preemption does not help", id="no help"
-        ),
+        pytest.param(pod("x", "4", priority=9), 1, "is unschedulable, and preemption does not help", id="no help"),
         pytest.param(
             pod("x", "2", priority=9, preemptionPolicy="Never"),
             1,
@@ -122,13 +120,9 @@ def test_schema_rejects_unknown_outcome(run):
             id="never",
         ),
         pytest.param(pod("x", "2", priority=9), 0, "fits after preempting 1 pod on n1", id="room"),
-        pytest.param(
-            pod("x", "2", priorityClassName="lost"), 2, "would be rejected by the API server", id="invalid"
-        ),
+        pytest.param(pod("x", "2", priorityClassName="lost"), 2, "would be rejected by the API server", id="invalid"),
         pytest.param(pod("x", "1", schedulingGates=[{"name": "g/h"}]), 1, "is gated", id="gated"),
-        pytest.param(
-            pod("x", "1", schedulerName="other"), 1, "uses another scheduler", id="another scheduler"
-        ),
+        pytest.param(pod("x", "1", schedulerName="other"), 1, "uses another scheduler", id="another scheduler"),
     ],
 )
 def test_each_outcome_has_its_exit_code_and_verdict(run, written, candidate, code, verdict):
@@ -153,9 +147,7 @@ def test_reports_that_default_preemption_is_disabled_in_profile(run, written):
 
 
 def test_preemption_does_not_help_in_cluster_without_nodes(run, written):
-    result = run(
-        "preempt", written("pod.yaml", pod("x", "1")), "-c", written("cluster.yaml", pod("other", "1"))
-    )
+    result = run("preempt", written("pod.yaml", pod("x", "1")), "-c", written("cluster.yaml", pod("other", "1")))
     assert result.code == 1
     assert "default/x is unschedulable, and preemption does not help" in result.out
     assert "no nodes available to schedule pods" in result.out
@@ -175,9 +167,7 @@ def test_each_pending_pod_is_evaluated_independently(run, written):
         ("waits", "low"),
         ("waits-too", "low"),
     ]
-    assert run("preempt", "pod/waits", "-c", cluster, "-q").out.startswith(
-        "! default/waits fits after preempting"
-    )
+    assert run("preempt", "pod/waits", "-c", cluster, "-q").out.startswith("! default/waits fits after preempting")
 
 
 def test_exits_0_when_no_pods_are_pending(run, written):

@@ -83,6 +83,4 @@ def test_each_member_reports_all_victims_in_1_36(run, gates, outcomes):
     on = f"GenericWorkload=true,GangScheduling=true{gates}"
     result = answers(run, *gang("preempts"), "--kubernetes-version", "1.36", "--feature-gates", on)
     assert {item["outcome"] for item in result} == outcomes
-    assert {tuple(victim["name"] for victim in item["victims"]) for item in result} == {
-        ("batch-0", "batch-1")
-    }
+    assert {tuple(victim["name"] for victim in item["victims"]) for item in result} == {("batch-0", "batch-1")}

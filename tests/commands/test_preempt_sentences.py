@@ -104,9 +104,7 @@ def test_describes_victim_that_preempts_but_stays_unschedulable():
 
 def test_summary_counts_cascading_victims():
     victims = [displaced("a", "Preempts", "n2", [displaced("low")]), displaced("b", "Moves", "n3")]
-    after = Aftermath(
-        placed_on="n1", message="", victims=victims, dropped_nominations=[], decided=2, cut=False
-    )
+    after = Aftermath(placed_on="n1", message="", victims=victims, dropped_nominations=[], decided=2, cut=False)
     assert sentences.aftermath_summary(after) == (
         "2 victims and 1 pod preempted in turn: 1 recreated, 1 preempts other pods, 1 deleted permanently"
     )

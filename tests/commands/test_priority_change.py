@@ -111,9 +111,7 @@ def test_priority_flag_overrides_pod_priority_for_preemption(asked, verb, argume
     [
         pytest.param("pod/waits=higher", [], "PriorityClass higher not found", id="no such class"),
         pytest.param("pod/wait=high", [], "Pod wait not found in namespace default", id="no such pod"),
-        pytest.param(
-            "pod/other=high", [pod("new")], "Pod other not found in namespace default", id="nor there"
-        ),
+        pytest.param("pod/other=high", [pod("new")], "Pod other not found in namespace default", id="nor there"),
         pytest.param("node/n1=high", [], "not a pod or workload", id="no pod at all"),
         pytest.param("pod/waits=", [], "missing PriorityClass", id="no class"),
         pytest.param("pod/waits=9999999999", [], "is out of range", id="too high"),

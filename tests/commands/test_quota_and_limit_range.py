@@ -154,12 +154,8 @@ def test_preemption_works_in_namespace_with_resource_quota(asked, effects):
 @pytest.mark.parametrize(
     ("limits", "why"),
     [
-        pytest.param(
-            {"max": {"cpu": "500m"}}, "maximum cpu usage per Container is 500m, but limit is 1", id="max"
-        ),
-        pytest.param(
-            {"min": {"cpu": "2"}}, "minimum cpu usage per Container is 2, but request is 1", id="min"
-        ),
+        pytest.param({"max": {"cpu": "500m"}}, "maximum cpu usage per Container is 500m, but limit is 1", id="max"),
+        pytest.param({"min": {"cpu": "2"}}, "minimum cpu usage per Container is 2, but request is 1", id="min"),
     ],
 )
 def test_limit_range_violation_is_reported(run, asked, tmp_path, verb, limits, why):
@@ -196,9 +192,7 @@ def _gated(run, tmp_path):
 
 @pytest.mark.parametrize("verb", ["explain", "preempt"])
 def test_pod_that_fits_but_exceeds_quota_exits_1(asked, verb):
-    code, output = asked(
-        verb, [pod("new", cpu="1")], [node("n1"), pod("runs", "n1", cpu="1"), _quota(pods="1")]
-    )
+    code, output = asked(verb, [pod("new", cpu="1")], [node("n1"), pod("runs", "n1", cpu="1"), _quota(pods="1")])
     assert code == 1
     assert output.startswith("✗ ResourceQuota/q would reject the pod")
     assert "ResourceQuota default/q (pods: 1 of 1 used" in output

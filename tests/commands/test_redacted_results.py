@@ -16,9 +16,7 @@ class Names:
 
     def __init__(self, path):
         self.originals = json.loads(Path(path).read_text())
-        objects = {
-            token: name for token, name in self.originals.items() if not re.match(r"([vzt]|text)\d", token)
-        }
+        objects = {token: name for token, name in self.originals.items() if not re.match(r"([vzt]|text)\d", token)}
         self.replacements = {name: token for token, name in objects.items()}
 
     def restored(self, text):

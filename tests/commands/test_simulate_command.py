@@ -60,13 +60,10 @@ def test_json_output_matches_schema(run, more):
 
 def test_detail_flag_does_not_change_placements(run):
     plain, detailed = (
-        json.loads(run("simulate", *CLUSTER, *RELEASE, "-o", "json", *more).out)
-        for more in ((), ("--detail",))
+        json.loads(run("simulate", *CLUSTER, *RELEASE, "-o", "json", *more).out) for more in ((), ("--detail",))
     )
 
-    assert [(p["name"], p["node"]) for p in plain["pods"]] == [
-        (p["name"], p["node"]) for p in detailed["pods"]
-    ]
+    assert [(p["name"], p["node"]) for p in plain["pods"]] == [(p["name"], p["node"]) for p in detailed["pods"]]
 
 
 def test_changes_are_applied_in_command_line_order(run):
@@ -88,9 +85,7 @@ def test_manifests_are_read_from_stdin(run):
 
 def test_patch_file_is_applied_to_workload(run, tmp_path):
     patch = tmp_path / "patch.yaml"
-    patch.write_text(
-        "kind: Deployment\nmetadata: {name: web, namespace: shop}\nspec: {replicas: 1, selector: null}\n"
-    )
+    patch.write_text("kind: Deployment\nmetadata: {name: web, namespace: shop}\nspec: {replicas: 1, selector: null}\n")
     result = run("simulate", *CLUSTER, "--patch", str(patch), "--rollout", "recreate", "-o", "json")
 
     assert json.loads(result.out)["wanted"] == 1
@@ -278,9 +273,7 @@ def test_gate_reports_caveats_of_its_scenarios(run, tmp_path):
         f"cluster: {ROOT / CLUSTER[1]}, manifests: [fleet.yaml], expectations: {{schedulable: manifests}}}}"
     )
 
-    assert "Caveat: pods created by these custom resources" in " ".join(
-        run("gate", str(scenario)).out.split()
-    )
+    assert "Caveat: pods created by these custom resources" in " ".join(run("gate", str(scenario)).out.split())
     assert run("gate", str(scenario), "--strict-caveats").code == 2
 
 

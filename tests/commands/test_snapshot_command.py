@@ -71,9 +71,7 @@ class TestConvert:
         assert "a directory cannot be written to stdout" in result.err
 
     def test_redaction_replaces_names_and_writes_name_map(self, run):
-        result = run(
-            "snapshot", "convert", str(PLAIN), "--redact", "names", "--names-to", "n.json", "-o", "r.json"
-        )
+        result = run("snapshot", "convert", str(PLAIN), "--redact", "names", "--names-to", "n.json", "-o", "r.json")
         assert result.code == 0
         text = Path("r.json").read_text()
         names = {obj.name for obj in load([str(PLAIN)]).objects if obj.kind in ("Node", "Pod", "Deployment")}
@@ -83,17 +81,13 @@ class TestConvert:
         assert "release-shop" not in text
         assert '"namespace":"shop"' not in text
         originals = json.loads(Path("n.json").read_text())
-        assert {node.name for node in load([str(PLAIN)]).objects if node.kind == "Node"} <= {
-            *originals.values()
-        }
+        assert {node.name for node in load([str(PLAIN)]).objects if node.kind == "Node"} <= {*originals.values()}
         assert load(["r.json"]).snapshots[0].redacted == ("names",)
 
     def test_warns_about_unredacted_device_selectors(self, run):
         expression = 'device.attributes["d"].model.startsWith("a")'
         gpu = {"apiVersion": "resource.k8s.io/v1", "kind": "DeviceClass", "metadata": {"name": "gpu"}}
-        Path("c.json").write_text(
-            json.dumps({**gpu, "spec": {"selectors": [{"cel": {"expression": expression}}]}})
-        )
+        Path("c.json").write_text(json.dumps({**gpu, "spec": {"selectors": [{"cel": {"expression": expression}}]}}))
         result = run("snapshot", "convert", "c.json", "--redact", "names", "-o", "r.json")
         assert result.err.startswith("note: device attribute and selector strings were not redacted")
         assert run("snapshot", "convert", "c.json", "-o", "s.json").err == ""
@@ -221,9 +215,7 @@ class TestDiff:
         assert run("snapshot", "diff", str(long), str(long)).out == (
             f"✓ {long} and {long} are the same for scheduling\n"
         )
-        assert (
-            f"✗ {long} and {changed} differ in 4 objects\n" in run("snapshot", "diff", str(long), changed).out
-        )
+        assert f"✗ {long} and {changed} differ in 4 objects\n" in run("snapshot", "diff", str(long), changed).out
 
     def test_json_output_matches_schema(self, run, changed):
         report = json.loads(run("snapshot", "diff", str(SHOP), changed, "-o", "json").out)

@@ -29,9 +29,7 @@ def kubeconfig(server, tmp_path, monkeypatch):
     content = {
         "apiVersion": "v1",
         "kind": "Config",
-        "clusters": [
-            {"name": "c", "cluster": {"server": server.url, "certificate-authority": str(CERTIFICATE)}}
-        ],
+        "clusters": [{"name": "c", "cluster": {"server": server.url, "certificate-authority": str(CERTIFICATE)}}],
         "users": [{"name": who, "user": {"token": token}} for who, token in TOKENS.items()],
         "contexts": [{"name": who, "context": {"cluster": "c", "user": who}} for who in TOKENS],
         "current-context": "admin",
@@ -92,9 +90,7 @@ def test_forbidden_resource_is_reported_with_rbac_hint(run, server):
 
 def test_quiet_take_writes_only_snapshot_to_stdout():
     words = ["snapshot", "take", "--kubeconfig", "config", "-o", "-", "-q"]
-    result = subprocess.run(
-        [sys.executable, "-m", "kschedctl", *words], capture_output=True, check=True, env=env()
-    )
+    result = subprocess.run([sys.executable, "-m", "kschedctl", *words], capture_output=True, check=True, env=env())
     assert json.loads(result.stdout)["kind"] == "ClusterSnapshot"
     assert result.stderr == b""
 
@@ -224,9 +220,7 @@ class TestRbacAllowsOnlyOneNamespace:
         assert "-n NAMESPACE --kubeconfig FILE --cluster NODES_FILE" in result.err
 
     def test_cluster_file_with_pods_cannot_be_combined_with_kubeconfig(self, run, server):
-        Path("all.json").write_text(
-            json.dumps({"apiVersion": "v1", "kind": "List", "items": [node("n1"), pod("x")]})
-        )
+        Path("all.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [node("n1"), pod("x")]}))
         result = run("explain", "-c", "all.json", "--kubeconfig", "config")
         assert result.code == 2
         assert "--cluster contains pods, so it cannot be combined with --kubeconfig" in result.err

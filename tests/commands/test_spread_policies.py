@@ -28,9 +28,7 @@ _CLUSTER = [
             id="a tainted domain is left out",
         ),
         pytest.param({"nodeTaintsPolicy": "Honor"}, 0, None, id="it fits anyway"),
-        pytest.param(
-            {"nodeTaintsPolicy": "Honor", "whenUnsatisfiable": "ScheduleAnyway"}, 2, None, id="a wish"
-        ),
+        pytest.param({"nodeTaintsPolicy": "Honor", "whenUnsatisfiable": "ScheduleAnyway"}, 2, None, id="a wish"),
         pytest.param({}, 0, None, id="by default"),
     ],
 )

@@ -65,9 +65,7 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
 
 
 def test_json_output_matches_schema(run):
-    jsonschema.validate(
-        json.loads(run("sweep", FILE, "-j", "1", "-o", "json").out), shipped_schema(SweepReport)
-    )
+    jsonschema.validate(json.loads(run("sweep", FILE, "-j", "1", "-o", "json").out), shipped_schema(SweepReport))
 
 
 def test_scenario_results_match_simulate(run):
@@ -245,9 +243,7 @@ def test_html_output_has_heat_map_cells(run):
 
 
 def test_grid_with_many_columns_fits_80_columns(sweep_of):
-    result = sweep_of(
-        [{"seeds": {"from": 0, "to": 119}}, {"versions": ["1.36", "1.37"]}], "--rows", "version"
-    )
+    result = sweep_of([{"seeds": {"from": 0, "to": 119}}, {"versions": ["1.36", "1.37"]}], "--rows", "version")
     assert max(map(len, result.out.splitlines())) <= 80
 
 
@@ -255,7 +251,5 @@ def test_results_with_nodes_needed_expectation_are_not_resumed(sweep_of, tmp_pat
     kept = tmp_path / "done.jsonl"
     expected = {"nodesNeeded": {"shape": "like=n1", "atMost": 1}}
     for resume in ((), ("--resume",)):
-        result = sweep_of(
-            [{"seeds": [1]}], "--results", str(kept), *resume, "-o", "json", expectations=expected
-        )
+        result = sweep_of([{"seeds": [1]}], "--results", str(kept), *resume, "-o", "json", expectations=expected)
         assert (result.code, json.loads(result.out)["resumed"]) == (0, 0)

@@ -36,9 +36,7 @@ def test_metrics_file_uses_prometheus_text_format(run, tmp_path):
     name = "scheduler_framework_extension_point_duration_seconds"
     count = next(line for line in samples if line.startswith(f'{name}_count{{extension_point="Filter"'))
     last = next(
-        line
-        for line in samples
-        if line.startswith(f'{name}_bucket{{extension_point="Filter"') and "+Inf" in line
+        line for line in samples if line.startswith(f'{name}_bucket{{extension_point="Filter"') and "+Inf" in line
     )
     assert count.split()[-1] == last.split()[-1]
 

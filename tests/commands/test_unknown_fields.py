@@ -44,9 +44,7 @@ manifests: [web.yaml]
 expectations: {schedulable: all}
 """
 
-WARNING = (
-    'warning: web.yaml, line 10: spec.template.spec.tolerationz: unknown field; did you mean "tolerations"?\n'
-)
+WARNING = 'warning: web.yaml, line 10: spec.template.spec.tolerationz: unknown field; did you mean "tolerations"?\n'
 ERROR = "error: the answer may be wrong (caveat unknown-fields). Correct or remove the unknown fields\n"
 CAVEAT = (
     "ignored unknown fields that the API server would reject: "
@@ -111,13 +109,9 @@ def test_caveat_is_attached_only_to_pod_with_unknown_field(run):
 
 def test_unknown_field_in_service_is_a_caveat_for_the_pod(run):
     result = run("explain", "right.yaml", "service.yaml", "-c", "cluster.yaml", "-o", "json")
-    assert result.err == (
-        'warning: service.yaml, line 4: spec.selectors: unknown field; did you mean "selector"?\n'
-    )
+    assert result.err == ('warning: service.yaml, line 4: spec.selectors: unknown field; did you mean "selector"?\n')
     (caveat,) = caveats_in(json.loads(result.out))
-    assert caveat["message"].endswith(
-        'would reject: spec.selectors (service.yaml, line 4; did you mean "selector"?)'
-    )
+    assert caveat["message"].endswith('would reject: spec.selectors (service.yaml, line 4; did you mean "selector"?)')
 
 
 def test_caveat_lists_three_unknown_fields_and_counts_the_rest(run):

@@ -75,9 +75,7 @@ def test_simulate_json_has_results_for_both_versions(run):
 def test_manifests_from_stdin_are_read_once(run):
     pod = Path("fixtures/quickstart/pod.yaml").read_bytes()
     result = run("explain", "-", *QUICK, *version_flag("1.34,1.37"), stdin=pod)
-    assert result.out.startswith(
-        "! shop/web-5 is scheduled on worker-5 in both 1.34 and 1.37, but details differ\n"
-    )
+    assert result.out.startswith("! shop/web-5 is scheduled on worker-5 in both 1.34 and 1.37, but details differ\n")
 
 
 def test_pending_pods_are_evaluated_in_both_versions(run):

@@ -119,12 +119,8 @@ def _odd_time(report):
             "inconsistent report",
             id="a version",
         ),
-        pytest.param(
-            ("explain", *VERBS["explain"]), _odd_kind, "unknown report kind; expected one of", id="the kind"
-        ),
-        pytest.param(
-            ("simulate", *VERBS["simulate"]), _without_pods, "inconsistent report", id="pods of a group"
-        ),
+        pytest.param(("explain", *VERBS["explain"]), _odd_kind, "unknown report kind; expected one of", id="the kind"),
+        pytest.param(("simulate", *VERBS["simulate"]), _without_pods, "inconsistent report", id="pods of a group"),
     ],
 )
 def test_inconsistent_edited_report_is_rejected(run, command, damage, told):

@@ -76,9 +76,7 @@ def cluster(request):
                 "apiVersion": "storage.k8s.io/v1",
                 "kind": "CSINode",
                 "metadata": {"name": name, "annotations": annotations},
-                "spec": {
-                    "drivers": [{"name": "file.csi.azure.com", "nodeID": name, "allocatable": {"count": 2}}]
-                },
+                "spec": {"drivers": [{"name": "file.csi.azure.com", "nodeID": name, "allocatable": {"count": 2}}]},
             }
             for name in ("n1", "n2")
         ]

@@ -6,9 +6,7 @@ from pathlib import Path
 
 import pytest
 
-POD, CLUSTER = (
-    str(Path(__file__).parents[2] / "fixtures/dra" / name) for name in ("one.yaml", "cluster.yaml")
-)
+POD, CLUSTER = (str(Path(__file__).parents[2] / "fixtures/dra" / name) for name in ("one.yaml", "cluster.yaml"))
 NODE = {"status": {"allocatable": {"cpu": "8", "memory": "32Gi", "pods": "110"}}}
 OWN_FILES = {
     "Catalogue": {"shapes": [{"name": "plain", "node": NODE, "pricePerHour": 1}]},
@@ -34,9 +32,7 @@ OWN_FILES = {
 )
 def test_device_selector_without_cel_library_exits_2(run, monkeypatch, command):
     for kind, fields in OWN_FILES.items():
-        Path(f"{kind}.json").write_text(
-            json.dumps({"apiVersion": "kschedctl.dev/v1alpha1", "kind": kind} | fields)
-        )
+        Path(f"{kind}.json").write_text(json.dumps({"apiVersion": "kschedctl.dev/v1alpha1", "kind": kind} | fields))
     monkeypatch.setitem(sys.modules, "cel_expr_python", None)
     result = run(*command, "-c", CLUSTER, "-o", "json")
     assert result.code == 2

@@ -29,9 +29,7 @@ def make(kind, name="a", meta=(), **fields):
 
 
 def pod(name="a", meta=(), phase="Pending", **spec):
-    return make(
-        Pod, name, meta, spec={"containers": [{"name": "c", "image": "i"}], **spec}, status={"phase": phase}
-    )
+    return make(Pod, name, meta, spec={"containers": [{"name": "c", "image": "i"}], **spec}, status={"phase": phase})
 
 
 def session_of(*objects):
@@ -113,9 +111,7 @@ def test_legacy_pvc_fixes_suggest_empty_dir_or_unused_pvc():
         ]
     )
     claims = [make(PersistentVolumeClaim, name) for name in "ab"]
-    session = session_of(
-        make(Node), pending, *claims, make(PersistentVolumeClaim, "c", status={"phase": "Lost"})
-    )
+    session = session_of(make(Node), pending, *claims, make(PersistentVolumeClaim, "c", status={"phase": "Lost"}))
     (use,) = claim_uses(pending)
     with session.deciding(session.pending()[0]) as decision:
         situation = FixContext(session, pending, decision)
@@ -126,9 +122,7 @@ def test_legacy_pvc_fixes_suggest_empty_dir_or_unused_pvc():
             ),
         ]
         assert old("advice.obstacles.claim_parts:as_empty_dirs")((1,), situation) == fixes[0]
-    assert [
-        apply_patch(situation.document, fix.edits[0].operations)["spec"]["volumes"][1] for fix in fixes
-    ] == [
+    assert [apply_patch(situation.document, fix.edits[0].operations)["spec"]["volumes"][1] for fix in fixes] == [
         {"name": "data", "emptyDir": {}},
         {"name": "data", "persistentVolumeClaim": {"claimName": "b"}},
     ]

@@ -31,15 +31,10 @@ def cluster_of(*data):
 def test_scheduler_config_loads_without_registry_argument():
     version = old("framework.versions:Version").V1_34
     gates, defaults = old("framework.versions:feature_gates")(version), old("framework.default_plugins")
-    (profile,) = old("framework.configuration:load_configuration")(
-        CONFIGURATION, version, gates, origin="f"
-    ).profiles
+    (profile,) = old("framework.configuration:load_configuration")(CONFIGURATION, version, gates, origin="f").profiles
     _, ((args,),) = old("framework.configuration.decode:decode_configuration")(CONFIGURATION, version)
     assert profile.args(type(args).plugin).ignored_resources == args.ignored_resources == ("a.io/b",)
-    assert (
-        old("framework.configuration.args_validation:validate_fit_args")(profile.args(args.plugin), version)
-        == []
-    )
+    assert old("framework.configuration.args_validation:validate_fit_args")(profile.args(args.plugin), version) == []
     (problem,) = old("framework.configuration.inconsistencies:inconsistencies")(profile)
     assert problem.startswith("NodePorts is enabled at")
     assert defaults.DefaultPlugin("TaintToleration", 3) in defaults.default_plugins(version, gates)
@@ -93,9 +88,7 @@ BROKEN = made(
             "resources": {"limits": {"memory": "-1"}},
             "affinity": {
                 "podAffinity": {
-                    "requiredDuringSchedulingIgnoredDuringExecution": [
-                        {"topologyKey": "k", "labelSelector": SELECTOR}
-                    ]
+                    "requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "k", "labelSelector": SELECTOR}]
                 }
             },
             "resourceClaims": [{"name": "r"}],
@@ -166,10 +159,7 @@ def test_legacy_pod_requests_honor_in_place_resize(in_place, millicores):
     data = pod("p", "a") | {"status": {"resources": {"requests": {"cpu": "2"}}}}
     data["spec"]["resources"] = {"requests": {"cpu": "1"}}
     requests, parts = old("objects.pod_requests"), (made(data).spec, made(data).status)
-    assert (
-        requests.pod_requests_with_status(*parts, in_place_pod_level=in_place)["cpu"].milli_value()
-        == millicores
-    )
+    assert requests.pod_requests_with_status(*parts, in_place_pod_level=in_place)["cpu"].milli_value() == millicores
     assert requests.pod_non_zero_requests(*parts, in_place_pod_level=in_place)[0] == millicores
 
 
@@ -178,9 +168,7 @@ def test_legacy_manifest_loading_and_explain_helpers_still_work(tmp_path):
     cluster = cluster_of(pod("p"))
     loaded = old("whatif.candidates:load_manifests")([str(file)], cluster.objects, namespace="default")
     assert [candidate.workload.name for candidate in loaded.candidates] == ["web"]
-    assert old("reports.candidate_caveats:candidate_caveats")(manifests=loaded, objects=cluster.objects) == [
-        ()
-    ]
+    assert old("reports.candidate_caveats:candidate_caveats")(manifests=loaded, objects=cluster.objects) == [()]
     asked = old("asking:asked_pending")(cluster)
     assert old("asking:overview_of")(asked=asked) == old("asking:overview_of")(asked)
     assert old("reports.sentences:verdict")(old("explain:explain_asked")(asked[0])).startswith("default/p ")
@@ -198,18 +186,14 @@ def test_legacy_check_all_evaluates_scenario_expectations(tmp_path, replicas, pa
         old("whatif.simulate"),
     )
     result = simulate.simulate(cluster.session, cluster.options, simulate.Plan([web]))
-    checks = old("whatif.expectations:check_all")(
-        scenario.expectations, result, [old("workloads:key_of")(web)]
-    )
+    checks = old("whatif.expectations:check_all")(scenario.expectations, result, [old("workloads:key_of")(web)])
     assert ([check.passed for check in checks], scenario.told()) == ([passed], ["cordon a"])
 
 
 @pytest.mark.parametrize("path", ["rolling:roll", "rolling_members:roll_members"])
 def test_legacy_statefulset_rollout_and_resize_still_work(path):
     owner = workload("StatefulSet", "db", 2, cpu="4")
-    replicas = [
-        pod(f"db-{i}", on, owner=controlled("StatefulSet", "db"), cpu="1") for i, on in enumerate("ab")
-    ]
+    replicas = [pod(f"db-{i}", on, owner=controlled("StatefulSet", "db"), cpu="1") for i, on in enumerate("ab")]
     session, module = cluster_of(owner, replicas).session, old("whatif.world")
     world = module.World(session.objects)
     simulator = old("whatif.simulator:Simulator")(session, world.workload_of)

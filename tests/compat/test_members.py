@@ -42,9 +42,7 @@ def test_legacy_rollout_classes_run_step_by_step(runner_path, path, kind, cpu, e
     owner = workload(kind, "web", None if kind == "DaemonSet" else 2, cpu=cpu)
     sets = [owned_replica_set("web", workload(kind, "web", 2))] if kind == "Deployment" else []
     reference = controlled("ReplicaSet" if sets else kind, "web")
-    session, world = start(
-        owner, sets, [pod(f"web-{i}", on, owner=reference, cpu="1") for i, on in enumerate("ab")]
-    )
+    session, world = start(owner, sets, [pod(f"web-{i}", on, owner=reference, cpu="1") for i, on in enumerate("ab")])
     runner = old(runner_path)(session, world.workload_of)
     created, origin = old("whatif.world.world:Created"), old("whatif.world.world:PodOrigin").NEW
     pods = old("workloads:expand")(made(owner), nodes=world.nodes).pods
@@ -120,9 +118,9 @@ def test_legacy_node_failure_and_removal_search_still_work():
     assert [f.pending for f in survival(nodes=3).fatal(session, world.workload_of, ["task"])] == [("task",)]
     session, world = start(WEB)
     search = old("whatif.fleet.removal_search:RemovalSearch")
-    assert search(
-        session, world.workload_of, {"a": 2, "b": 1}, survival(), 0, 9, old("observer:SILENT")
-    ).nodes() == ["a"]
+    assert search(session, world.workload_of, {"a": 2, "b": 1}, survival(), 0, 9, old("observer:SILENT")).nodes() == [
+        "a"
+    ]
 
 
 def test_legacy_methods_list_pods_by_ordinal_and_start_a_pod():
@@ -147,9 +145,7 @@ def test_legacy_fix_produces_kubectl_patch_command(file, expected):
     fix = old("advice.search:Suggestion")(
         (measure.Measure("selector", "", (patch,)),), 1, old("advice.proof:Proof")("a", ("a",))
     )
-    (command,) = old("advice.commands:PodHome")(
-        measure.Reference("Deployment", "default", "web"), file
-    ).commands(fix)
+    (command,) = old("advice.commands:PodHome")(measure.Reference("Deployment", "default", "web"), file).commands(fix)
     assert all(part in command for part in ("kubectl patch", expected, "/spec/template/spec/nodeSelector"))
 
 

@@ -33,9 +33,7 @@ def test_every_old_import_path_resolves():
 
 
 def test_warning_names_the_public_replacement_and_points_at_the_caller():
-    with pytest.warns(
-        DeprecationWarning, match=r"changes\.Drain is deprecated; use kschedctl\.DrainNodes"
-    ) as caught:
+    with pytest.warns(DeprecationWarning, match=r"changes\.Drain is deprecated; use kschedctl\.DrainNodes") as caught:
         from kschedctl.whatif.changes import Drain
     assert Drain is kschedctl.DrainNodes
     assert {warning.filename for warning in caught} == {__file__}
@@ -51,9 +49,7 @@ def test_module_that_became_a_package_serves_old_names_and_submodules():
 
 def test_leftover_directory_does_not_hide_a_removed_package(tmp_path):
     (tmp_path / "api/__pycache__").mkdir(parents=True)
-    run_python(
-        f"import kschedctl; kschedctl.__path__.append({str(tmp_path)!r}); from kschedctl.api import Cluster"
-    )
+    run_python(f"import kschedctl; kschedctl.__path__.append({str(tmp_path)!r}); from kschedctl.api import Cluster")
 
 
 def test_symbol_moved_twice_resolves_to_latest_location(monkeypatch):
@@ -93,15 +89,11 @@ assert cloudpickle.loads(cloudpickle.dumps(kschedctl)) is kschedctl
 
 
 def test_importing_the_package_loads_no_engine():
-    run_python(
-        "import sys, kschedctl; assert not {'msgspec', 'numpy', 'kschedctl.errors'} & set(sys.modules)"
-    )
+    run_python("import sys, kschedctl; assert not {'msgspec', 'numpy', 'kschedctl.errors'} & set(sys.modules)")
 
 
 def test_dunder_all_lists_every_export():
-    assert sorted(kschedctl.__all__) == sorted(
-        name for names in kschedctl._EXPORTS.values() for name in names
-    )
+    assert sorted(kschedctl.__all__) == sorted(name for names in kschedctl._EXPORTS.values() for name in names)
 
 
 @pytest.mark.parametrize("name", kschedctl.__all__)

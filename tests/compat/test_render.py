@@ -59,9 +59,7 @@ def printed(parts):
     ],
 )
 def test_legacy_renderers_match_current_writers(saved, loaders, functions):
-    reports = read_saved_reports(
-        str(Path(__file__).parent / f"releases/41910a7/reports/{saved}.json.gz")
-    ).reports
+    reports = read_saved_reports(str(Path(__file__).parent / f"releases/41910a7/reports/{saved}.json.gz")).reports
     writers = REPORT_KINDS[reports[0].kind].writers
     for function in functions.split():
         name, _, style = function.partition(":")[2].partition("_")
@@ -105,9 +103,7 @@ def test_legacy_helpers_render_explain_report_sections():
     assert "1 more node" in printed(old("score_table:score_table")(fits, LOOK, most=1))
     assert "hostname" in printed(old("background:background_parts")(fits.background, most_rows=1))
     assert "metadata.name" in printed(old("explanation_table:problem_lines")(invalid))
-    (text,) = old("explanation_table:stacked")(
-        [pending], LOOK, lambda *a: [old("reason_table:reason_table")(*a)]
-    )
+    (text,) = old("explanation_table:stacked")([pending], LOOK, lambda *a: [old("reason_table:reason_table")(*a)])
     assert text.index("unschedulable") < text.index("REASON")
     overview = overview_of(requests_for_pending_pods(cluster))
     assert "urgent" in old("overview:overview_text")(overview, "title", Format.TABLE, LOOK)

@@ -179,9 +179,7 @@ def test_legacy_preemption_helpers_accept_scheduler_argument():
 def test_legacy_inspector_suggests_fixes(detail):
     cluster = cluster_of(pod("big", cpu="2100m"))
     head = resolve_name("kschedctl.questions.heads:head_of")(cluster)
-    inspector = resolve_name("kschedctl.questions.inspectors:inspector")(
-        cluster, head, detail=detail, suggest=True
-    )
+    inspector = resolve_name("kschedctl.questions.inspectors:inspector")(cluster, head, detail=detail, suggest=True)
     result = old("simulate:simulate")(cluster.session, OPTIONS, old("simulate:Plan")(), inspector=inspector)
     assert result.tasks[0].inspected.suggestions
 
@@ -203,9 +201,7 @@ def test_legacy_helpers_detect_other_scheduler_from_message():
 
 def test_legacy_member_order_creates_statefulset_pods_in_order():
     session, world = start(workload("StatefulSet", "db", 3))
-    tasks = [
-        new_task(session, world, pod(f"db-{i}", owner=controlled("StatefulSet", "db"))) for i in range(3)
-    ]
+    tasks = [new_task(session, world, pod(f"db-{i}", owner=controlled("StatefulSet", "db"))) for i in range(3)]
     order = old("queue.member_order:MemberOrder")(session)
     assert order.enter(tasks) == tasks[:1]
     assert order.placed(tasks[0]) == []
@@ -226,9 +222,7 @@ def test_legacy_world_lists_created_and_displaced_pods():
 
 
 def test_legacy_deployed_workload_lists_its_old_pods():
-    _, world = start(
-        workload("StatefulSet", "db", 1), pod("db-0", "a", owner=controlled("StatefulSet", "db"))
-    )
+    _, world = start(workload("StatefulSet", "db", 1), pod("db-0", "a", owner=controlled("StatefulSet", "db")))
     rolling = old("world.world:RolloutMode").ROLLING
     old("world.release:release")(world, made(workload("StatefulSet", "db", 1, cpu="2")), rolling)
     (deployed,) = world.deployed.values()

@@ -12,9 +12,7 @@ def case(name="c1", *, results=None, pods=("p0",), **scenario):
         "metadata": {"name": "n1"},
         "status": {"allocatable": {"cpu": "4", "memory": "8Gi", "pods": "10"}},
     }
-    listed = [
-        {"metadata": {"name": p}, "spec": {"containers": [{"name": "main", "image": "app"}]}} for p in pods
-    ]
+    listed = [{"metadata": {"name": p}, "spec": {"containers": [{"name": "main", "image": "app"}]}} for p in pods]
     data = {"scenario": {"name": name, "objects": [node], "pods": listed} | scenario}
     if results is not None:
         data["expected"] = {"name": name, "results": results}

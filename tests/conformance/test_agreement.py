@@ -75,9 +75,7 @@ def test_table_shows_per_category_totals_when_all_pods_agree(scenario):
 
 def test_table_shows_expected_and_actual_values_of_differences(scenario):
     text = "".join(
-        table_pieces(
-            [count(scenario, (RIGHT, RIGHT), (RIGHT, WRONG)).report(1)], DisplayOptions(unicode=False)
-        )
+        table_pieces([count(scenario, (RIGHT, RIGHT), (RIGHT, WRONG)).report(1)], DisplayOptions(unicode=False))
     )
     assert text.splitlines()[0] == "no: 1 of 2 pods in 1 cases decided as kube-scheduler does (50.00%)"
     assert text.splitlines()[4:] == [
@@ -93,8 +91,5 @@ def test_table_shows_expected_and_actual_values_of_differences(scenario):
 
 def test_quiet_output_is_a_single_line(scenario):
     assert (
-        "".join(table_pieces([count(scenario, (RIGHT, WRONG)).report(1)], DisplayOptions(quiet=True))).count(
-            "\n"
-        )
-        == 1
+        "".join(table_pieces([count(scenario, (RIGHT, WRONG)).report(1)], DisplayOptions(quiet=True))).count("\n") == 1
     )

@@ -44,9 +44,7 @@ def shuffled(status):
         pytest.param(SCHEDULED, {"feasible": ["n3", "n2"]}, id="feasible nodes are a set"),
         pytest.param(SCHEDULED, {"failed": {"n1": shuffled(FIT)}}, id="reasons are a set"),
         pytest.param(SCHEDULED, {"victims": [], "gated": ""}, id="empty is absent"),
-        pytest.param(
-            {"pod": "default/p", "outcome": "Invalid", "error": "a"}, {"error": "b"}, id="texts of Invalid"
-        ),
+        pytest.param({"pod": "default/p", "outcome": "Invalid", "error": "a"}, {"error": "b"}, id="texts of Invalid"),
         pytest.param({"pod": "default/p", "outcome": "Error"}, {"event": "b"}, id="texts of Error"),
     ],
 )
@@ -91,11 +89,7 @@ def test_comparison_ignores_order_empty_fields_and_error_texts(want, change):
         ),
         pytest.param(
             SCHEDULED,
-            {
-                "scores": {
-                    n: {"NodeResourcesFit": s["NodeResourcesFit"]} for n, s in SCHEDULED["scores"].items()
-                }
-            },
+            {"scores": {n: {"NodeResourcesFit": s["NodeResourcesFit"]} for n, s in SCHEDULED["scores"].items()}},
             "scores",
             "ImageLocality",
             id="missing column",
@@ -127,9 +121,7 @@ def test_absent_result_is_reported_as_missing():
         pytest.param({"preemption": {"eligible": False}}, True, id="preemption"),
         pytest.param({"preemption": None, "event": EVENT.split(" no new")[0]}, True, id="not evaluated"),
         pytest.param({"event": EVENT + " more"}, True, id="text of preemption"),
-        pytest.param(
-            {"event": EVENT.replace("2 Insufficient cpu", "1 Insufficient cpu")}, False, id="filter part"
-        ),
+        pytest.param({"event": EVENT.replace("2 Insufficient cpu", "1 Insufficient cpu")}, False, id="filter part"),
         pytest.param({"failed": {"n1": FIT}}, False, id="a node"),
     ],
 )

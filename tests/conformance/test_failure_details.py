@@ -23,9 +23,7 @@ def decisions(scenario, *, every_failure):
     configuration = load_configuration(scenario.config, scenario.version, gates, IN_TREE)
     session = Session(scenario.objects, configuration, replace(GOLDEN_OPTIONS, every_failure=every_failure))
     entered = [session.add_candidate(pod) for pod in scenario.pods]
-    made = [
-        session.scheduler.decide(e, session.cluster) for e in entered if not isinstance(e, AdmissionRejection)
-    ]
+    made = [session.scheduler.decide(e, session.cluster) for e in entered if not isinstance(e, AdmissionRejection)]
     return [decision for decision in made if decision.outcome is not Outcome.ERROR]
 
 

@@ -26,9 +26,7 @@ def agreement_on(file):
 @pytest.mark.parametrize("file", golden_files([]), ids=lambda file: file.category)
 def test_bundled_cases_match_kube_scheduler_decisions(file):
     result = agreement_on(file)
-    assert result.total.agreeing == result.total.pods, "".join(
-        table_pieces([result.report(3)], DisplayOptions())
-    )
+    assert result.total.agreeing == result.total.pods, "".join(table_pieces([result.report(3)], DisplayOptions()))
 
 
 @pytest.mark.corpus

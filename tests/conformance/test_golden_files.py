@@ -113,9 +113,7 @@ def test_one_bad_case_does_not_end_the_run(tmp_path, monkeypatch, error, failure
         pytest.param({"results": [{"pod": 1}]}, id="a pod that is a number"),
         pytest.param({"results": [SCHEDULED | {"failed": ["n1"]}]}, id="a list of nodes"),
         pytest.param({"results": [SCHEDULED | {"preFilter": {"plugin": "x"}}]}, id="a status without a code"),
-        pytest.param(
-            {"results": [SCHEDULED | {"preemption": {"candidates": {"n1": 1}}}]}, id="no candidates"
-        ),
+        pytest.param({"results": [SCHEDULED | {"preemption": {"candidates": {"n1": 1}}}]}, id="no candidates"),
         pytest.param({"results": [{"pod": "default/p0"}]}, id="no outcome"),
     ],
 )

@@ -16,12 +16,8 @@ def main() -> int:
     )
     parser.add_argument("--count", type=int, default=100, metavar="N", help="Number of clusters.")
     parser.add_argument("--start", type=int, default=0, metavar="N", help="First seed.")
-    parser.add_argument(
-        "--only", default="", metavar="PAIRING", help="Run the pairings whose name contains this."
-    )
-    parser.add_argument(
-        "--keep", type=Path, metavar="DIR", help="Keep the files of failing seeds in DIR/SEED."
-    )
+    parser.add_argument("--only", default="", metavar="PAIRING", help="Run the pairings whose name contains this.")
+    parser.add_argument("--keep", type=Path, metavar="DIR", help="Keep the files of failing seeds in DIR/SEED.")
     parser.add_argument("--autoscaled", action="store_true", help="Skip the seeds without a node autoscaler.")
     options = parser.parse_args()
     pairings = [name for name in PAIRINGS if options.only in name]

@@ -65,9 +65,7 @@ def cluster_autoscaler(nodes, spare):
         for name, size in sizes.items()
     ]
     status = json.dumps({"autoscalerStatus": "Running", "nodeGroups": groups})
-    return [
-        m.manifest("v1", "ConfigMap", "cluster-autoscaler-status", "kube-system", data={"status": status})
-    ]
+    return [m.manifest("v1", "ConfigMap", "cluster-autoscaler-status", "kube-system", data={"status": status})]
 
 
 AUTOSCALERS = {"karpenter": karpenter, "cluster-autoscaler": cluster_autoscaler}

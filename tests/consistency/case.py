@@ -41,23 +41,17 @@ class Comparison:
 
 
 def caveat_ids(caveats: list[dict]) -> frozenset[str]:
-    return frozenset(
-        f"{caveat['code']}:{caveat['weight']}" for caveat in caveats if caveat["weight"] != "note"
-    )
+    return frozenset(f"{caveat['code']}:{caveat['weight']}" for caveat in caveats if caveat["weight"] != "note")
 
 
 def caveats_of(report: dict) -> list[dict]:
-    parts = (
-        [scenario["simulation"] for scenario in report["scenarios"]] if report["kind"] == "Gate" else [report]
-    )
+    parts = [scenario["simulation"] for scenario in report["scenarios"]] if report["kind"] == "Gate" else [report]
     return [caveat for part in parts for caveat in part["cluster"]["caveats"]]
 
 
 def by_exit_code(result: cli.Result) -> Verdict:
     """Return the verdict without its caveats, for commands that simulate different things to get there."""
-    assert (result.report["verdict"] != "no") == result.passed, (
-        f"{result.command}: the verdict is not the exit code"
-    )
+    assert (result.report["verdict"] != "no") == result.passed, f"{result.command}: the verdict is not the exit code"
     return Verdict(result.command, result.passed)
 
 
@@ -109,7 +103,5 @@ class Case:
         return self.run("simulate", "-c", cluster, "--ignore-pending", *arguments)
 
     def gate(self, name: str, expectations: dict, **fields) -> cli.Result:
-        scenario = self.write_own(
-            "Scenario", name, cluster=["cluster.json"], expectations=expectations, **fields
-        )
+        scenario = self.write_own("Scenario", name, cluster=["cluster.json"], expectations=expectations, **fields)
         return self.run("gate", scenario)

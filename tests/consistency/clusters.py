@@ -49,9 +49,7 @@ class GeneratedCluster:
         self._rng = rng = random.Random(seed)
         self.features = {name for name, probability in FEATURES.items() if rng.random() < probability}
         self._findings_rng = extra = random.Random(f"{seed} findings")
-        self.features |= {
-            name for name, probability in FINDING_FEATURES.items() if extra.random() < probability
-        }
+        self.features |= {name for name, probability in FINDING_FEATURES.items() if extra.random() < probability}
         self.autoscaler = autoscaler_of(seed)
         self.objects: list[dict] = []
         self.zone_of: dict[str, str] = {}
@@ -107,9 +105,7 @@ class GeneratedCluster:
 
     def _add_devices(self):
         self._add(m.manifest(_DRA, "DeviceClass", "gpu", spec={}))
-        self._add(
-            m.manifest(_DRA, "ResourceClaimTemplate", "gpu", m.NAMESPACE, spec={"spec": _gpu_request()})
-        )
+        self._add(m.manifest(_DRA, "ResourceClaimTemplate", "gpu", m.NAMESPACE, spec={"spec": _gpu_request()}))
         for node in self.zone_of:
             self._free_devices[node] = [f"gpu-{index}" for index in range(self._rng.randint(1, 2))]
             spec = {
@@ -167,9 +163,7 @@ class GeneratedCluster:
             self._add_replica(self._add_replica_set(wiki), "wiki-7c9f-0", node)
         if "deleted-runtime-class" in self.features:
             self._add(m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", handler="kata"))
-            sandbox = self._add(
-                m.deployment("sandbox", 1, spec | {"runtimeClassName": "gvisor"}, namespace="default")
-            )
+            sandbox = self._add(m.deployment("sandbox", 1, spec | {"runtimeClassName": "gvisor"}, namespace="default"))
             self._add_replica(self._add_replica_set(sandbox), "sandbox-7c9f-0", rng.choice(nodes))
 
     def _choose_nodes(self, spec, replicas):
@@ -197,9 +191,7 @@ class GeneratedCluster:
         rng, replicas = self._rng, len(nodes)
         if name == "db":
             policy = rng.choice(["OrderedReady", "Parallel"])
-            top = owner = self._add(
-                m.stateful_set(name, replicas, spec, zonal=True, podManagementPolicy=policy)
-            )
+            top = owner = self._add(m.stateful_set(name, replicas, spec, zonal=True, podManagementPolicy=policy))
         else:
             top = self._add(m.deployment(name, replicas, spec))
             owner = self._add_replica_set(top)
@@ -227,9 +219,7 @@ class GeneratedCluster:
         labels = {"app": name, "pod-template-hash": "7c9f"}
         template = deployment["spec"]["template"] | {"metadata": {"labels": labels}}
         spec = deployment["spec"] | {"selector": {"matchLabels": labels}, "template": template}
-        return self._add(
-            m.manifest("apps/v1", "ReplicaSet", f"{name}-7c9f", namespace, spec=spec), deployment
-        )
+        return self._add(m.manifest("apps/v1", "ReplicaSet", f"{name}-7c9f", namespace, spec=spec), deployment)
 
     def _add_replica(self, owner, name, node):
         template = owner["spec"]["template"]
@@ -244,9 +234,7 @@ class GeneratedCluster:
         pod["status"] = {"phase": "Pending"}
         if not owner or owner["kind"] != "DaemonSet":
             default = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 300}
-            defaults = [
-                {"key": f"node.kubernetes.io/{key}", **default} for key in ("not-ready", "unreachable")
-            ]
+            defaults = [{"key": f"node.kubernetes.io/{key}", **default} for key in ("not-ready", "unreachable")]
             spec["tolerations"] = [*spec.get("tolerations", []), *defaults]
         if node:
             spec["nodeName"] = node
@@ -273,16 +261,12 @@ class GeneratedCluster:
             "allocation": {"devices": {"results": [result]}, "nodeSelector": _node_selector(node)},
             "reservedFor": [{"resource": "pods", **{key: pod["metadata"][key] for key in ("name", "uid")}}],
         }
-        self._add(
-            m.manifest(_DRA, "ResourceClaim", name, m.NAMESPACE, spec=_gpu_request(), status=status), pod
-        )
+        self._add(m.manifest(_DRA, "ResourceClaim", name, m.NAMESPACE, spec=_gpu_request(), status=status), pod)
         pod["status"]["resourceClaimStatuses"] = [{"name": "gpu", "resourceClaimName": name}]
 
     def _add_pdb(self, app, replicas):
         allowed = self._rng.choice([0, 1, 1, 1])
-        pdb = m.pdb(
-            app, **self._rng.choice([{"maxUnavailable": allowed}, {"minAvailable": replicas - allowed}])
-        )
+        pdb = m.pdb(app, **self._rng.choice([{"maxUnavailable": allowed}, {"minAvailable": replicas - allowed}]))
         status = {
             "disruptionsAllowed": allowed,
             "currentHealthy": replicas,
@@ -320,6 +304,4 @@ def _gpu_request():
 
 
 def _node_selector(node):
-    return {
-        "nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]
-    }
+    return {"nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]}

@@ -83,9 +83,7 @@ class _Failure:
 
     def survives(self):
         expectations = {"survives": {self._scope: 1}}
-        return with_caveats_if_simulated(
-            self._case.gate(f"survives-{self._mode}", expectations, failMode=self._mode)
-        )
+        return with_caveats_if_simulated(self._case.gate(f"survives-{self._mode}", expectations, failMode=self._mode))
 
     def plan(self):
         # With no node for sale, a plan exists only if the cluster survives as it is.
@@ -150,9 +148,7 @@ def _run_preemptor(case):
 def preempt_and_simulate(case):
     preempt, simulate = _run_preemptor(case)
     victims = sorted(f"{pod['namespace']}/{pod['name']}" for pod in preempt.report["victims"])
-    evicted = sorted(
-        entry["pod"] for entry in simulate.report["evictions"] if entry["by"].endswith("/urgent")
-    )
+    evicted = sorted(entry["pod"] for entry in simulate.report["evictions"] if entry["by"].endswith("/urgent"))
     yield Comparison(
         "Is the pod scheduled, and which pods does it preempt?",
         # For a pod that a quota rejects, preempt still lists the victims that it would have.
@@ -177,8 +173,7 @@ def _is_scheduled(simulate):
 
 def _are_replaced(victims):
     return all(
-        victim["fate"] in ("Moves", "Preempts", "Gone") and _are_replaced(victim["victims"])
-        for victim in victims
+        victim["fate"] in ("Moves", "Preempts", "Gone") and _are_replaced(victim["victims"]) for victim in victims
     )
 
 
@@ -196,9 +191,7 @@ def preview_and_autoscale(case):
             yield Comparison(
                 "Does it work with autoscaling, and which nodes are added?",
                 Verdict(preview.command, scale_up["verdict"].startswith("fits"), scale_up["newNodes"]),
-                Verdict(
-                    counted.command, completes(counted), counted.report["cluster"]["scaleUp"]["newNodes"]
-                ),
+                Verdict(counted.command, completes(counted), counted.report["cluster"]["scaleUp"]["newNodes"]),
             )
 
 

@@ -17,19 +17,13 @@ def suggestion_and_edit(case):
     costs = case.write(
         "costs", {"request": 9, "selector-relax": 9, "selector-drop": 9, rng.choice(_FAVORED_KINDS): 0.1}
     )
-    explain = case.run(
-        "explain", case.write("blocked", pod), "-c", "cluster.json", "--costs", costs, "--suggest"
-    )
+    explain = case.run("explain", case.write("blocked", pod), "-c", "cluster.json", "--costs", costs, "--suggest")
     if rng.random() < 0.3:
         unedited = case.run("preempt", "blocked.json", "-c", "cluster.json")
-        yield Comparison(
-            "Is the pod scheduled without a change?", by_exit_code(explain), by_exit_code(unedited)
-        )
+        yield Comparison("Is the pod scheduled without a change?", by_exit_code(explain), by_exit_code(unedited))
     # A node group's maximum size is not in any API object, so that fix has no edit to apply.
     editable = [
-        fix
-        for fix in explain.report["suggestions"]
-        if fix["changes"][0]["kind"] != "pool-limit" or fix["commands"]
+        fix for fix in explain.report["suggestions"] if fix["changes"][0]["kind"] != "pool-limit" or fix["commands"]
     ]
     for suggestion in sorted(editable, key=lambda fix: fix["cost"])[:1]:
         kinds = ", ".join(change["kind"] for change in suggestion["changes"])

@@ -166,9 +166,7 @@ class Cluster:
 
     def settle(self, until=lambda: True, description="convergence") -> None:
         """Wait until the cluster has converged in a state in which `until` holds."""
-        self.wait(
-            description, lambda: until() and convergence.has_converged(self.plane, self.namespace) and until()
-        )
+        self.wait(description, lambda: until() and convergence.has_converged(self.plane, self.namespace) and until())
 
     def expect(self, **apps: Pods) -> None:
         """Require that the cluster converges with exactly these pods, by their `app` label."""
@@ -187,11 +185,7 @@ class Cluster:
     def _is_blocked(self, nodes, log):
         def all_evictions_are_denied():
             names = re.findall(r"^evicting pod \S+/(\S+)$", log.read_text(), re.MULTILINE)
-            pods = [
-                p
-                for p in self.pods()
-                if p["metadata"]["name"] in names and p["spec"].get("nodeName") in nodes
-            ]
+            pods = [p for p in self.pods() if p["metadata"]["name"] in names and p["spec"].get("nodeName") in nodes]
             return bool(pods) and all(map(self._eviction_is_denied, pods))
 
         return (
@@ -227,9 +221,7 @@ class Cluster:
         log = self._new_file("command.stdout")
         with log.open("wb") as output, log.with_suffix(".stderr").open("wb") as errors:
             streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": errors}
-            process = subprocess.Popen(
-                command, cwd=self.directory, env=environment, process_group=0, **streams
-            )
+            process = subprocess.Popen(command, cwd=self.directory, env=environment, process_group=0, **streams)
         try:
             yield process, log
         finally:

@@ -73,9 +73,7 @@ class ControlPlane:
     def queues_are_empty(self) -> bool:
         """Check that neither a workload controller nor the scheduler has queued work."""
         for component, pattern in _QUEUE_METRICS.items():
-            depths = re.findall(
-                pattern, self.request("GET", "/metrics", component=component).text, re.MULTILINE
-            )
+            depths = re.findall(pattern, self.request("GET", "/metrics", component=component).text, re.MULTILINE)
             if not depths or any(map(float, depths)):
                 return False
         return True
@@ -86,9 +84,7 @@ class ControlPlane:
         while not (value := condition()):
             for name, process in self._processes.items():
                 if process.poll() is not None:
-                    raise RuntimeError(
-                        f"{name} exited:\n{(self.directory / f'{name}.log').read_text()[-2000:]}"
-                    )
+                    raise RuntimeError(f"{name} exited:\n{(self.directory / f'{name}.log').read_text()[-2000:]}")
             if time.monotonic() > deadline:
                 raise TimeoutError(f"timed out waiting for {description}; logs are in {self.directory}")
             time.sleep(0.1)
@@ -108,9 +104,7 @@ class ControlPlane:
             "apiVersion": "v1",
             "kind": "Config",
             "current-context": "e2e",
-            "clusters": [
-                {"name": "e2e", "cluster": {"server": server, "certificate-authority": self._http.verify}}
-            ],
+            "clusters": [{"name": "e2e", "cluster": {"server": server, "certificate-authority": self._http.verify}}],
             "users": [{"name": "admin", "user": {"token": token}}],
             "contexts": [{"name": "e2e", "context": {"cluster": "e2e", "user": "admin"}}],
         }
@@ -200,6 +194,4 @@ class ControlPlane:
 
 def _free_ports(names):
     with contextlib.ExitStack() as sockets:
-        return {
-            name: sockets.enter_context(socket.create_server((HOST, 0))).getsockname()[1] for name in names
-        }
+        return {name: sockets.enter_context(socket.create_server((HOST, 0))).getsockname()[1] for name in names}

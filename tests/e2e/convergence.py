@@ -42,9 +42,7 @@ def sync_scheduler(plane) -> None:
     del spec["containers"][0]["resources"]
     probe = plane.request("POST", POD_PATH.format("default"), m.pod(name, spec, "default")).json()
     try:
-        plane.wait(
-            "the scheduler", lambda: "nodeName" in plane.request("GET", pod_path(probe)).json()["spec"]
-        )
+        plane.wait("the scheduler", lambda: "nodeName" in plane.request("GET", pod_path(probe)).json()["spec"])
     finally:
         node_agents.remove_pod(plane, probe)
 
@@ -69,9 +67,7 @@ def _versions(plane, namespace):
 def _pod_is_current(pod):
     if pod["status"]["phase"] != "Pending":
         return True
-    return condition(pod, "PodScheduled").get("status") == "False" and not pod["status"].get(
-        "nominatedNodeName"
-    )
+    return condition(pod, "PodScheduled").get("status") == "False" and not pod["status"].get("nominatedNodeName")
 
 
 def _workload_is_current(workload, pods):

@@ -29,9 +29,7 @@ def sync(plane) -> bool:
     nodes = {node["metadata"]["name"]: node for node in plane.items("/api/v1/nodes") if is_ready(node)}
     worked = False
     for pod in plane.items("/api/v1/pods"):
-        if pod["spec"].get("nodeName") in nodes and (
-            is_terminating(pod) or pod["status"]["phase"] == "Pending"
-        ):
+        if pod["spec"].get("nodeName") in nodes and (is_terminating(pod) or pod["status"]["phase"] == "Pending"):
             (_stop_pod if is_terminating(pod) else _start_pod)(plane, pod)
             worked = True
     for claim in plane.items("/api/v1/persistentvolumeclaims"):

@@ -31,9 +31,7 @@ class Prediction:
 
     def compare(self, subject: str, predicted, real) -> None:
         if predicted != real:
-            raise WrongPredictionError(
-                f"{subject}: predicted {predicted}, real {real}\n{self.result.command}"
-            )
+            raise WrongPredictionError(f"{subject}: predicted {predicted}, real {real}\n{self.result.command}")
 
     def check(self, *, passed: bool, pending: int | None = None) -> None:
         """Compare the exit code and, for simulate and drain, the number of pending pods."""
@@ -63,7 +61,5 @@ class Snapshot:
     def gate(self, expectations: dict, **fields) -> Prediction:
         header = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Scenario", "metadata": {"name": "e2e"}}
         path = self.path.with_suffix(f".{'-'.join(expectations)}.json")
-        path.write_text(
-            json.dumps({**header, "cluster": [self.path.name], "expectations": expectations, **fields})
-        )
+        path.write_text(json.dumps({**header, "cluster": [self.path.name], "expectations": expectations, **fields}))
         return Prediction("gate", str(path))

@@ -102,9 +102,7 @@ def test_max_limit_request_ratio_error_matches_api_server(cluster):
         cli.run("simulate", "-f", path, "-c", str(cluster.snapshot().path), "-o", "json")
 
 
-@pytest.mark.parametrize(
-    "hard", [{"hugepages-2Mi": "2Mi"}, {"limits.cpu": "2"}], ids=["huge-pages", "overhead"]
-)
+@pytest.mark.parametrize("hard", [{"hugepages-2Mi": "2Mi"}, {"limits.cpu": "2"}], ids=["huge-pages", "overhead"])
 def test_quota_counts_huge_pages_and_runtime_class_overhead(cluster, hard):
     fields = {"handler": "kata", "overhead": {"podFixed": {"cpu": "250m"}}}
     cluster.apply(m.quota(hard), m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", **fields))

@@ -12,9 +12,7 @@ COMMANDS = [("simulate", "-f"), ("explain",), ("preempt",), ("capacity", "--targ
 @pytest.mark.parametrize("zone", ["a", "b"])
 def test_pvc_binds_to_an_available_volume_although_its_class_has_a_provisioner(cluster, zone):
     cluster.add_nodes("a1")
-    volume = m.zonal_volume(
-        {"metadata": dict.fromkeys(("namespace", "name", "uid"), "x"), "spec": m.CLAIM_SPEC}, zone
-    )
+    volume = m.zonal_volume({"metadata": dict.fromkeys(("namespace", "name", "uid"), "x"), "spec": m.CLAIM_SPEC}, zone)
     del volume["spec"]["claimRef"]
     cluster.apply(m.storage_class() | {"volumeBindingMode": "Immediate"}, volume)
     cluster.kubectl("wait", "pv", "--all", "--for=jsonpath={.status.phase}=Available")
@@ -33,9 +31,7 @@ def test_deployment_restores_its_replica_set(cluster, verb):
     cluster.expect(web=Pods(running=1))
     target = f"rs/{cluster.pods('web')[0]['metadata']['ownerReferences'][0]['name']}"
     path, count = cluster.write(m.pod("other", m.pod_spec(3000))), "=0" if verb == "scale" else ""
-    prediction = cluster.snapshot().predict(
-        "explain", path, f"--{verb}", f"{cluster.namespace}/{target}{count}"
-    )
+    prediction = cluster.snapshot().predict("explain", path, f"--{verb}", f"{cluster.namespace}/{target}{count}")
     cluster.kubectl(verb, target, f"--replicas{count}" if count else "--cascade=foreground")
     cluster.expect(web=Pods(running=1))
     cluster.kubectl("apply", "-f", path)

@@ -74,9 +74,7 @@ def test_pdb_that_fails_to_sync_blocks_drain(cluster):
     )
     cluster.expect(batch=Pods(running=2))
     cluster.apply(m.pdb("batch", maxUnavailable=1))
-    status = cluster.kubectl(
-        "get", "pdb/batch", "-o=jsonpath={.status.expectedPods} {.status.conditions[0].reason}"
-    )
+    status = cluster.kubectl("get", "pdb/batch", "-o=jsonpath={.status.expectedPods} {.status.conditions[0].reason}")
     assert status == "0 SyncFailed"
     drain(cluster, "blocked").check(passed=False, pending=0)
 

@@ -57,9 +57,7 @@ def injector(cluster, webhook_url):
         "sideEffects": "None",
         "clientConfig": {"url": webhook_url, "caBundle": authority},
         "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": name}},
-        "rules": [
-            {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
-        ],
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}],
     }
     plane.request("POST", WEBHOOKS, {"metadata": {"name": name}, "webhooks": [webhook]})
 

@@ -39,9 +39,7 @@ def test_lowest_priority_pod_is_preempted(cluster):
     cluster.expect(urgent=Pods(running=1), web=Pods(running=1), batch=Pods(pending=1))
     preempt.check(passed=True)
     preempt.compare("node", [preempt.report["nominatedNode"]], cluster.nodes_of("urgent"))
-    preempt.compare(
-        "victims", {pod["name"] for pod in preempt.report["victims"]}, before - pod_names(cluster)
-    )
+    preempt.compare("victims", {pod["name"] for pod in preempt.report["victims"]}, before - pod_names(cluster))
     simulate.check(passed=False, pending=1)
 
 

@@ -16,9 +16,7 @@ def start(cluster, hard):
 
 
 def test_quota_limits_scaling(cluster):
-    prediction = start(cluster, {"pods": "3"}).predict(
-        "simulate", "--scale", f"{cluster.namespace}/deployment/web=5"
-    )
+    prediction = start(cluster, {"pods": "3"}).predict("simulate", "--scale", f"{cluster.namespace}/deployment/web=5")
     cluster.kubectl("scale", "deployment/web", "--replicas=5")
     cluster.expect(web=Pods(running=3))
     prediction.check(passed=False, pending=0)
@@ -29,9 +27,7 @@ def test_quota_limits_scaling(cluster):
     ("cpu", "pods"), [("4500m", Pods(running=4)), ("20", Pods(running=8, pending=1))], ids=["quota", "nodes"]
 )
 def test_capacity_is_limited_by_quota_or_nodes(cluster, cpu, pods):
-    prediction = start(cluster, {"requests.cpu": cpu}).predict(
-        "capacity", "deployment/web", "-n", cluster.namespace
-    )
+    prediction = start(cluster, {"requests.cpu": cpu}).predict("capacity", "deployment/web", "-n", cluster.namespace)
     cluster.kubectl("scale", "deployment/web", "--replicas=9")
     cluster.expect(web=pods)
     prediction.compare("additional replicas", prediction.report["sets"], pods.running - 2)

@@ -42,9 +42,7 @@ def expect_updated(cluster, count):
 )
 def test_deployment_rolls_out(cluster, cpu, strategy):
     cluster.apply(m.deployment("web", 2, m.pod_spec(cpu), strategy=strategy))
-    prediction = roll_out(
-        cluster, m.deployment("web", 2, m.pod_spec(cpu, image=NEW_IMAGE), strategy=strategy)
-    )
+    prediction = roll_out(cluster, m.deployment("web", 2, m.pod_spec(cpu, image=NEW_IMAGE), strategy=strategy))
     expect_updated(cluster, 2)
     cluster.expect(web=Pods(running=2))
     prediction.check(passed=True, pending=0)
@@ -68,9 +66,7 @@ def test_rollout_is_stuck_if_surge_pod_does_not_fit(cluster, flags):
 
 def test_rollout_is_stuck_on_anti_affinity_to_old_pods(cluster):
     cluster.apply(m.deployment("web", 2, m.pod_spec(100, **m.one_per_node("web"))))
-    prediction = roll_out(
-        cluster, m.deployment("web", 2, m.pod_spec(100, image=NEW_IMAGE, **m.one_per_node("web")))
-    )
+    prediction = roll_out(cluster, m.deployment("web", 2, m.pod_spec(100, image=NEW_IMAGE, **m.one_per_node("web"))))
     cluster.expect(web=Pods(running=2, pending=1))
     prediction.check(passed=False, pending=1)
 
@@ -153,9 +149,7 @@ def test_daemon_set_rollout_stops_at_the_first_pending_pod(cluster):
 def test_stateful_set_partition_limits_the_rollout(cluster):
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"partition": 1}}
     cluster.apply(m.stateful_set("db", 2, m.pod_spec(3000), updateStrategy=strategy))
-    prediction = roll_out(
-        cluster, m.stateful_set("db", 2, m.pod_spec(3000, image=NEW_IMAGE), updateStrategy=strategy)
-    )
+    prediction = roll_out(cluster, m.stateful_set("db", 2, m.pod_spec(3000, image=NEW_IMAGE), updateStrategy=strategy))
     expect_updated(cluster, 1)
     cluster.expect(db=Pods(running=2))
     prediction.check(passed=True, pending=0)
@@ -174,8 +168,6 @@ def test_predicts_whether_unreachable_node_stalls_rollout(cluster, case):
             status = {"conditions": [{"type": "Ready", "status": "False"}]}
             cluster.plane.request("PATCH", f"{pod_path(pod)}/status", {"status": status})
     cluster.settle(lambda: kind == "DaemonSet" or "b1" not in cluster.nodes_of("web"))
-    prediction = roll_out(
-        cluster, m.workload(kind, "web", m.pod_spec(500, image=NEW_IMAGE, **spread), **fields)
-    )
+    prediction = roll_out(cluster, m.workload(kind, "web", m.pod_spec(500, image=NEW_IMAGE, **spread), **fields))
     expect_updated(cluster, 0 if stuck else fields.get("replicas", 1))
     prediction.check(passed=not stuck)

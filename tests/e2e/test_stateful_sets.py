@@ -16,9 +16,7 @@ def start(cluster, replicas=1, cpu=1000, **fields):
 
 
 def scale(cluster, replicas):
-    prediction = cluster.snapshot().predict(
-        "simulate", "--scale", f"{cluster.namespace}/statefulset/db={replicas}"
-    )
+    prediction = cluster.snapshot().predict("simulate", "--scale", f"{cluster.namespace}/statefulset/db={replicas}")
     cluster.kubectl("scale", "statefulset/db", f"--replicas={replicas}")
     return prediction
 

@@ -36,9 +36,7 @@ def run_fix(cluster, *kinds, flags=()):
         .predict("explain", f"pod/{pending()[0]}", "-n", cluster.namespace, "--suggest", *flags)
         .report
     )
-    fixes = {
-        tuple(change["kind"] for change in fix["changes"]): fix for fix in reversed(report["suggestions"])
-    }
+    fixes = {tuple(change["kind"] for change in fix["changes"]): fix for fix in reversed(report["suggestions"])}
     assert kinds in fixes
     assert fixes[kinds]["remaining"] == 0
     for command in fixes[kinds]["commands"]:
@@ -85,12 +83,8 @@ def test_taint_label_and_selector_fixes_schedule_the_pod(cluster, fix, kind, sel
 def test_widen_node_affinity_fix_schedules_all_replicas(cluster):
     cluster.add_nodes("a1")
     terms = [{"matchExpressions": [{"key": m.ZONE, "operator": "In", "values": ["b"]}]}]
-    affinity = {
-        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
-    }
-    cluster.apply(
-        m.stateful_set("web", 2, m.pod_spec(500, affinity=affinity), podManagementPolicy="Parallel")
-    )
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
+    cluster.apply(m.stateful_set("web", 2, m.pod_spec(500, affinity=affinity), podManagementPolicy="Parallel"))
     run_fix(cluster, "selector-relax")
     cluster.expect(web=Pods(running=2))
 
@@ -139,9 +133,7 @@ def test_rollout_fix_unblocks_stuck_deployment(cluster):
 )
 def test_move_scale_down_and_priority_fixes_schedule_the_pod(cluster, fix, kind, others):
     cluster.add_nodes("a1", "b1", cpu=3000)
-    cluster.apply(
-        m.priority_class("high", 9), m.deployment("api", 2, m.pod_spec(2000)), m.pdb("api", minAvailable=1)
-    )
+    cluster.apply(m.priority_class("high", 9), m.deployment("api", 2, m.pod_spec(2000)), m.pdb("api", minAvailable=1))
     cluster.add_nodes("c1", cpu=2000)
     cluster.apply(web(kind, m.pod_spec(3000)))
     run_fix(cluster, fix)
@@ -157,9 +149,7 @@ def test_evict_fix_backs_up_the_bare_pod(cluster):
     assert "name: debug" in backups(cluster)
 
 
-@pytest.mark.parametrize(
-    ("fix", "storage_class"), [("claim", None), ("typo", "zonl"), ("storage-class", "fast")]
-)
+@pytest.mark.parametrize(("fix", "storage_class"), [("claim", None), ("typo", "zonl"), ("storage-class", "fast")])
 def test_pvc_and_storage_class_fixes_schedule_the_pod(cluster, fix, storage_class):
     cluster.add_nodes("a1")
     claim = m.manifest(
@@ -169,9 +159,7 @@ def test_pvc_and_storage_class_fixes_schedule_the_pod(cluster, fix, storage_clas
         m.NAMESPACE,
         spec=m.CLAIM_SPEC | {"storageClassName": storage_class},
     )
-    cluster.apply(
-        m.storage_class(), *([claim] if storage_class else []), web("Job", m.pod_spec(500, **MOUNT))
-    )
+    cluster.apply(m.storage_class(), *([claim] if storage_class else []), web("Job", m.pod_spec(500, **MOUNT)))
     run_fix(cluster, fix)
     cluster.expect(web=Pods(running=1))
     assert ("PersistentVolumeClaim" in backups(cluster)) is bool(storage_class)
@@ -281,9 +269,7 @@ def test_fewer_devices_fix_schedules_dra_pod(cluster, kind, source):
     cluster.apply(
         m.manifest(api, "DeviceClass", "gpu", spec={}),
         m.manifest(api, "ResourceSlice", "a1", spec=devices),
-        m.manifest(
-            api, source, "gpu", m.NAMESPACE, spec=claim if source == "ResourceClaim" else {"spec": claim}
-        ),
+        m.manifest(api, source, "gpu", m.NAMESPACE, spec=claim if source == "ResourceClaim" else {"spec": claim}),
         web(kind, m.pod_spec(500, resourceClaims=[{"name": "gpu", f"r{source[1:]}Name": "gpu"}])),
     )
     run_fix(cluster, "devices")
@@ -315,9 +301,7 @@ def test_fix_binds_pvc_to_existing_persistent_volume(cluster, problem):
 
 def test_fix_for_lost_pvc_backs_it_up_and_schedules_the_pod(cluster):
     cluster.add_nodes("a1")
-    claim = m.manifest(
-        "v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC | {"volumeName": "gone"}
-    )
+    claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC | {"volumeName": "gone"})
     claim["metadata"]["annotations"] = {"pv.kubernetes.io/bind-completed": "yes"}
     cluster.apply(m.storage_class(), claim)
     wait_for_phase(cluster, "pvc/data", "Lost")
@@ -347,9 +331,7 @@ def test_min_count_and_topology_fixes_schedule_pod_group(cluster, fix, scheduled
     fixes = snapshot.predict("explain", *arguments).report["items"][0]["suggestions"]
     (command,) = next(f["commands"] for f in fixes if f["changes"][0]["kind"] == fix)
     path.write_text(cluster.shell(command))
-    assert (
-        sum(bool(pod["node"]) for pod in snapshot.predict("simulate", *arguments).report["pods"]) == scheduled
-    )
+    assert sum(bool(pod["node"]) for pod in snapshot.predict("simulate", *arguments).report["pods"]) == scheduled
 
 
 def test_raising_karpenter_node_pool_limit_schedules_the_pods(cluster):
@@ -367,9 +349,7 @@ def test_raising_karpenter_node_pool_limit_schedules_the_pods(cluster):
     def simulate():
         pool = json.loads(cluster.kubectl("get", name, "general", "-o", "json"))
         path.write_text(json.dumps(m.as_list(karpenter.cluster(pool))))
-        return cli.run(
-            "simulate", cluster.write(karpenter.web()), "-c", str(path), "--autoscale", "-o", "json"
-        )
+        return cli.run("simulate", cluster.write(karpenter.web()), "-c", str(path), "--autoscale", "-o", "json")
 
     cluster.apply(m.manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", name, spec=spec))
     try:

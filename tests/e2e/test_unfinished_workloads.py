@@ -9,9 +9,7 @@ from tests.consistency import manifests as m
 from .cluster import Pods
 
 
-@pytest.mark.parametrize(
-    "change", [{"image": "example.com/app:2"}, {"env": {"A": "b"}}], ids=["image", "env"]
-)
+@pytest.mark.parametrize("change", [{"image": "example.com/app:2"}, {"env": {"A": "b"}}], ids=["image", "env"])
 @pytest.mark.parametrize("pending", [0, 1], ids=["quota", "nodes"])
 def test_reapplying_stuck_rollout_is_still_predicted_to_fail(cluster, change, pending):
     cluster.add_nodes("a1")

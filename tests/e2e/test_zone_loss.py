@@ -47,9 +47,7 @@ def test_deleted_zone_leaves_too_little_capacity(cluster):
 
 
 def test_deleted_zone_strands_a_zonal_volume(cluster):
-    cluster.apply(
-        m.storage_class(), m.stateful_set("db", 3, m.pod_spec(500, **m.zone_spread("db")), zonal=True)
-    )
+    cluster.apply(m.storage_class(), m.stateful_set("db", 3, m.pod_spec(500, **m.zone_spread("db")), zonal=True))
     cluster.expect(db=Pods(running=3))
     predictions = predict(cluster, "gone")
     cluster.delete_nodes("c1")

@@ -45,17 +45,13 @@ def job(backoff_limit):
 
 
 def volume(*, attach_required=None, **source):
-    claim = m.manifest(
-        "v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC | {"volumeName": "pvc-1"}
-    )
+    claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC | {"volumeName": "pvc-1"})
     claim["metadata"] |= {"uid": "1", "annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
     persistent = m.zonal_volume(claim, "a")
     if source:
         del persistent["spec"]["csi"]
         persistent["spec"] |= source
-    driver = m.manifest(
-        "storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"attachRequired": attach_required}
-    )
+    driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"attachRequired": attach_required})
     return [claim, persistent, driver, m.storage_class(), m.pod("writer", SPEC | MOUNTS | {"nodeName": "a1"})]
 
 
@@ -221,9 +217,7 @@ def test_ci_formats_fail_at_the_manifest_of_a_blocker(ask):
     assert sarif["tool"]["driver"]["rules"][result["ruleIndex"]]["id"] == result["ruleId"] == "pod-security"
     assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == "m.json"
 
-    errors = [
-        line for line in ask("gate", failing, "-o", "github")[1].splitlines() if line.startswith("::error")
-    ]
+    errors = [line for line in ask("gate", failing, "-o", "github")[1].splitlines() if line.startswith("::error")]
     assert [line.split(",")[0] for line in errors] == ["::error file=m.json"]
 
 
@@ -277,7 +271,5 @@ def test_snapshot_does_not_prove_absent_what_its_release_did_not_store(ask, writ
         "items": [*BASE, *web()],
     }
     Path("old.json").write_text(json.dumps(snapshot))
-    report = kschedctl.simulate(
-        kschedctl.Cluster.load("old.json"), kschedctl.SimulationQuestion(manifests=["m.json"])
-    )
+    report = kschedctl.simulate(kschedctl.Cluster.load("old.json"), kschedctl.SimulationQuestion(manifests=["m.json"]))
     assert {finding.weight for finding in report.findings if finding.code == "kind-not-stored"} == expected

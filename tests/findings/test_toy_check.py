@@ -16,9 +16,7 @@ NODES = [m.node("a1"), m.pod("old", m.pod_spec(100, nodeName="a1"))]
 @pytest.fixture(params=list(Weight))
 def weight(request, monkeypatch):
     monkeypatch.setattr(registry, "_CHECKS", dict(registry.all_checks()))
-    monkeypatch.setattr(
-        registry, "_RUNNERS", {subject: [*runners] for subject, runners in registry._RUNNERS.items()}
-    )
+    monkeypatch.setattr(registry, "_RUNNERS", {subject: [*runners] for subject, runners in registry._RUNNERS.items()})
     check = registry.register("toy", Stage.START, request.param, "A toy.", "a toy objects")
 
     @registry.runs_on(CreatedPods)
@@ -34,9 +32,7 @@ def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run, comm
     report = json.loads(out)
     expected = {Weight.BLOCKER: (1, "no"), Weight.UNKNOWN: (2, "unknown"), Weight.NOTE: (0, "yes")}
     assert (code, report["verdict"]) == expected[weight]
-    assert [(f["weight"], f["stage"]) for f in report["findings"] if f["code"] == "toy"] == [
-        (weight, "start")
-    ]
+    assert [(f["weight"], f["stage"]) for f in report["findings"] if f["code"] == "toy"] == [(weight, "start")]
 
 
 def test_check_leaves_other_pods_alone(run, command, weight):

@@ -39,9 +39,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         os.chdir(folder)
         while time.monotonic() < until:
             numbers = range(number, number + (1 if asked.number is not None else _A_TIME))
-            tally = campaign(
-                names, [asked.number] if asked.number is not None else numbers, Path(folder), until
-            )
+            tally = campaign(names, [asked.number] if asked.number is not None else numbers, Path(folder), until)
             _tell(tally, kinds)
             inputs += tally.inputs
             codes += tally.codes

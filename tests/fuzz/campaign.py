@@ -57,9 +57,7 @@ def generators() -> Mapping[str, Check]:
     return {"typed": _typed, "damaged": _damaged, "read": _read, "bytes": _bytes, "served": _served}
 
 
-def campaign(
-    names: Sequence[str], numbers: Sequence[int] | range, folder: Path, until: float = float("inf")
-) -> Tally:
+def campaign(names: Sequence[str], numbers: Sequence[int] | range, folder: Path, until: float = float("inf")) -> Tally:
     """Run one input from each generator for each number.
 
     Args:

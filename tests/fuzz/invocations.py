@@ -72,30 +72,22 @@ ASKS = (
     Invocation("compare pod.json --to-cluster other.json", reads=("other.json",)),
     Invocation("compare pod.json --to-scheduler-config config.json", reads=("config.json",)),
     Invocation("plan pod.json --catalogue catalogue.json", reads=("catalogue.json",)),
-    Invocation(
-        "plan pod.json --catalogue catalogue.json --survive nodes=1 --trials 20", reads=("catalogue.json",)
-    ),
+    Invocation("plan pod.json --catalogue catalogue.json --survive nodes=1 --trials 20", reads=("catalogue.json",)),
     Invocation("plan --shrink --trials 5"),
     Invocation("plan --shrink --trials 5 --catalogue catalogue.json", reads=("catalogue.json",)),
     Invocation("sweep sweep.json -j 1", ("table", "json", "yaml", "markdown", "html"), reads=("sweep.json",)),
     Invocation("snapshot convert cluster.json", ("-",), decides=False),
     Invocation("snapshot convert cluster.json --redact names", ("-",), decides=False),
     Invocation("snapshot info cluster.json", ("table", "json", "yaml", "markdown", "html"), decides=False),
-    Invocation(
-        "snapshot diff cluster.json other.json", ("table", "json", "markdown"), False, ("other.json",)
-    ),
+    Invocation("snapshot diff cluster.json other.json", ("table", "json", "markdown"), False, ("other.json",)),
     Invocation("gate scenario.json", _GATE, decides=False, reads=("scenario.json",)),
     Invocation("gate scenario.json -c cluster.json", _GATE, decides=False, reads=("scenario.json",)),
     Invocation("simulate --scenario scenario.json", decides=False, reads=("scenario.json",)),
     Invocation("config validate config.json", ("table", "json"), decides=False, reads=("config.json",)),
     Invocation("config view config.json", ("table", "json", "yaml"), decides=False, reads=("config.json",)),
     Invocation("config translate old.json", ("json", "yaml"), decides=False, reads=("old.json",)),
-    Invocation(
-        "conformance golden.jsonl --show 3", ("table", "json"), decides=False, reads=("golden.jsonl",)
-    ),
-    Invocation(
-        "view report.json", (*_ALL, "junit", "sarif", "github"), decides=False, reads=("report.json",)
-    ),
+    Invocation("conformance golden.jsonl --show 3", ("table", "json"), decides=False, reads=("golden.jsonl",)),
+    Invocation("view report.json", (*_ALL, "junit", "sarif", "github"), decides=False, reads=("report.json",)),
     Invocation("view page.html", (*_ALL, "junit"), decides=False, reads=("page.html",)),
 )
 
@@ -119,9 +111,7 @@ def arguments_of(rng: Random, ask: Invocation, cluster: Sequence[Any]) -> list[s
     if "{changes}" in words:
         at = words.index("{changes}")
         known = [one for one in _CHANGES if "{workload}" not in one or _names(cluster, *_WORKLOADS)]
-        words[at : at + 1] = [
-            part for one in rng.sample(known, rng.choice((1, 1, 2))) for part in _parts(one)
-        ]
+        words[at : at + 1] = [part for one in rng.sample(known, rng.choice((1, 1, 2))) for part in _parts(one)]
     for name, values in _FILLED.items():
         words = [word.replace(name, rng.choice(values(cluster))) if name in word else word for word in words]
     return words
@@ -266,9 +256,7 @@ def _scenario(rng: Random, seed: Seed) -> bytes:
         ("survives", {rng.choice(("nodes", "zones")): rng.choice((1, 1, 2))}),
     ]
     if not workloads and rng.random() < 0.9:  # references to a missing workload are rejected
-        changes, expectations = (
-            [one for one in part if web not in str(one)] for part in (changes, expectations)
-        )
+        changes, expectations = ([one for one in part if web not in str(one)] for part in (changes, expectations))
     scenario = _OWN | {
         "kind": "Scenario",
         "metadata": {"name": "release"},

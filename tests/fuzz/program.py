@@ -104,9 +104,7 @@ def violations(done: Done, output: str) -> list[str]:
     elif done.code not in (0, 1, 2):
         found.append(f"exit code {done.code}")
     if "internal error" in done.err or "Traceback" in done.err:
-        found.append(
-            next(line for line in done.err.splitlines() if "internal error" in line or "Traceback" in line)
-        )
+        found.append(next(line for line in done.err.splitlines() if "internal error" in line or "Traceback" in line))
     if done.code == 2 and not done.err and not done.out:
         found.append("exit code 2 without a message")
     if len(done.out) + len(done.err) > BYTES:

@@ -113,9 +113,7 @@ def _items(rng: Random, kind: Kind) -> list[Any]:
     found = [one for one in rng.choice(seeds()).cluster if one.get("kind") == kind.kind]
     items = [maker.changed(one) if rng.random() < 0.3 else one for one in found]
     items += [maker.top_level(kind) for _ in range(rng.choice((0, 1, 2)))]
-    return [
-        {field: value for field, value in one.items() if field not in ("apiVersion", "kind")} for one in items
-    ]
+    return [{field: value for field, value in one.items() if field not in ("apiVersion", "kind")} for one in items]
 
 
 def _with(rng: Random, body: Any, code: int) -> Reply:
@@ -126,9 +124,7 @@ def _with(rng: Random, body: Any, code: int) -> Reply:
         content = damaged_bytes(rng, content, rng.choice((1, 2)))
     headers = {}
     if code in (429, 503):
-        headers["Retry-After"] = rng.choice(
-            ("0", "1", "-1", "99999999999", "soon", "Wed, 21 Oct 2015 07:28:00 GMT")
-        )
+        headers["Retry-After"] = rng.choice(("0", "1", "-1", "99999999999", "soon", "Wed, 21 Oct 2015 07:28:00 GMT"))
     if rng.random() < 0.02:
         headers["Content-Type"] = rng.choice(("text/html", "application/yaml", ""))
     return Reply(code, content, headers, cut=rng.random() < 0.01)

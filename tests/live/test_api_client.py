@@ -84,9 +84,7 @@ def test_exec_plugin_runs_in_the_given_directory(tmp_path, output, expected):
 )
 def test_exec_plugin_errors_omit_credentials(tmp_path, args):
     with pytest.raises(ClusterError) as caught:
-        exec_plugin.credentials_of(
-            {"apiVersion": VERSION, "command": "sh", "args": args}, {}, str(tmp_path), 10
-        )
+        exec_plugin.credentials_of({"apiVersion": VERSION, "command": "sh", "args": args}, {}, str(tmp_path), 10)
     assert SECRET not in "".join(traceback.format_exception(caught.value))
 
 

@@ -10,9 +10,7 @@ from .test_snapshot import take
 STATUS = "/api/v1/namespaces/{}/configmaps/cluster-autoscaler-status"
 
 
-@pytest.mark.parametrize(
-    ("deployments", "namespace"), [([], "kube-system"), ([deployment("--namespace=ca")], "ca")]
-)
+@pytest.mark.parametrize(("deployments", "namespace"), [([], "kube-system"), ([deployment("--namespace=ca")], "ca")])
 def test_status_is_read_from_the_autoscalers_namespace(admin, server, deployments, namespace):
     server.always("/apis/apps/v1/deployments", Reply(200, {"metadata": {}, "items": deployments}))
     server.always(STATUS.format(namespace), Reply(200, status(group("main"))))

@@ -21,12 +21,8 @@ def test_forbidden_hpas_are_a_caveat_only_when_scaling_to_max_replicas(admin, se
         server.always(f"/apis/{kind.api_versions[0]}/{kind.plural}", Reply(403, {}))
     server.always(HPAS.replace("v2/", "v2/namespaces/default/"), Reply(200, {"metadata": {}, "items": []}))
     header = take(admin, namespace=namespace).header
-    assert [entry.resource for entry in header.missing if entry.weakens] == [
-        "horizontalpodautoscalers.autoscaling"
-    ]
-    cluster = Cluster(
-        objects(nodes(), running(), scaled_object(maxReplicaCount=3)), CONFIGURATION, headers=(header,)
-    )
+    assert [entry.resource for entry in header.missing if entry.weakens] == ["horizontalpodautoscalers.autoscaling"]
+    cluster = Cluster(objects(nodes(), running(), scaled_object(maxReplicaCount=3)), CONFIGURATION, headers=(header,))
     for mode, codes in [(ReplicaMode.CURRENT, []), (ReplicaMode.MAX, ["replicas-not-applied"])]:
         report = simulate(cluster, SimulationQuestion(changes=[Autoscale(mode)]))
         assert [caveat.code for caveat in report.cluster.caveats if caveat.may_change_answer] == codes

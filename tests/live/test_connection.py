@@ -133,16 +133,12 @@ class TestConnectionErrors:
         monkeypatch.setenv("https_proxy", f"http://{closed}")
         monkeypatch.setenv("no_proxy", "")
         connection = connect(configure(cluster={"server": "https://api.example:6443"}))
-        with pytest.raises(
-            ClusterError, match=f"cannot be reached: proxy http://{closed}: connection refused"
-        ):
+        with pytest.raises(ClusterError, match=f"cannot be reached: proxy http://{closed}: connection refused"):
             take_snapshot(connection, NOW)
 
     def test_failing_oidc_provider_is_an_error_with_login_hint(self, edit, closed):
         """The client must not continue anonymously, because the server would then only report missing permissions."""
-        expired = ".".join(
-            base64.urlsafe_b64encode(part).decode().rstrip("=") for part in (b"{}", b'{"exp":1}', b"s")
-        )
+        expired = ".".join(base64.urlsafe_b64encode(part).decode().rstrip("=") for part in (b"{}", b'{"exp":1}', b"s"))
         provider = {"name": "oidc", "config": {"id-token": expired, "idp-issuer-url": f"https://{closed}"}}
 
         def change(cluster, user):
@@ -156,9 +152,7 @@ class TestConnectionErrors:
 
 class TestImpersonation:
     def test_forbidden_impersonation_is_reported_with_rbac_hint(self, kubeconfig, server):
-        refusal = (
-            'users "jane" is forbidden: User "admin" cannot impersonate resource "users" in API group ""'
-        )
+        refusal = 'users "jane" is forbidden: User "admin" cannot impersonate resource "users" in API group ""'
         for path in ("/version", "/api/v1/nodes", "/api/v1/pods"):
             server.always(path, status(403, "Forbidden", refusal))
         connection = connect(str(kubeconfig), as_user="jane", as_groups=("dev",))

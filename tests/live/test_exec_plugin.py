@@ -59,9 +59,7 @@ class TestWorkingPlugin:
         kubeconfig.write_text(json.dumps(data))
         assert nodes_seen_by(connect(str(kubeconfig))) == 45
 
-    def test_relative_command_is_resolved_against_kubeconfig_directory(
-        self, with_plugin, tmp_path, monkeypatch
-    ):
+    def test_relative_command_is_resolved_against_kubeconfig_directory(self, with_plugin, tmp_path, monkeypatch):
         path = with_plugin(f"echo '{credential(token=TOKENS['admin'])}'", command="./plugin")
         monkeypatch.chdir("/")
         assert nodes_seen_by(connect(path)) == 45

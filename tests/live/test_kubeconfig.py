@@ -94,8 +94,7 @@ def test_client_certificate_and_token_are_both_sent(configure, server, headers, 
     output = json.dumps({"apiVersion": API, "status": status})
     users = {
         "file": {"token": "t"} | {name: str(path) for name, path in files.items()},
-        "data": {"token": "t"}
-        | {f"{n}-data": base64.encodebytes(p.read_bytes()).decode() for n, p in files.items()},
+        "data": {"token": "t"} | {f"{n}-data": base64.encodebytes(p.read_bytes()).decode() for n, p in files.items()},
         "plugin": {"exec": {"apiVersion": API, "command": "printf", "args": ["%s", output], "env": None}},
     }
     assert headers(connect(configure(users[source])))["authorization"] == "Bearer t"

@@ -91,9 +91,7 @@ def test_gives_up_if_next_backoff_would_exceed_timeout():
 
 
 def test_request_timeout_is_capped_by_remaining_time():
-    reader, _, connection = reader_of(
-        IncompleteResponse("slow"), response(200), seconds=10.0, request_seconds=30.0
-    )
+    reader, _, connection = reader_of(IncompleteResponse("slow"), response(200), seconds=10.0, request_seconds=30.0)
     reader.get("/x")
     assert connection.seconds == [10.0, 9.5]
 

@@ -165,9 +165,7 @@ class TestExpiredPages:
         first = first_pods_page(server)
         expired = status(410, "Expired", "The provided continue parameter is too old")
         server.plan(PODS, first, expired, first, expired, first, expired)
-        with pytest.raises(
-            ClusterError, match="the list of pods keeps expiring before it is complete"
-        ) as caught:
+        with pytest.raises(ClusterError, match="the list of pods keeps expiring before it is complete") as caught:
             take(admin)
         assert "--chunk-size" in caught.value.hint
 
@@ -235,9 +233,7 @@ class TestVersions:
     def test_kind_served_only_in_unsupported_version_is_recorded_missing(self, admin, server):
         server.always(self.CLAIMS.format("v1"), self.NOT_FOUND)
         server.always("/apis/resource.k8s.io", Reply(200, {"versions": [{"version": "v1beta1"}]}))
-        server.always(
-            "/apis/resource.k8s.io/v1beta1", Reply(200, {"resources": [{"name": "resourceclaims"}]})
-        )
+        server.always("/apis/resource.k8s.io/v1beta1", Reply(200, {"resources": [{"name": "resourceclaims"}]}))
         missing = {entry.resource: entry for entry in take(admin).header.missing}
         entry = missing["resourceclaims.resource.k8s.io"]
         assert (entry.reason, entry.message) == ("OtherVersion", "served as v1beta1; supported: v1, v1beta2")
@@ -289,15 +285,10 @@ class TestServerFaults:
                     server.always(f"/apis/{version}/{kind.plural}", Reply(503, b"service unavailable\n"))
         snapshot = take(admin)
         assert retry_clock.latest < 8
-        missing = {
-            entry.resource: entry for entry in snapshot.header.missing if entry.reason == "Unavailable"
-        }
+        missing = {entry.resource: entry for entry in snapshot.header.missing if entry.reason == "Unavailable"}
         assert len(missing) == 5
         entry = missing["resourceclaims.resource.k8s.io"]
-        assert (
-            "GET /apis/resource.k8s.io/v1/resourceclaims keeps failing: 503 service unavailable"
-            in entry.message
-        )
+        assert "GET /apis/resource.k8s.io/v1/resourceclaims keeps failing: 503 service unavailable" in entry.message
         assert entry.weakens
         assert not any(obj.kind == "ResourceClaim" for obj in snapshot.objects)
         assert kinds(snapshot)["Pod"] == 230
@@ -393,9 +384,7 @@ class TestNodesThatJoin:
         server.plan(NODES, items("Node", self.node("n1")))
         snapshot = take(admin)
         assert [obj.name for obj in snapshot.objects if isinstance(obj, Node)] == ["n1", "n2"]
-        assert [(note.code, "n2" in note.text) for note in snapshot.header.notes] == [
-            ("nodes-listed-again", True)
-        ]
+        assert [(note.code, "n2" in note.text) for note in snapshot.header.notes] == [("nodes-listed-again", True)]
 
     def test_pods_on_deleted_nodes_are_noted(self, admin, server):
         server.always(PODS, items("Pod", self.pod("a", "n1"), self.pod("b", "n2")))

@@ -66,9 +66,7 @@ def test_find_all_follows_go_regexp_semantics(pattern, text, found):
     assert list(find_all(pattern, text)) == found
 
 
-@pytest.mark.parametrize(
-    "pattern", ["(a+)+$", "(a|aa)+$", "(a*)*b", "(a|a|a)*b", "a*a*a*a*a*b", "(.*)(.*)(.*)x"]
-)
+@pytest.mark.parametrize("pattern", ["(a+)+$", "(a|aa)+$", "(a*)*b", "(a|a|a)*b", "a*a*a*a*a*b", "(.*)(.*)(.*)x"])
 def test_pathological_patterns_do_not_backtrack_exponentially(pattern):
     """A backtracking engine would need at least 10^15 steps."""
     assert find(pattern, "a" * 200_000 + "!") is None

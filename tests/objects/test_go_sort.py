@@ -27,9 +27,7 @@ def by_priority(modulus):
         pytest.param(16, lambda x, y: False, " ".join(map(str, range(16))), id="16 equal"),
         pytest.param(3, lambda x, y: True, "2 1 0", id="3 without start time"),
         pytest.param(13, lambda x, y: True, "11 10 9 8 7 0 5 4 3 2 1 12 6", id="13 without start time"),
-        pytest.param(
-            16, lambda x, y: True, "11 10 9 6 7 13 15 4 3 2 1 12 14 5 0 8", id="16 without start time"
-        ),
+        pytest.param(16, lambda x, y: True, "11 10 9 6 7 13 15 4 3 2 1 12 14 5 0 8", id="16 without start time"),
     ],
 )
 def test_unstable_order_matches_go_reference_outputs(count, less, expected):

@@ -67,7 +67,5 @@ def test_label_values_are_checked_for_length_and_syntax(value: str, count: int) 
         ("", False, False),
     ],
 )
-def test_dns_labels_and_subdomains_are_checked_for_length_and_syntax(
-    name: str, label: bool, subdomain: bool
-) -> None:
+def test_dns_labels_and_subdomains_are_checked_for_length_and_syntax(name: str, label: bool, subdomain: bool) -> None:
     assert (not dns_label_problems(name), not dns_subdomain_problems(name)) == (label, subdomain)

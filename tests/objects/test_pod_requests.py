@@ -74,9 +74,7 @@ def shown(requests: dict[str, Quantity]) -> dict[str, str]:
         "pod-level-replaces", "pod-level-limits-alone", "pod-level-unsupported", "milli-per-entry", "nothing",
     ],
 )  # fmt: skip
-def test_pod_requests_combine_containers_init_sidecars_and_overhead(
-    case: PodSpec, expected: dict[str, str]
-) -> None:
+def test_pod_requests_combine_containers_init_sidecars_and_overhead(case: PodSpec, expected: dict[str, str]) -> None:
     assert shown(pod_requests(case)) == expected
 
 
@@ -122,12 +120,8 @@ def test_resize_status_applies_to_sidecars_but_not_init_containers(sidecar: bool
     assert shown(pod_requests_with_status(case, running, ResizeRules())) == {"cpu": cpu}
 
 
-@pytest.mark.parametrize(
-    ("gate", "conditions", "cpu"), [(True, [], "4"), (False, [], "2"), (True, [INFEASIBLE], "3")]
-)
-def test_pod_level_resize_status_counts_only_if_the_gate_is_on(
-    gate: bool, conditions: list[Any], cpu: str
-) -> None:
+@pytest.mark.parametrize(("gate", "conditions", "cpu"), [(True, [], "4"), (False, [], "2"), (True, [INFEASIBLE], "3")])
+def test_pod_level_resize_status_counts_only_if_the_gate_is_on(gate: bool, conditions: list[Any], cpu: str) -> None:
     case = spec(container(cpu="1"), resources={"requests": {"cpu": "2"}})
     allocated = "3" if conditions else "4"
     running = status(
@@ -163,9 +157,7 @@ def test_infeasible_pod_level_resize_without_status_counts_as_zero() -> None:
         "pod-level-overhead",
     ],
 )
-def test_unset_requests_default_to_100m_and_200mi_for_scoring(
-    case: PodSpec, milli_cpu: int, mib: int
-) -> None:
+def test_unset_requests_default_to_100m_and_200mi_for_scoring(case: PodSpec, milli_cpu: int, mib: int) -> None:
     assert pod_non_zero_requests(case, PodStatus(), ResizeRules()) == (milli_cpu, mib * MIB)
 
 

@@ -202,9 +202,7 @@ def test_rounding_is_applied_to_the_sum() -> None:
     assert (parse_quantity("0.1005") + parse_quantity("0.1005")).milli_value() == 201
 
 
-@pytest.mark.parametrize(
-    ("text", "milli"), [("100.5m", "101m"), ("-1u", "-1m"), ("1.2345", "1235m"), ("2Gi", "2Gi")]
-)
+@pytest.mark.parametrize(("text", "milli"), [("100.5m", "101m"), ("-1u", "-1m"), ("1.2345", "1235m"), ("2Gi", "2Gi")])
 def test_quantities_round_up_to_whole_milli_units(text: str, milli: str) -> None:
     assert str(parse_quantity(text).rounded_up_to_milli()) == milli
 
@@ -225,9 +223,7 @@ def _texts() -> st.SearchStrategy[str]:
 
 def _parsed() -> st.SearchStrategy[Quantity]:
     return st.integers(-(10**12), 10**12).flatmap(
-        lambda n: st.sampled_from(["n", "u", "m", "", "k", "Ki", "Mi", "e1"]).map(
-            lambda s: parse_quantity(f"{n}{s}")
-        )
+        lambda n: st.sampled_from(["n", "u", "m", "", "k", "Ki", "Mi", "e1"]).map(lambda s: parse_quantity(f"{n}{s}"))
     )
 
 

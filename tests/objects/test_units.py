@@ -37,9 +37,7 @@ KI, MI, GI = 2**10, 2**20, 2**30
         ("pods", 110, "110"),
         pytest.param("cpu", 10**400, "1.0e+400", id="cpu, more than a float has"),
         pytest.param("memory", -(10**5000), "-1.0e+5000", id="memory, more digits than Python converts"),
-        pytest.param(
-            "example.com/gpu", 10**5000, "1.0e+5000", id="a resource, more digits than Python converts"
-        ),
+        pytest.param("example.com/gpu", 10**5000, "1.0e+5000", id="a resource, more digits than Python converts"),
     ],
 )
 def test_amounts_are_formatted_in_human_readable_units(resource, amount, text):
@@ -58,9 +56,7 @@ def test_one_byte_below_1gi_is_shown_as_1gi():
         pytest.param("memory", [7 * GI, 7 * GI - MI], ["7168Mi", "7167Mi"], id="by Mi"),
         pytest.param("memory", [7 * GI, 7 * GI - KI], ["7340032Ki", "7340031Ki"], id="by Ki"),
         pytest.param("memory", [GI, GI - 1], ["1073741824 bytes", "1073741823 bytes"], id="by one byte"),
-        pytest.param(
-            "memory", [7 * GI, 7 * GI - MI, 64 * GI], ["7168Mi", "7167Mi", "64Gi"], id="the rest as ever"
-        ),
+        pytest.param("memory", [7 * GI, 7 * GI - MI, 64 * GI], ["7168Mi", "7167Mi", "64Gi"], id="the rest as ever"),
         pytest.param("memory", [-GI, -GI - MI], ["-1024Mi", "-1025Mi"], id="below nothing"),
         pytest.param("cpu", [1000, 999], ["1", "0.999"], id="cpu is exact"),
         pytest.param("pods", [110, 109], ["110", "109"], id="and so are counts"),

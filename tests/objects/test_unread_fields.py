@@ -70,10 +70,7 @@ def test_every_kubernetes_client_field_is_read_or_listed_as_ignored(kind):
 def test_every_built_in_kind_has_a_kubernetes_client_model():
     assert all(models_of(kind) for kind in KINDS if not kind.is_add_on)
     result = {
-        struct.cls
-        for k in KINDS
-        for m in models_of(k)
-        for struct, _ in pairs(inspect.type_info(k.type), m, set())
+        struct.cls for k in KINDS for m in models_of(k) for struct, _ in pairs(inspect.type_info(k.type), m, set())
     }
     # The client has no models for custom resources.
     assert {cls.__name__ for cls in set(UNREAD) - result} == {

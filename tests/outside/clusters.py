@@ -173,9 +173,7 @@ class RandomCluster:
             made["nodeAffinityPolicy"] = "Ignore"
         return made
 
-    def _placed(
-        self, name: str, app: str, spec: Data, owner: str, labels: Data | None = None
-    ) -> dict[str, Any]:
+    def _placed(self, name: str, app: str, spec: Data, owner: str, labels: Data | None = None) -> dict[str, Any]:
         """Build a pod on a feasible node, or a pending pod if none of the sampled nodes is feasible."""
         rng = self._rng
         pod = Pod("default", name, {"app": app, **(labels or {})}, spec)

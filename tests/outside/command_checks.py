@@ -69,11 +69,7 @@ def drain(world: World, report: Data) -> Iterator[str]:
     placed = [pod for pod in pods if pod["node"] is not None]
     yield from at_the_end(world, [*placed, *waiting], over, gone)
     left = {p.full_name for name in drained for p in world.state.on(name) if not _stays(p)}
-    held = {
-        f"{p['namespace']}/{p['name']}"
-        for p in report["pods"]
-        if p["wave"] is None and p["treatment"] == "evict"
-    }
+    held = {f"{p['namespace']}/{p['name']}" for p in report["pods"] if p["wave"] is None and p["treatment"] == "evict"}
     if left - held - set(report["returning"]):
         yield f"still on the nodes: {sorted(left - held)}"
 
@@ -115,11 +111,7 @@ def _wave(world: World, wave: int, names: Sequence[str]) -> Iterator[str]:
         selector = budget["spec"]["selector"]
         covered = [pod for pod in there if matches(selector, pod.labels)]
         going = [pod for pod in covered if pod.full_name in names]
-        of = {
-            pod.workload
-            for pod in (*state.pods.values(), *world.waiting.values())
-            if matches(selector, pod.labels)
-        }
+        of = {pod.workload for pod in (*state.pods.values(), *world.waiting.values()) if matches(selector, pod.labels)}
         expected = sum(world.wanted[key] for key in of)
         desired = _desired(budget["spec"], expected)
         if going and len(covered) - len(going) < desired:
@@ -246,9 +238,7 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
         data = shape["node"]
         fresh = Node.of(data | {"metadata": {"name": node, **(data.get("metadata") or {})}}, node)
         zone = group.removeprefix(shape["name"]).removeprefix("-")
-        fresh.labels |= {"kubernetes.io/hostname": node} | (
-            {"topology.kubernetes.io/zone": zone} if zone else {}
-        )
+        fresh.labels |= {"kubernetes.io/hostname": node} | ({"topology.kubernetes.io/zone": zone} if zone else {})
         world.state.add(fresh)
     for one in report["evictions"]:
         if one["pod"] in world.state.pods:
@@ -261,9 +251,7 @@ def plan(world: World, shapes: Sequence[Data], report: Data) -> Iterator[str]:
                 number += 1
                 name = f"default/{bare['name']}-plan-{number}"
                 pod = _planned(world, key, name)
-                yield from (
-                    f"{key} on {node}: {why}" for why in world.state.forbids(pod, node, between_pods=False)
-                )
+                yield from (f"{key} on {node}: {why}" for why in world.state.forbids(pod, node, between_pods=False))
                 pod.node = node
                 world.state.put(name, pod)
     placed = sum(sum(one["nodes"].values()) for one in report["workloads"])
@@ -298,18 +286,11 @@ def shrink(world: World, report: Data) -> Iterator[str]:
         closed |= {other["name"] for other in report["nodes"] if other["round"] <= node["round"]}
         own = [pod for pod in state.on(node["name"]) if not _stays(pod)]
         yield from (
-            f"{pod.full_name} has no controller, but its node is removed"
-            for pod in own
-            if pod.workload[:4] == "Pod/"
+            f"{pod.full_name} has no controller, but its node is removed" for pod in own if pod.workload[:4] == "Pod/"
         )
-        if (
-            node["pods"] < len(own) + moved[node["name"]]
-            or sum(node["destinations"].values()) != node["pods"]
-        ):
+        if node["pods"] < len(own) + moved[node["name"]] or sum(node["destinations"].values()) != node["pods"]:
             yield f"{node['name']}: {node['pods']} pods reported, {len(own)} exist; {node['destinations']}"
-        yield from (
-            f"{one} receives pods but is also removed" for one in node["destinations"].keys() & closed
-        )
+        yield from (f"{one} receives pods but is also removed" for one in node["destinations"].keys() & closed)
         moved.update(node["destinations"])
 
 
@@ -350,11 +331,7 @@ def gate(world: World, expectations: Data, report: Data) -> Iterator[str]:
 
 def _free(world: World, resource: str) -> float:
     state = world.state
-    open_ = [
-        n
-        for n in state.nodes.values()
-        if all(t["key"] != "node.kubernetes.io/unschedulable" for t in n.taints)
-    ]
+    open_ = [n for n in state.nodes.values() if all(t["key"] != "node.kubernetes.io/unschedulable" for t in n.taints)]
     room = sum(node.room.get(resource, 0) for node in open_)
     used = sum(state.used(node.name).get(resource, 0) for node in open_)
     return float(room - used) / float(room)

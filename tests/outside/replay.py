@@ -23,9 +23,7 @@ def replayed(
         before: Maps an event number to a callback that runs before that event and yields problems.
     """
     state = world.state
-    workload = {
-        f"{p['namespace']}/{p['name']}": p["workload"].rpartition("default/")[2] for p in report["pods"]
-    }
+    workload = {f"{p['namespace']}/{p['name']}": p["workload"].rpartition("default/")[2] for p in report["pods"]}
     fresh: dict[str, Pod] = {}
 
     def resolve(name: str) -> Pod:
@@ -78,9 +76,7 @@ def simulation(world: World, report: Data) -> Iterator[str]:
 
 def _accounted(world: World, report: Data) -> Iterator[str]:
     """Check that the report accounts for every pod that the changes displace."""
-    found = Counter(
-        (_own(pod["workload"]), pod["cameFrom"]) for pod in report["pods"] if pod["origin"] == "displaced"
-    )
+    found = Counter((_own(pod["workload"]), pod["cameFrom"]) for pod in report["pods"] if pod["origin"] == "displaced")
     wanted = Counter((pod.workload, pod.node) for pod in world.displaced)
     for key in found.keys() | wanted.keys():
         if found[key] != wanted[key]:

@@ -46,9 +46,7 @@ def node(name, zone="a", cpu="2", **spec):
 def pod(name, on=None, *, cpu="500m", terminating=False, **spec):
     container = {"name": "main", "resources": {"requests": {"cpu": cpu}}}
     container |= {key: spec.pop(key) for key in ("ports",) if key in spec}
-    return Pod(
-        "default", name, {"app": "web"}, {"containers": [container], **spec}, on, terminating=terminating
-    )
+    return Pod("default", name, {"app": "web"}, {"containers": [container], **spec}, on, terminating=terminating)
 
 
 def term(key):
@@ -83,9 +81,7 @@ PORT = {"ports": [{"containerPort": 1, "hostPort": 80}]}
         pytest.param([], pod("p"), [], id="an empty node"),
         pytest.param([], pod("p", cpu="2"), [], id="just enough"),
         pytest.param(POD_ON_N1, pod("p", cpu="1501m"), ["cpu: 0.500 + 1.501 of 2"], id="cpu"),
-        pytest.param(
-            [pod(name, "n1", cpu="1m") for name in "abc"], pod("p"), ["pods: 3 + 1 of 3"], id="pods"
-        ),
+        pytest.param([pod(name, "n1", cpu="1m") for name in "abc"], pod("p"), ["pods: 3 + 1 of 3"], id="pods"),
         pytest.param([], pod("p", nodeSelector={ZONE: "b"}), ["node selector or affinity"], id="selector"),
         pytest.param(
             [],
@@ -94,9 +90,7 @@ PORT = {"ports": [{"containerPort": 1, "hostPort": 80}]}
             id="node affinity",
         ),
         pytest.param([pod("a", "n1", **PORT)], pod("p", **PORT), ["host ports [(80, 'TCP')]"], id="ports"),
-        pytest.param(
-            POD_ON_N1, pod("p", **anti_affinity()), ["anti-affinity to default/a"], id="anti-affinity"
-        ),
+        pytest.param(POD_ON_N1, pod("p", **anti_affinity()), ["anti-affinity to default/a"], id="anti-affinity"),
         pytest.param(
             [pod("a", "n1", **anti_affinity())],
             pod("p"),
@@ -119,9 +113,7 @@ PORT = {"ports": [{"containerPort": 1, "hostPort": 80}]}
         pytest.param([], pod("p", **pod_affinity()), [], id="affinity of the first"),
         pytest.param(POD_ON_N1, pod("p", **spread(1)), [f"spread over {ZONE}: skew 2 of 1"], id="spread"),
         pytest.param(POD_ON_N1, pod("p", **spread(2)), [], id="spread wide enough"),
-        pytest.param(
-            [pod("a", "n1", terminating=True)], pod("p", **spread(1)), [], id="spread without who ends"
-        ),
+        pytest.param([pod("a", "n1", terminating=True)], pod("p", **spread(1)), [], id="spread without who ends"),
         pytest.param(
             [*POD_ON_N1, pod("b", "n2")],
             pod("p", **spread(1, minDomains=3)),

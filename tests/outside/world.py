@@ -50,9 +50,7 @@ class World:
                 self._put(pod, emptied, gone)
         self._count_daemons()
 
-    def _changed(
-        self, nodes: dict[str, Node], changes: Iterable[tuple[str, str]]
-    ) -> tuple[set[str], set[str]]:
+    def _changed(self, nodes: dict[str, Node], changes: Iterable[tuple[str, str]]) -> tuple[set[str], set[str]]:
         """Apply the changes and return the drained nodes and the removed nodes."""
         emptied, gone = set(), set()
         for kind, what in changes:
@@ -104,8 +102,7 @@ class World:
             if key.startswith("DaemonSet/"):
                 there = {pod.node for pod in self.state.pods.values() if pod.workload == key}
                 self.wanted[key] = sum(
-                    name in there or _takes_daemon(template["spec"], node)
-                    for name, node in self.state.nodes.items()
+                    name in there or _takes_daemon(template["spec"], node) for name, node in self.state.nodes.items()
                 )
 
     def _pod(self, data: Data) -> Pod:

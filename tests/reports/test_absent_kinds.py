@@ -75,9 +75,7 @@ VOLUMES = [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]
 
 def volume(**source):
     reference = {"kind": "PersistentVolumeClaim", "namespace": "default", "name": "data"}
-    return manifest(
-        "PersistentVolume", "pv", spec={"claimRef": reference, "accessModes": ["ReadWriteOnce"], **source}
-    )
+    return manifest("PersistentVolume", "pv", spec={"claimRef": reference, "accessModes": ["ReadWriteOnce"], **source})
 
 
 CSI = volume(csi={"driver": "csi.example.com", "volumeHandle": "h"})
@@ -90,9 +88,7 @@ def load(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
     def load_objects(*objects, **options):
-        (tmp_path / "cluster.json").write_text(
-            json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        )
+        (tmp_path / "cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
         return Cluster.load("cluster.json", **options)
 
     return load_objects
@@ -117,9 +113,7 @@ EXPLAINED = [
     pytest.param([], pod("p", affinity=preferred(TEAM)), {"Namespace": True}, id="preferred"),
     pytest.param([], pod("p", affinity=affinity({})), {}, id="affinity to every namespace"),
     pytest.param([], pod("p", affinity=affinity(None)), {}, id="affinity to the own namespace"),
-    pytest.param(
-        [manifest("Namespace", "default")], pod("p", affinity=affinity(TEAM)), {}, id="some namespace"
-    ),
+    pytest.param([manifest("Namespace", "default")], pod("p", affinity=affinity(TEAM)), {}, id="some namespace"),
     pytest.param(
         [pod("q", "a", affinity=affinity(TEAM, "podAntiAffinity", {"app": "web"}))],
         pod("p", labels={"app": "web"}),
@@ -139,9 +133,7 @@ EXPLAINED = [
         {},
         id="an attached volume, and some CSINode",
     ),
-    pytest.param(
-        [CLAIM, volume(hostPath={"path": "/"})], pod("p", volumes=VOLUMES), {}, id="nothing is attached"
-    ),
+    pytest.param([CLAIM, volume(hostPath={"path": "/"})], pod("p", volumes=VOLUMES), {}, id="nothing is attached"),
     pytest.param([], pod("p", volumes=VOLUMES), {}, id="a claim that is refused by name"),
     pytest.param(
         [],
@@ -198,12 +190,8 @@ class TestExplain:
             pytest.param(["ScheduleAnyway", "DoNotSchedule"], {"ReplicaSet": True}, id="hard"),
         ],
     )
-    def test_default_spread_constraints_make_absent_replica_sets_matter(
-        self, load, tmp_path, constraints, expected
-    ):
-        defaults = [
-            {"maxSkew": 1, "topologyKey": HOSTS, "whenUnsatisfiable": action} for action in constraints
-        ]
+    def test_default_spread_constraints_make_absent_replica_sets_matter(self, load, tmp_path, constraints, expected):
+        defaults = [{"maxSkew": 1, "topologyKey": HOSTS, "whenUnsatisfiable": action} for action in constraints]
         args = {"defaultingType": "List", "defaultConstraints": defaults}
         config = {
             "apiVersion": "kubescheduler.config.k8s.io/v1",
@@ -217,9 +205,7 @@ class TestExplain:
     def test_pdb_in_manifests_does_not_clear_absent_pdb_caveat(self, load, tmp_path):
         cluster = load(*NODES, *FULL)
         items = [pod("p", priority=9, **SMALL), budget()]
-        (tmp_path / "manifests.json").write_text(
-            json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
-        )
+        (tmp_path / "manifests.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
         (answer,) = explain(cluster, "manifests.json")
         assert absent_kinds(answer.cluster) == {"PodDisruptionBudget": False}
 
@@ -238,9 +224,7 @@ class TestExplain:
         (tmp_path / "web.json").write_text(json.dumps(deployment))
         assert absent_kinds(explain(load(*NODES), str(tmp_path / "web.json"))[0].cluster) == {}
         assert (
-            absent_kinds(
-                simulate(load(*NODES), SimulationQuestion(manifests=[str(tmp_path / "web.json")])).cluster
-            )
+            absent_kinds(simulate(load(*NODES), SimulationQuestion(manifests=[str(tmp_path / "web.json")])).cluster)
             == {}
         )
 
@@ -285,9 +269,7 @@ class TestManyPods:
         shapes = [("shape", change)]
         (tmp_path / "pod.json").write_text(json.dumps(pod("q", **SMALL)))
         assert (
-            absent_kinds(
-                capacity(cluster, CapacityQuestion(manifests=["pod.json"], target=20, shapes=shapes)).cluster
-            )
+            absent_kinds(capacity(cluster, CapacityQuestion(manifests=["pod.json"], target=20, shapes=shapes)).cluster)
             == expected
         )
 
@@ -306,6 +288,6 @@ class TestManyPods:
 
     def test_capacity_reports_absent_kinds_that_its_pods_depend_on(self, load, tmp_path):
         (tmp_path / "pod.json").write_text(json.dumps(pod("q", affinity=affinity(TEAM))))
-        assert absent_kinds(
-            capacity(load(*NODES), CapacityQuestion(manifests=["pod.json"], limit=3)).cluster
-        ) == {"Namespace": True}
+        assert absent_kinds(capacity(load(*NODES), CapacityQuestion(manifests=["pod.json"], limit=3)).cluster) == {
+            "Namespace": True
+        }

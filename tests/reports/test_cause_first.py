@@ -149,9 +149,7 @@ def test_gate_explains_why_zone_loss_is_not_survived(report):
     assert "or add capacity that this pod can use" in out
 
 
-@pytest.mark.parametrize(
-    ("medium", "last"), [(OutputMedium.TABLE, "15 more, see -o wide"), (OutputMedium.WIDE, "19")]
-)
+@pytest.mark.parametrize(("medium", "last"), [(OutputMedium.TABLE, "15 more, see -o wide"), (OutputMedium.WIDE, "19")])
 def test_long_lists_are_capped_by_default(medium, last):
     rows = [(label, str(number)) for label in ("caveat", "note") for number in range(20)]
 

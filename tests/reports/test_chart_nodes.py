@@ -38,9 +38,7 @@ def document(tmp_path, monkeypatch, capsys):
         with pytest.raises(SystemExit):
             main.run((command, *arguments, "-c", "cluster.json", "-o", "json"))
         data = json.loads(capsys.readouterr().out)
-        return LAYOUTS[command].document(
-            msgspec.convert(data, REPORT_KINDS[data["kind"]].type()), DocumentContext()
-        )
+        return LAYOUTS[command].document(msgspec.convert(data, REPORT_KINDS[data["kind"]].type()), DocumentContext())
 
     return run
 

@@ -180,9 +180,7 @@ def test_free_capacity_is_compared_with_the_request(report):
     assert (cpu.resource, memory.resource) == ("cpu", "memory")
     free, needed = cpu.curves
     assert needed.points == [(0, 7000)]
-    assert [amount for _, amount in free.points] == sorted(
-        (amount for _, amount in free.points), reverse=True
-    )
+    assert [amount for _, amount in free.points] == sorted((amount for _, amount in free.points), reverse=True)
     assert cpu.x_max == 6  # Of ten nodes, three are tainted and one is cordoned.
 
 
@@ -272,10 +270,7 @@ def test_pod_group_chart_shows_each_candidate_placement(report, manifest, option
 
 MANY = [
     *(node(f"n{at}", f"zone-{at}", cpu="2") for at in range(60)),
-    *(
-        pod(f"w{at}", f"n{at}", cpu="1", labels={"app": "web"}, owner=OWNER | {"name": f"w{at}"})
-        for at in range(20)
-    ),
+    *(pod(f"w{at}", f"n{at}", cpu="1", labels={"app": "web"}, owner=OWNER | {"name": f"w{at}"}) for at in range(20)),
 ]
 
 

@@ -70,13 +70,9 @@ def test_node_summary_has_capacity_zone_pool_and_rack():
 
 
 def test_before_and_after_usage_is_matched_by_node_name():
-    was = Utilization.from_cluster(
-        session(node("a", cpu="4"), node("b", cpu="4"), pod("x", "b", cpu="1")).cluster
-    )
+    was = Utilization.from_cluster(session(node("a", cpu="4"), node("b", cpu="4"), pod("x", "b", cpu="1")).cluster)
     then = session(node("b", cpu="4"), node("c", cpu="4"), pod("x", "b", cpu="2")).cluster
-    result = {
-        item.name: item for item in node_capacities_before_after(was, Utilization.from_cluster(then), then)
-    }
+    result = {item.name: item for item in node_capacities_before_after(was, Utilization.from_cluster(then), then)}
     assert list(result) == ["b", "c", "a"]
     assert (result["b"].before["cpu"], result["b"].after["cpu"]) == (1000, 2000)
     assert (result["c"].before, result["c"].after["cpu"]) == (None, 0)
@@ -94,12 +90,8 @@ def test_unrequested_resources_are_omitted():
     [
         pytest.param([node_capacity("a", 4000, 1000, memory=1000)], 3000, 1, id="memory is used up"),
         pytest.param([node_capacity("a", 4000, 1000, memory=1100)], 0, 0, id="some memory is left"),
-        pytest.param(
-            [node_capacity("a", 4000, 1000, memory=1000, closed="cordoned")], 0, 0, id="a closed node"
-        ),
-        pytest.param(
-            [node_capacity("a", 4000, None, before=1000, memory=1000)], 0, 0, id="a node that is gone"
-        ),
+        pytest.param([node_capacity("a", 4000, 1000, memory=1000, closed="cordoned")], 0, 0, id="a closed node"),
+        pytest.param([node_capacity("a", 4000, None, before=1000, memory=1000)], 0, 0, id="a node that is gone"),
         pytest.param([node_capacity("a", 4000, 4000)], 0, 0, id="full of both"),
         pytest.param(
             [node_capacity("a", 4000, 1000, memory=1000), node_capacity("b", 4000, 2000, memory=2000)],
@@ -131,9 +123,7 @@ def test_capacity_is_stranded_by_an_exhausted_resource(rooms, amount, nodes):
             "3 free on 1 node; 3 stranded on 1 node by another exhausted resource",
             id="stranded",
         ),
-        pytest.param(
-            [node_capacity("a", 4000, 4000), node_capacity("b", 4000, 5000)], "0 free on 2 nodes", id="full"
-        ),
+        pytest.param([node_capacity("a", 4000, 4000), node_capacity("b", 4000, 5000)], "0 free on 2 nodes", id="full"),
     ],
 )
 def test_summary_states_free_and_stranded_capacity(rooms, told):
@@ -194,9 +184,7 @@ def test_node_grid_is_shaded_by_free_capacity_and_grouped_by_zone():
         node_capacity("b", 4000, 6000, zone="z"),
         node_capacity("c", 0, 0),
     ]
-    grid = capacity_grid(
-        "nodes", [NodeGroup("fits", True, [("a", "41 points"), ("b", "")])], "verdict", rooms
-    )
+    grid = capacity_grid("nodes", [NodeGroup("fits", True, [("a", "41 points"), ("b", "")])], "verdict", rooms)
     shares = {shading.label: shading.fraction_by_node for shading in grid.shadings}
     assert shares["free cpu"] == {"a": 0.75, "b": 0.0}
     assert [(part.label, part.group_by_node) for part in grid.partitions] == [("zone", {"a": "y", "b": "z"})]
@@ -211,9 +199,7 @@ def test_every_node_appears_once_in_the_node_grid():
         node_capacity("d", used=None),
     ]
     grid, _ = capacity_charts("nodes", [("gets pods", {"b": "gets x"})], rooms)
-    assert [
-        (group.label, group.is_desirable, [name for name, _ in group.nodes]) for group in grid.groups
-    ] == [
+    assert [(group.label, group.is_desirable, [name for name, _ in group.nodes]) for group in grid.groups] == [
         ("gets pods", True, ["b"]),
         ("other nodes", True, ["a"]),
         ("cordoned", False, ["c"]),

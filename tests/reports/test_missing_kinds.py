@@ -68,9 +68,7 @@ class TestCaveats:
         cluster = load((PersistentVolumeClaim, CsiNode, ResourceSlice, DeviceClass), *NODES)
         resource = KIND_BY_TYPE[kind].resource
         messages = [
-            message
-            for message, grave in missing_kind_caveats(explained(cluster, pod("p", **fields)))
-            if grave
+            message for message, grave in missing_kind_caveats(explained(cluster, pod("p", **fields))) if grave
         ]
         assert len(messages) == 1
         assert resource in messages[0]
@@ -93,9 +91,7 @@ class TestCaveats:
         save_snapshot(Snapshot(Header(missing=(*header.missing, other)), [made(n) for n in NODES]), "s.json")
         messages = [
             message
-            for message, _ in missing_kind_caveats(
-                explained(Cluster.load("s.json"), pod("p", volumes=VOLUMES))
-            )
+            for message, _ in missing_kind_caveats(explained(Cluster.load("s.json"), pod("p", volumes=VOLUMES)))
         ]
         assert [("Forbidden" in m, "Unavailable" in m) for m in messages] == [(True, False), (False, True)]
 
@@ -129,9 +125,7 @@ class TestNotEvaluated:
             "default/p cannot be evaluated: persistentvolumeclaims, persistentvolumes, storageclasses.storage.k8s.io "
             "and 5 more could not be read (Forbidden)"
         )
-        assert (
-            verdict(report) == "default/p cannot be evaluated: objects that it depends on could not be read"
-        )
+        assert verdict(report) == "default/p cannot be evaluated: objects that it depends on could not be read"
 
     @pytest.mark.parametrize(
         ("missing", "fields"),
@@ -177,9 +171,7 @@ class TestNotEvaluated:
         assert report.not_judged == ["default/p0", "default/p1", "default/p2"]
         assert report.undecided
         assert simulation_verdict(report) == "1 of 4 pods scheduled, 3 not evaluated"
-        assert report.cluster.unevaluated == [
-            f"default/p0, default/p1, default/p2 cannot be evaluated: {UNREAD}"
-        ]
+        assert report.cluster.unevaluated == [f"default/p0, default/p1, default/p2 cannot be evaluated: {UNREAD}"]
 
     def test_unschedulable_pod_fails_simulation_despite_unevaluated_pods(self, load):
         pods = [pod("p", volumes=VOLUMES), pod("q", cpu="99")]

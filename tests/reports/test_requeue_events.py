@@ -44,9 +44,7 @@ def test_retry_sentence_lists_requeue_events_or_backoff(wakes, sentence):
         pytest.param("AssignedPodDelete", "used or reserved capacity was freed", id="a pod on a node"),
         pytest.param("UnscheduledPodAdd", "a pod joined its group", id="another pod"),
         pytest.param("UnschedulablePodAdd", "a pod joined its group", id="another pod, as 1.34 calls it"),
-        pytest.param(
-            "UnschedulablePodUpdatePodLabel", "its labels have changed", id="itself, as 1.34 calls it"
-        ),
+        pytest.param("UnschedulablePodUpdatePodLabel", "its labels have changed", id="itself, as 1.34 calls it"),
         pytest.param("storage.k8s.io/CSINodeUpdate", "a CSINode has changed", id="another kind"),
         pytest.param("BackoffComplete", "its backoff expired", id="time"),
         pytest.param("EventOfTomorrow", "EventOfTomorrow", id="a name that no version has"),

@@ -31,8 +31,7 @@ def test_nouns_are_pluralized_unless_count_is_one():
 
 def candidate(node, victims=1, violations=0):
     pods = [
-        Victim(namespace="default", name=f"v{i}", priority=0, breaks_budget=i < violations)
-        for i in range(victims)
+        Victim(namespace="default", name=f"v{i}", priority=0, breaks_budget=i < violations) for i in range(victims)
     ]
     return PreemptionCandidate(node=node, victims=pods, pdb_violations=violations, lost_by=None)
 
@@ -70,10 +69,7 @@ def report(candidates=(), chosen=(), failures=(), *, eligible=True, message=""):
         ),
         (
             report([candidate("n2", 2, 1)], ["n2"]),
-            (
-                "Possible on n2, evicting default/v0 (priority 0) and default/v1 (priority 0), with 1 PDB "
-                "violation"
-            ),
+            ("Possible on n2, evicting default/v0 (priority 0) and default/v1 (priority 0), with 1 PDB violation"),
         ),
         (
             report([candidate("n2", 5)], ["n2"]),

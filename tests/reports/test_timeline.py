@@ -13,9 +13,7 @@ def event(at: float, what: str, pod: str, **more: Any) -> TimelineEvent:
     return TimelineEvent(at=at, event=what, pod=pod, **(parts | more))  # type: ignore[arg-type]
 
 
-def failed(
-    at: float, pod: str, why: str = "0/1 nodes are available: 1 Insufficient cpu. more"
-) -> TimelineEvent:
+def failed(at: float, pod: str, why: str = "0/1 nodes are available: 1 Insufficient cpu. more") -> TimelineEvent:
     return event(at, "FailedScheduling", pod, message=why)
 
 

@@ -20,9 +20,7 @@ def answer():
 
 def moved(report, change):
     """Return the report with some pods on other nodes."""
-    return replace(
-        report, pods=[replace(item, node=change.get(item.name, item.node)) for item in report.pods]
-    )
+    return replace(report, pods=[replace(item, node=change.get(item.name, item.node)) for item in report.pods])
 
 
 def test_swapped_deployment_replicas_are_not_a_difference(monkeypatch, request):

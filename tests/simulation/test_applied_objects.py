@@ -39,9 +39,7 @@ def pv(storage_class, **spec):
         pytest.param([], [pv(""), pvc(""), USER], 0, id="static PV"),
         pytest.param([], [pvc(""), pv(""), USER], 0, id="static PV after its PVC"),
         pytest.param([pv("") | AVAILABLE], [pvc(""), USER], 0, id="existing static PV"),
-        pytest.param(
-            [], [pv(""), workload("StatefulSet", "db", 1, volumeClaimTemplates=[pvc("")])], 0, id="template"
-        ),
+        pytest.param([], [pv(""), workload("StatefulSet", "db", 1, volumeClaimTemplates=[pvc("")])], 0, id="template"),
         pytest.param(
             [CLASS, pv("fast", nodeAffinity={"required": ELSEWHERE}) | AVAILABLE],
             [pvc("fast"), USER],
@@ -87,9 +85,7 @@ def test_pods_without_a_controller_do_not_add_to_the_scale_of_a_pdb(ask, rule, c
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "Job"])
 def test_capacity_honors_node_name_in_a_template(ask, kind):
-    pinned = workload(
-        kind, "w", pod={"nodeName": "a"} | ({"restartPolicy": "Never"} if kind == "Job" else {})
-    )
+    pinned = workload(kind, "w", pod={"nodeName": "a"} | ({"restartPolicy": "Never"} if kind == "Job" else {}))
     assert ask("capacity m.json -c c.json --target 4", c=NODES, m=pinned)[0] == 0
     assert ask("capacity m.json -c c.json --target 5")[0] == 1
 
@@ -161,9 +157,7 @@ def test_applied_pvc_binds_to_a_matching_static_volume(ask, of_volume, of_claim,
     late = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}
     applied = [
         manifest("PersistentVolume", name="v", spec=shared | {"capacity": size} | of_volume),
-        manifest(
-            "PersistentVolumeClaim", name="c", spec=shared | {"resources": {"requests": size}} | of_claim
-        ),
+        manifest("PersistentVolumeClaim", name="c", spec=shared | {"resources": {"requests": size}} | of_claim),
         user,
     ]
     cluster = [*SMALL, manifest("StorageClass", "storage.k8s.io/v1", "late", **late)]

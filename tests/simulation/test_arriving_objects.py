@@ -8,9 +8,7 @@ from tests.simulation.test_shared_rules import manifest
 from tests.whatif.builders import node, pod, replica, workload
 
 CLUSTER = [node("a"), replica("w", "a")]
-LARGE_DEFAULT = manifest(
-    "LimitRange", spec={"limits": [{"type": "Container", "defaultRequest": {"cpu": "9"}}]}
-)
+LARGE_DEFAULT = manifest("LimitRange", spec={"limits": [{"type": "Container", "defaultRequest": {"cpu": "9"}}]})
 URGENT = manifest("PriorityClass", "scheduling.k8s.io/v1", "urgent", value=5)
 
 
@@ -26,11 +24,7 @@ def replay(ask, *entries):
 @pytest.mark.parametrize(
     ("objects", "code"),
     [
-        *(
-            ([workload(kind, "web", count)], count - 4)
-            for kind in ("Deployment", "StatefulSet")
-            for count in (4, 5)
-        ),
+        *(([workload(kind, "web", count)], count - 4) for kind in ("Deployment", "StatefulSet") for count in (4, 5)),
         ([workload("DaemonSet", "agent", cpu="5")], 1),
         ([workload("Deployment", "web", 2), workload("Deployment", "web", 2, cpu="3")], 1),
         ([workload("Deployment", "web", 2), workload("Deployment", "web", 2, cpu="500m")], 0),

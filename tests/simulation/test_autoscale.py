@@ -156,12 +156,8 @@ def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
 
 @pytest.mark.parametrize("autoscale", [False, True])
 @pytest.mark.parametrize(("spare", "maximum", "code"), [(3, 2, 0), (3, 1, 1), (1, 2, 1)])
-def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(
-    ask, cluster, autoscale, spare, maximum, code
-):
-    scenario = own(
-        "Scenario", manifests=["web.json"], autoscale=autoscale, expectations={"maxNewNodes": maximum}
-    )
+def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, cluster, autoscale, spare, maximum, code):
+    scenario = own("Scenario", manifests=["web.json"], autoscale=autoscale, expectations={"maxNewNodes": maximum})
     assert ask("gate s.json", s=scenario, cluster=cluster(spare), web=web(8))[0] == code
 
 
@@ -186,9 +182,7 @@ def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
     ("flags", "sets", "nodes", "is_exact"),
     [("", 12, 3, True), ("--target 5", 8, 2, False), ("--headroom cpu=1", 9, 3, True)],
 )
-def test_capacity_with_autoscale_stops_at_the_pool_limit_or_target(
-    ask, cluster, flags, sets, nodes, is_exact
-):
+def test_capacity_with_autoscale_stops_at_the_pool_limit_or_target(ask, cluster, flags, sets, nodes, is_exact):
     _, report = ask(f"capacity web.json -c cluster.json --autoscale {flags}", cluster=cluster(), web=web(1))
     assert (report["sets"], summary(report)[1], report["limit"] is None) == (sets, nodes, is_exact)
 
@@ -235,18 +229,14 @@ def test_pod_that_the_real_autoscaler_left_pending_is_a_caveat(in_tmp_path, clus
     pod = m.pod("old", m.pod_spec(1000))
     pod["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
     Path("cluster.json").write_text(json.dumps(m.as_list([*cluster(), pod])))
-    snapshot = replace(
-        Cluster.load("cluster.json"), headers=(Header(taken_at=f"2026-01-01T00:{minute}:00Z"),)
-    )
+    snapshot = replace(Cluster.load("cluster.json"), headers=(Header(taken_at=f"2026-01-01T00:{minute}:00Z"),))
     caveats = simulate(snapshot.with_autoscaling()).cluster.caveats
     assert any("shop/old" in c.message and c.may_change_answer for c in caveats) == is_overdue
 
 
 def test_nodes_that_the_scheduler_rejects_are_not_added_forever(ask, cluster):
     term = {"matchExpressions": [{"key": "approved", "operator": "Exists"}]}
-    args = {
-        "addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
-    }
+    args = {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
     config = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",

@@ -73,9 +73,7 @@ def test_drain_and_gate_results_are_the_same_without_caching(ask, monkeypatch, s
 
 def test_evictions_from_cordoned_nodes_cause_fewer_retries(ask, monkeypatch):
     calls, decide = [], Scheduler.decide
-    monkeypatch.setattr(
-        Scheduler, "decide", lambda *args, **kwargs: calls.append(1) or decide(*args, **kwargs)
-    )
+    monkeypatch.setattr(Scheduler, "decide", lambda *args, **kwargs: calls.append(1) or decide(*args, **kwargs))
     ask(f"drain {ZONE}=a -c cluster.json", cluster=tight_cluster(0))
     with_shortcuts = len(calls)
     disable_shortcuts(monkeypatch)

@@ -17,9 +17,7 @@ def placements(ask, target, objects):
     drain_code, drain = ask(f"drain {target} -c c.json", c=objects)
     simulate_code, simulation = ask(f"simulate --drain {target} -c c.json")
     assert drain_code == simulate_code
-    assert {p["name"]: p["placedOn"] for p in drain["pods"]} == {
-        p["name"]: p["node"] for p in simulation["pods"]
-    }
+    assert {p["name"]: p["placedOn"] for p in drain["pods"]} == {p["name"]: p["node"] for p in simulation["pods"]}
     return drain_code, {p["name"]: p["node"] for p in simulation["pods"]}
 
 

@@ -10,9 +10,7 @@ from tests.whatif.builders import node, owned_replica_set, pod, replica, workloa
 
 TERM = {"topologyKey": HOST, "labelSelector": {}, "namespaceSelector": {"matchLabels": {"team": "a"}}}
 BY_NAMESPACE = [
-    replica(
-        "w", "a", affinity={"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [TERM]}}
-    )
+    replica("w", "a", affinity={"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [TERM]}})
 ]
 BOUND = pvc("")
 BOUND["spec"]["volumeName"] = "v"
@@ -40,9 +38,7 @@ def files(expectations, **fields):
     return {"g": gate, "w": gate | VERSION | {"kind": "Sweep", "axes": [{"seeds": [1]}]}, "k": catalogue("b")}
 
 
-@pytest.mark.parametrize(
-    "command", ["gate g.json", "sweep w.json", "plan --catalogue k.json", "plan --shrink"]
-)
+@pytest.mark.parametrize("command", ["gate g.json", "sweep w.json", "plan --catalogue k.json", "plan --shrink"])
 @pytest.mark.parametrize(
     ("objects", "mode", "expected"),
     [
@@ -57,25 +53,24 @@ def test_survival_check_has_the_same_caveats_as_a_node_failure(ask, command, obj
     assert codes(ask(f"simulate -c c.json --remove-node a --fail-mode {mode}", c=cluster)[1]) == expected
     flags = f"--survive nodes=1 --fail-mode {mode}" if command.startswith("plan") else ""
     assert (
-        codes(ask(f"{command} -c c.json {flags}", **files({"survives": {"nodes": 1}}, failMode=mode))[1])
-        == expected
+        codes(ask(f"{command} -c c.json {flags}", **files({"survives": {"nodes": 1}}, failMode=mode))[1]) == expected
     )
 
 
 @pytest.mark.parametrize("check", ["drainable", "upgradable"])
 @pytest.mark.parametrize(("drained", "absent"), [("a", True), ("b", False)])
 def test_drain_checks_report_caveats_only_for_evicted_pods(ask, check, drained, absent):
-    report = ask(
-        "gate g.json -c c.json", c=[*NODES, pdb(maxUnavailable=1), *WITH_VOLUME], **files({check: drained})
-    )[1]
+    report = ask("gate g.json -c c.json", c=[*NODES, pdb(maxUnavailable=1), *WITH_VOLUME], **files({check: drained}))[
+        1
+    ]
     assert ("kind-absent" in codes(report)) == absent
 
 
 @pytest.mark.parametrize(("unit", "expected"), [("zones", {"nodes-without-zone"}), ("nodes", set())])
 def test_zone_survival_warns_about_nodes_without_a_zone(ask, unit, expected):
-    report = ask(
-        "gate g.json -c c.json", c=[*NODES, node("c"), replica("w", "c")], **files({"survives": {unit: 1}})
-    )[1]
+    report = ask("gate g.json -c c.json", c=[*NODES, node("c"), replica("w", "c")], **files({"survives": {unit: 1}}))[
+        1
+    ]
     assert codes(report) == expected
 
 

@@ -44,9 +44,7 @@ LABELS = {"app": "web", "pod-template-hash": "1"}
 RUNNING = [*CLUSTER, web(), *(pod(f"web-1-{i}", "n1", cpu="1", owner=OWNER, labels=LABELS) for i in range(3))]
 
 
-@pytest.mark.parametrize(
-    "events", ["test", "test-success", "pre-delete, post-delete", "pre-rollback", "pre-upgrade"]
-)
+@pytest.mark.parametrize("events", ["test", "test-success", "pre-delete, post-delete", "pre-rollback", "pre-upgrade"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate gate.json -f"])
 def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
     files = {
@@ -150,9 +148,7 @@ def test_explain_evaluates_a_chart_containing_only_a_hook(ask):
     assert ask("explain chart.json -c cluster.json", cluster=CLUSTER, chart=[hook("test", "9")])[0] == 1
 
 
-@pytest.mark.parametrize(
-    ("events", "has_caveat"), [("pre-install", True), ("post-install", True), ("test", False)]
-)
+@pytest.mark.parametrize(("events", "has_caveat"), [("pre-install", True), ("post-install", True), ("test", False)])
 def test_hooks_in_a_replay_are_a_caveat(ask, events, has_caveat):
     report = ask(f"{SIMULATE} --queue replay", cluster=CLUSTER, chart=[hook(events), web()])[1]
     assert ("hooks-not-phased" in caveats(report)) is has_caveat

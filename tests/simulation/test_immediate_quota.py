@@ -18,8 +18,6 @@ def test_caveat_if_old_and_new_pods_together_exceed_a_quota(ask, command, effect
         ]
     spec = {"hard": {"pods": str(limit)}}
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "team"}, "spec": spec}
-    code, report = ask(
-        f"{command} -c cluster.json --effects {effects}", cluster=[node("a"), node("b"), quota, *pods]
-    )
+    code, report = ask(f"{command} -c cluster.json --effects {effects}", cluster=[node("a"), node("b"), quota, *pods])
     assert code == 0
     assert any(caveat["code"] == "quota-delay-ignored" for caveat in report["cluster"]["caveats"]) == expected

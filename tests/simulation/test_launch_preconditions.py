@@ -100,9 +100,7 @@ def test_eks_is_detected_if_karpenter_owns_every_node(ask):
 def test_autoscaler_cannot_add_a_node_when_its_only_pod_is_evicted(ask, image, on, code):
     full = running("ab", "base", template={"containers": [container(cpu="3500m")]})
     objects = (
-        cluster(pool())
-        if image == KARPENTER
-        else [member("a"), member("b"), status(group(asg("main"), 2)), *full]
+        cluster(pool()) if image == KARPENTER else [member("a"), member("b"), status(group(asg("main"), 2)), *full]
     )
     objects += running(on, "scaler", template={"containers": [container(cpu="400m", image=image)]})
     objects += running("" if "b" in on else "b", "filler", template={"containers": [container(cpu="400m")]})

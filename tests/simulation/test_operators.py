@@ -51,9 +51,7 @@ def spark(conf=None, **spec):
 
 def knative(**scales):
     container = {"image": "app", "resources": CPU, "readinessProbe": {"httpGet": {"path": "/"}}}
-    metadata = {
-        "annotations": {f"autoscaling.knative.dev/{k.replace('_', '-')}": v for k, v in scales.items()}
-    }
+    metadata = {"annotations": {f"autoscaling.knative.dev/{k.replace('_', '-')}": v for k, v in scales.items()}}
     template = {"metadata": metadata, "spec": {"containerConcurrency": 5, "containers": [container]}}
     return custom("serving.knative.dev", "Service", template=template)
 
@@ -69,15 +67,11 @@ def job_set(annotations=None, template=TEMPLATE, **spec):
 
 def leaders(annotations=None, **group):
     group = {"size": 2, "workerTemplate": TEMPLATE} | group
-    return custom(
-        "leaderworkerset.x-k8s.io", "LeaderWorkerSet", annotations, replicas=3, leaderWorkerTemplate=group
-    )
+    return custom("leaderworkerset.x-k8s.io", "LeaderWorkerSet", annotations, replicas=3, leaderWorkerTemplate=group)
 
 
 def postgres(**spec):
-    return custom(
-        "postgresql.cnpg.io", "Cluster", instances=3, resources=CPU, storage={"size": "1Gi"}, **spec
-    )
+    return custom("postgresql.cnpg.io", "Cluster", instances=3, resources=CPU, storage={"size": "1Gi"}, **spec)
 
 
 def prometheus(**spec):
@@ -171,9 +165,7 @@ def test_generated_pvcs_need_a_storage_class(ask, name, command):
 
 
 def test_argo_rollout_workload_ref_uses_the_deployment_template(ask):
-    deployment = custom(
-        "apps", "Deployment", replicas=0, selector={"matchLabels": {"app": "x"}}, template=TEMPLATE
-    )
+    deployment = custom("apps", "Deployment", replicas=0, selector={"matchLabels": {"app": "x"}}, template=TEMPLATE)
     rollout = custom("argoproj.io", "Rollout", replicas=6, workloadRef={"kind": "Deployment", "name": "x"})
     assert totals(ask(SIMULATE, cluster=CLUSTER, release=[rollout, deployment])[1]) == (6, 6000, 0)
     assert totals(ask(SIMULATE, cluster=[*CLUSTER, deployment], release=rollout)[1]) == (6, 6000, 0)
@@ -193,9 +185,7 @@ def test_argo_rollout_workload_ref_uses_the_deployment_template(ask):
 )
 def test_applying_a_custom_resource_replaces_its_running_pods(ask, name, running, owner, has_caveat):
     reference = dict(zip(("kind", "name"), owner.split("/"), strict=True))
-    report = ask(
-        SIMULATE, cluster=[*CLUSTER, pod(running, "a", cpu="5", owner=reference)], release=SIZES[name][0]
-    )[1]
+    report = ask(SIMULATE, cluster=[*CLUSTER, pod(running, "a", cpu="5", owner=reference)], release=SIZES[name][0])[1]
     assert totals(report) == SIZES[name][1:]
     assert ("custom-rollout" in caveats(report)) is has_caveat
 

@@ -48,6 +48,4 @@ def test_caveat_for_volumes_on_new_nodes_without_a_csi_node(ask, shape, has_volu
         },
     )
     assert code == 0
-    assert (
-        any(caveat["code"] == "volume-limits-unknown" for caveat in report["cluster"]["caveats"]) == expected
-    )
+    assert any(caveat["code"] == "volume-limits-unknown" for caveat in report["cluster"]["caveats"]) == expected

@@ -27,9 +27,7 @@ def test_keda_fallback_above_manifest_replicas_is_a_caveat(ask, command, name, f
 
 @pytest.mark.parametrize("command", ["explain deploy/web", "explain pod/web-abc-0", "capacity deploy/web"])
 def test_keda_fallback_of_a_running_workload_is_an_informational_caveat(ask, command):
-    _, report = ask(
-        f"{command} -c c.json", c=[*nodes(), *running(), scaled_object(fallback={"replicas": 13})]
-    )
+    _, report = ask(f"{command} -c c.json", c=[*nodes(), *running(), scaled_object(fallback={"replicas": 13})])
     assert "Deployment/web to 13" in messages(report, "keda-fallback")[0]
     assert "keda-fallback" not in caveats(report)
 
@@ -49,10 +47,6 @@ def test_existing_millibyte_request_does_not_fail_a_drain(ask):
 
 @pytest.mark.parametrize(("image", "counts"), [("example.com/app:2", False), ("example.com/other:1", True)])
 def test_new_image_tag_does_not_make_a_millibyte_request_new(ask, image, counts):
-    old, new = (
-        {"containers": [TYPO["containers"][0] | {"image": name}]} for name in ("example.com/app:1", image)
-    )
-    _, report = ask(
-        "simulate -f m.json -c c.json", c=[*nodes(), *running(template=old)], m=deployment(2, pod=new)
-    )
+    old, new = ({"containers": [TYPO["containers"][0] | {"image": name}]} for name in ("example.com/app:1", image))
+    _, report = ask("simulate -f m.json -c c.json", c=[*nodes(), *running(template=old)], m=deployment(2, pod=new))
     assert ("memory-in-millibytes" in caveats(report)) == counts

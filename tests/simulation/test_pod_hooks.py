@@ -65,9 +65,7 @@ class Releases(Controller):
         return pod if pod_key(pod) in self.released else HELD
 
     def on_idle(self, api_state):
-        held = {
-            task.key for task in api_state.tracked_pods if task.blocked and task.blocked.code == HELD.code
-        }
+        held = {task.key for task in api_state.tracked_pods if task.blocked and task.blocked.code == HELD.code}
         new, self.released = held - self.released, held | self.released
         return bool(new)
 
@@ -220,9 +218,7 @@ def test_shortcuts_fall_back_only_if_a_hook_applies(answer, register, monkeypatc
     monkeypatch.setattr(fill_cluster, "_fill_all_nodes_at_once", lambda *args: calls.append(lockstep(*args)))
     register(controller)
     assert (answer("capacity pod.json")[1]["sets"], bool(calls)) == (7, in_bulk)
-    report = answer(
-        "simulate -f web.json", web=workload("Deployment", "web", replicas=12), c=[node("a", pods="2")]
-    )[1]
+    report = answer("simulate -f web.json", web=workload("Deployment", "web", replicas=12), c=[node("a", pods="2")])[1]
     assert (report["wanted"], len(report["pods"]) < 12) == (12, in_bulk)
 
 
@@ -243,9 +239,7 @@ def test_fix_is_not_offered_if_the_fixed_pod_is_held(answer, register):
     assert "request" not in changed_fields()
 
 
-@pytest.mark.parametrize(
-    ("controller", "expected"), [(Holds, None), (Refuses, None), (PinsToB, "b"), (Releases, "b")]
-)
+@pytest.mark.parametrize(("controller", "expected"), [(Holds, None), (Refuses, None), (PinsToB, "b"), (Releases, "b")])
 def test_hook_acts_in_a_transaction(answer, register, controller, expected):
     answer("simulate")
     register(controller)

@@ -37,8 +37,7 @@ def test_advice_names_each_exceeded_limit(ask, command, kind):
     code, text = run(ask, command, HARD, kind)
     assert code == 1
     assert (
-        "ResourceQuota default/team to at least requests.cpu: 3 (now 1) and requests.memory: 1536Mi (now 1Gi)"
-        in text
+        "ResourceQuota default/team to at least requests.cpu: 3 (now 1) and requests.memory: 1536Mi (now 1Gi)" in text
     )
     assert run(ask, command, HARD | NEEDED, kind)[0] == 0
     assert run(ask, command, HARD | NEEDED | {"requests.memory": "1535Mi"}, kind)[0] == 1
@@ -46,9 +45,7 @@ def test_advice_names_each_exceeded_limit(ask, command, kind):
 
 def test_capacity_headline_names_the_quota(ask):
     _, text = run(ask, COMMANDS[2], HARD)
-    assert text.startswith(
-        "✗ 2 more pods of Deployment/web fit within the ResourceQuota; 4 short of the target"
-    )
+    assert text.startswith("✗ 2 more pods of Deployment/web fit within the ResourceQuota; 4 short of the target")
 
 
 def test_missing_limits_are_not_a_reason_to_raise_the_quota(ask):

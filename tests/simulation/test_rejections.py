@@ -34,9 +34,7 @@ def test_changed_template_of_a_hook_job_is_not_rejected(ask, hook):
     assert "apply-rejected" not in caveats(ask(SIMULATE, c=[*NODES, r.job()], m=job)[1])
 
 
-@pytest.mark.parametrize(
-    "command", ["simulate -f m.json", "explain m.json", "capacity m.json", "gate g.json"]
-)
+@pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json", "capacity m.json", "gate g.json"])
 @pytest.mark.parametrize(
     ("live", "code"),
     [
@@ -60,9 +58,7 @@ def test_namespace_created_by_the_manifests_is_not_reported_missing(ask):
 @pytest.mark.parametrize("level", r.SECURITY_LEVELS)
 def test_pod_spec_passes_exactly_its_expected_pod_security_level(level):
     for spec in r.SECURITY_LEVELS[level]:
-        assert (
-            next(name for name in r.SECURITY_LEVELS if not security_violations({"spec": spec}, name)) == level
-        )
+        assert next(name for name in r.SECURITY_LEVELS if not security_violations({"spec": spec}, name)) == level
 
 
 @pytest.mark.parametrize("hard", r.STORAGE_QUOTAS)
@@ -135,20 +131,14 @@ DEFAULTED = r.with_resources(requests={"cpu": "1"}, limits={"cpu": "1"})
         pytest.param(HIGH, HIGH, [SYSTEM_CLASS], True, id="class-deleted"),
         pytest.param(HIGH, HIGH, [], False, id="classes-not-listed"),
         pytest.param(r.SPEC, HIGH, [SYSTEM_CLASS], False, id="default-class-deleted"),
-        pytest.param(
-            HIGH, HIGH | {"priority": 1}, [SYSTEM_CLASS, m.priority_class("high", 2)], False, id="new-value"
-        ),
+        pytest.param(HIGH, HIGH | {"priority": 1}, [SYSTEM_CLASS, m.priority_class("high", 2)], False, id="new-value"),
         pytest.param(r.SPEC, r.SPEC, [r.limit_range(default={"cpu": "50m"})], True, id="limit-below-request"),
         pytest.param(DEFAULTED, DEFAULTED, [r.limit_range(max={"cpu": "500m"})], True, id="above-maximum"),
-        pytest.param(
-            r.with_resources(), DEFAULTED, [r.limit_range(max={"cpu": "500m"})], False, id="lowered"
-        ),
+        pytest.param(r.with_resources(), DEFAULTED, [r.limit_range(max={"cpu": "500m"})], False, id="lowered"),
         pytest.param(r.with_resources(), DEFAULTED, [r.limit_range(default={"cpu": "3"})], True, id="raised"),
         pytest.param(DEFAULTED, DEFAULTED, [r.limit_range(default={"cpu": "3"})], False, id="explicit"),
         pytest.param(POD_LEVEL, POD_LEVEL, [r.limit_range("Pod", max={"cpu": "1"})], False, id="pod-level"),
-        pytest.param(
-            POD_LEVEL, POD_LEVEL, [r.limit_range("Pod", max={"cpu": "900m"})], True, id="pod-maximum"
-        ),
+        pytest.param(POD_LEVEL, POD_LEVEL, [r.limit_range("Pod", max={"cpu": "900m"})], True, id="pod-maximum"),
         pytest.param(
             r.SPEC,
             r.SPEC,
@@ -214,9 +204,7 @@ def test_preemption_that_fails_a_job_is_a_caveat(ask, command, node, limit):
     assert ("job-fails" in caveats(report)) == (limit == 0)
 
 
-@pytest.mark.parametrize(
-    "command", ["drain a1", "simulate --remove-node a1", "gate g.json", "simulate -f m.json"]
-)
+@pytest.mark.parametrize("command", ["drain a1", "simulate --remove-node a1", "gate g.json", "simulate -f m.json"])
 def test_rejected_replacement_or_pvc_suggests_updating_the_template(ask, command):
     owner, limits = (
         m.workload("ReplicaSet", "web", HIGH),

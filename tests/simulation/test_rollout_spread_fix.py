@@ -30,9 +30,7 @@ def deployment(image):
 
 @pytest.mark.parametrize(("limit", "label"), [(500, "(verified)"), (0, "(verified as a follow-up rollout)")])
 @pytest.mark.parametrize(("cpu", "helps"), [("8", True), ("500m", False)])
-def test_match_label_keys_is_suggested_only_if_it_evens_the_rollout(
-    ask, monkeypatch, limit, label, cpu, helps
-):
+def test_match_label_keys_is_suggested_only_if_it_evens_the_rollout(ask, monkeypatch, limit, label, cpu, helps):
     monkeypatch.setattr(rollout_notes, "_MAX_PODS_TO_RESIMULATE", limit)
     old = [pod(f"web-{i}", "a", labels=LABELS | {"pod-template-hash": "old"}, owner=OWNER) for i in range(4)]
     cluster = [node("a", "a", cpu=cpu), node("b", "b", cpu="8"), deployment("web:1"), *old]

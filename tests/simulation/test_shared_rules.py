@@ -40,9 +40,7 @@ def test_pdb_status_in_a_snapshot_blocks_drains_in_every_command(ask, budget, bl
     assert ask("gate g.json -c s.json", g=scenario({"drainable": "a"}))[0] == blocks
     assert ask("plan --shrink -c s.json")[0] == blocks
     for command in ("simulate", "explain m.json", "capacity m.json"):
-        assert (
-            "drain-blocked-by-pdb" in caveats(ask(f"{command} --drain a -c s.json", m=pod("p"))[1])
-        ) == blocks
+        assert ("drain-blocked-by-pdb" in caveats(ask(f"{command} --drain a -c s.json", m=pod("p"))[1])) == blocks
 
 
 def test_status_in_a_pdb_manifest_is_ignored(ask):
@@ -73,9 +71,7 @@ def test_grace_period_longer_than_the_drain_timeout_is_a_caveat(ask, flags, seco
 
 @pytest.mark.parametrize(("seconds", "warned"), [(0, True), (60, False)])
 def test_drain_of_an_unreachable_node_waits_unless_skipped(ask, seconds, warned):
-    command = (
-        f"drain a --remove-node a --fail-mode unreachable --skip-wait-for-delete-timeout {seconds} -c c.json"
-    )
+    command = f"drain a --remove-node a --fail-mode unreachable --skip-wait-for-delete-timeout {seconds} -c c.json"
     assert ("drain-stuck-terminating" in caveats(ask(command, c=RUNNING)[1])) == warned
 
 
@@ -86,9 +82,7 @@ def test_only_an_exceeded_quota_rejects_replacements(ask, command, pods, code):
     assert ask(f"{command} -c c.json", c=[*RUNNING, quota], g=scenario({"survives": {"nodes": 1}}))[0] == code
 
 
-@pytest.mark.parametrize(
-    "command", ["simulate -f m.json", "gate g.json -f m.json", "plan m.json --catalogue k.json"]
-)
+@pytest.mark.parametrize("command", ["simulate -f m.json", "gate g.json -f m.json", "plan m.json --catalogue k.json"])
 def test_ignore_pending_excuses_only_pods_that_were_already_pending(ask, command):
     files = {
         "c": [*NODES, pod("stuck", cpu="99")],
@@ -108,9 +102,7 @@ def test_nodes_needed_and_cost_checks_use_the_schedulable_scope(ask, scope, fail
         "cost": {"catalogue": "k.json", "atMost": 0},
     }
     files = {"c": [*NODES, pod("stuck", cpu="99")], "k": catalogue("a", "Standard_D4s_v5"), "m": pod("new")}
-    report = ask("gate g.json -f m.json -c c.json", g=scenario({"schedulable": scope} | purchases), **files)[
-        1
-    ]
+    report = ask("gate g.json -f m.json -c c.json", g=scenario({"schedulable": scope} | purchases), **files)[1]
     assert sum(not check["passed"] for check in report["scenarios"][0]["expectations"]) == failed
 
 
@@ -140,18 +132,14 @@ USES_CLAIM = {"name": "d", "persistentVolumeClaim": {"claimName": "x"}}
 
 
 def default_class(mode):
-    data = manifest(
-        "StorageClass", "storage.k8s.io/v1", provisioner="csi.example.com", volumeBindingMode=mode
-    )
+    data = manifest("StorageClass", "storage.k8s.io/v1", provisioner="csi.example.com", volumeBindingMode=mode)
     data["metadata"]["annotations"] = {"storageclass.kubernetes.io/is-default-class": "true"}
     return data
 
 
 @pytest.mark.parametrize("command", ["explain", "simulate -f", "capacity --target 1"])
 @pytest.mark.parametrize("mode", ["Immediate", "WaitForFirstConsumer"])
-@pytest.mark.parametrize(
-    "volume", [USES_CLAIM, {"name": "d", "ephemeral": {"volumeClaimTemplate": {"spec": CLAIM}}}]
-)
+@pytest.mark.parametrize("volume", [USES_CLAIM, {"name": "d", "ephemeral": {"volumeClaimTemplate": {"spec": CLAIM}}}])
 def test_new_pvc_gets_the_default_storage_class(ask, command, mode, volume):
     release = [manifest("PersistentVolumeClaim", spec=CLAIM), pod("p", cpu="1", volumes=[volume])]
     assert ask(f"{command} m.json -c c.json", c=[*NODES, default_class(mode)], m=release)[0] == 0

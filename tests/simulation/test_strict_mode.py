@@ -74,9 +74,7 @@ def pending(reason, name="stuck", **spec):
     ],
 )
 def test_real_event_from_an_unmodeled_plugin_adds_a_caveat(ask, command, stuck, differs):
-    report = ask(
-        f"{command} -f web.json -c cluster.json", cluster=[*HEALTHY, stuck], web=pod("web", cpu="1")
-    )[1]
+    report = ask(f"{command} -f web.json -c cluster.json", cluster=[*HEALTHY, stuck], web=pod("web", cpu="1"))[1]
     assert ("scheduler-differs" in caveats(report)) is differs
 
 

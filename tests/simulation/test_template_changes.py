@@ -12,9 +12,7 @@ from tests.whatif.builders import node, owned_replica_set, replica, workload
 
 
 def web(annotations=None, spec=None, **container):
-    data = workload(
-        "Deployment", "web", 1, cpu="2", pod={"volumes": [{"name": "v", "configMap": {"name": "c"}}]}
-    )
+    data = workload("Deployment", "web", 1, cpu="2", pod={"volumes": [{"name": "v", "configMap": {"name": "c"}}]})
     template = data["spec"]["template"]
     template["metadata"]["annotations"] = {"checksum/config": "1"} | (annotations or {})
     template["spec"] |= spec or {}

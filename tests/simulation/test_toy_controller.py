@@ -84,9 +84,7 @@ def test_custom_controller_that_adds_a_node_makes_every_command_pass(answer, reg
 def test_controller_acts_in_preempt_and_compare(answer, register):
     def results():
         (victim,) = answer("preempt urgent.json -c c.json")[1]["aftermath"]["victims"]
-        return victim["node"], repr(answer("compare pod.json --to-version 1.36 -c c.json")).count(
-            "'placed': 1"
-        )
+        return victim["node"], repr(answer("compare pod.json --to-version 1.36 -c c.json")).count("'placed': 1")
 
     assert results() == (None, 0)
     register(ToyAutoscaler)

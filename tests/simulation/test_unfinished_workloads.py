@@ -75,28 +75,20 @@ def test_unfinished_rollout_is_a_caveat_only_if_the_change_affects_it(ask):
 @pytest.mark.parametrize(("limit", "stuck"), [("1", False), ("2", True)])
 def test_raised_quota_is_a_caveat_if_the_unblocked_pods_do_not_fit(ask, limit, stuck):
     cluster = [m.node("a1"), m.deployment("web", 2, NEW), m.quota({"pods": "0"})]
-    assert (
-        "workload-unfinished" in caveats(ask(SIMULATE, c=cluster, m=m.quota({"pods": limit}))[1])
-    ) == stuck
+    assert ("workload-unfinished" in caveats(ask(SIMULATE, c=cluster, m=m.quota({"pods": limit}))[1])) == stuck
 
 
 @pytest.mark.parametrize("case", WITH_UNREACHABLE_NODE)
-@pytest.mark.parametrize(
-    "change", ["", "--fail-domain topology.kubernetes.io/zone=b --fail-mode unreachable"]
-)
+@pytest.mark.parametrize("change", ["", "--fail-domain topology.kubernetes.io/zone=b --fail-mode unreachable"])
 def test_unreachable_node_stalls_a_rollout_depending_on_the_workload(ask, case, change):
     kind, fields, stuck = WITH_UNREACHABLE_NODE[case]
     web, node = m.workload(kind, "web", OLD, **fields), m.node("b1", "b")
-    lost = running(
-        web, "web-1", OLD | {"tolerations": [{"operator": "Exists"}] * (kind == "DaemonSet")}, "b1"
-    )
+    lost = running(web, "web-1", OLD | {"tolerations": [{"operator": "Exists"}] * (kind == "DaemonSet")}, "b1")
     if not change:
         node["spec"]["taints"] = [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]
         lost["metadata"]["deletionTimestamp"] = "2026-01-02T00:00:00Z"
     cluster = [m.node("a1"), node, web, running(web, "web-0", OLD), lost]
-    code, report = ask(
-        f"{SIMULATE} {change}", c=cluster, m=m.workload(kind, "web", m.pod_spec(600), **fields)
-    )
+    code, report = ask(f"{SIMULATE} {change}", c=cluster, m=m.workload(kind, "web", m.pod_spec(600), **fields))
     assert code == stuck
     assert sum(len(group["pods"]) for group in report["notCreated"]) == (kind == "StatefulSet")
 

@@ -87,9 +87,7 @@ def test_zonal_volume_needs_a_surge_node_in_its_zone(ask, zone, platform, code, 
 
 @pytest.mark.parametrize("key", ["kubernetes.io/hostname", "topology.topolvm.io/node", "openebs.io/nodename"])
 def test_pod_with_a_local_volume_blocks_the_upgrade(ask, key):
-    code, report = ask(
-        UPGRADE, c=[node("a1", labels={"pool": "web", key: "a1"}), *with_volume("a1", key, "a1")]
-    )
+    code, report = ask(UPGRADE, c=[node("a1", labels={"pool": "web", key: "a1"}), *with_volume("a1", key, "a1")])
     assert (code, report["upgrade"]["smallestSurge"]) == (1, None)
     assert "even after" in report["upgrade"]["consequence"]
 
@@ -168,9 +166,7 @@ def test_gate_agrees_with_drain_and_the_smallest_surge_works(ask, seed):
 
 
 def test_blocked_upgrade_is_reported_in_every_format_and_the_api(ask):
-    ask(
-        f"{UPGRADE} -o json", c=[*pool("aks"), *with_volume("b1", ZONE, "b")], g=scenario({"upgradable": "*"})
-    )
+    ask(f"{UPGRADE} -o json", c=[*pool("aks"), *with_volume("b1", ZONE, "b")], g=scenario({"upgradable": "*"}))
     for output in ("table", "wide", "markdown", "html"):
         text = " ".join(cli.run(*UPGRADE.split(), "-o", output).stdout.split())
         assert text.index("cannot be safely upgraded") < text.index("Drains b1") < text.index("max-surge 3")

@@ -113,9 +113,7 @@ def test_kubelet_version_is_simulated_unless_one_is_given(ask, command, kubelet,
 
 
 @pytest.mark.parametrize("source", ["c.json", "s.json"])
-@pytest.mark.parametrize(
-    "command", ["preempt p.json", "capacity p.json", "drain a", "gate g.json", "plan --shrink"]
-)
+@pytest.mark.parametrize("command", ["preempt p.json", "capacity p.json", "drain a", "gate g.json", "plan --shrink"])
 def test_every_command_reports_a_kubelet_version_mismatch(ask, command, source):
     cluster = [node(name, nodeInfo={"kubeletVersion": "v1.33.4-eks-3025e55"}) for name in "ab"]
     ask("snapshot convert c.json -o s.json", c=cluster)

@@ -99,8 +99,7 @@ CASES = [
     (
         "scheduler configuration",
         b"apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n",
-        "in, line 1: this is a scheduler configuration, not a cluster object"
-        " [pass it with --scheduler-config]",
+        "in, line 1: this is a scheduler configuration, not a cluster object [pass it with --scheduler-config]",
     ),
     (
         "kubeconfig",
@@ -116,8 +115,7 @@ CASES = [
     (
         "a scenario",
         b'{"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Scenario"}',
-        "in, line 1: this is a scenario, not a cluster object "
-        "[pass it to gate, or to simulate with --scenario]",
+        "in, line 1: this is a scenario, not a cluster object [pass it to gate, or to simulate with --scenario]",
     ),
     (
         "duplicate key",
@@ -153,8 +151,7 @@ CASES = [
     (
         "string for a boolean",
         POD + 'spec:\n  hostNetwork: "true"\n',
-        'in, line 6: spec.hostNetwork: expected true or false, got the string "true";'
-        " write it without quotes",
+        'in, line 6: spec.hostNetwork: expected true or false, got the string "true"; write it without quotes',
     ),
     ("list for a mapping", POD + "spec: []\n", "in, line 5: spec: expected a mapping, got a list"),
     (
@@ -240,9 +237,7 @@ def test_all_errors_of_all_files_are_reported_in_order(tmp_path, monkeypatch):
     )
     (tmp_path / "b.json").write_bytes(
         json_bytes(
-            list_of(
-                node("n1") | {"spec": {"unschedulable": True}}, pod(priority=2**31), pod("b", hostNetwork=1)
-            )
+            list_of(node("n1") | {"spec": {"unschedulable": True}}, pod(priority=2**31), pod("b", hostNetwork=1))
         )
     )
     (tmp_path / "c.json").write_bytes(b"{")

@@ -82,9 +82,7 @@ def test_quantity_with_200000_digits_is_rejected_with_short_error(amount):
     assert len(refused.value.message) < 300
 
 
-@pytest.mark.parametrize(
-    "form", ["1e20", "100000000000000000000", "18446744073709551615", '"100000000000000000000"']
-)
+@pytest.mark.parametrize("form", ["1e20", "100000000000000000000", "18446744073709551615", '"100000000000000000000"'])
 @pytest.mark.parametrize("json", [False, True], ids=["yaml", "json"])
 def test_quantity_over_64_bits_keeps_its_value(form, json):
     text = f"{NODE}status: {{allocatable: {{a: {form}}}}}\n"

@@ -70,9 +70,7 @@ def test_yaml_field_lines_follow_aliases_and_merge_keys(path, line):
 
 
 def test_yaml_lines_are_offset_for_later_documents():
-    assert (
-        yaml_line_map(b"a: 1\n...\n---\nb: 1\nc: 2\n", first_line=11, document_number=1).line_of(("c",)) == 15
-    )
+    assert yaml_line_map(b"a: 1\n...\n---\nb: 1\nc: 2\n", first_line=11, document_number=1).line_of(("c",)) == 15
 
 
 def test_json_line_map_reports_duplicate_keys():
@@ -83,15 +81,11 @@ def test_json_line_map_reports_duplicate_keys():
     assert duplicates == [(9, "a")]
 
 
-SCALARS = (
-    st.integers() | st.text(st.characters(codec="ascii", exclude_categories=["C"]), max_size=5) | st.none()
-)
+SCALARS = st.integers() | st.text(st.characters(codec="ascii", exclude_categories=["C"]), max_size=5) | st.none()
 KEYS = st.text(st.sampled_from('ab"\\{}[],:'), min_size=1, max_size=3)
 DATA = st.dictionaries(
     KEYS,
-    st.recursive(
-        SCALARS, lambda inner: st.lists(inner, max_size=3) | st.dictionaries(KEYS, inner, max_size=3)
-    ),
+    st.recursive(SCALARS, lambda inner: st.lists(inner, max_size=3) | st.dictionaries(KEYS, inner, max_size=3)),
     min_size=1,
     max_size=3,
 )

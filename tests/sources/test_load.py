@@ -56,14 +56,12 @@ FORMS: dict[str, bytes] = {
     "JSON documents without a space": json_bytes(node("n1")) + json_bytes(pod("a")),
     "List of Lists": json_bytes(list_of(list_of(node("n1"), kind="NodeList"), list_of(pod("a")))),
     "empty Lists around": json_bytes(list_of()) + json_bytes(list_of(node("n1"), pod("a"))),
-    "null items": b'{"apiVersion": "v1", "kind": "List", "items": null}'
-    + json_bytes(list_of(node("n1"), pod("a"))),
+    "null items": b'{"apiVersion": "v1", "kind": "List", "items": null}' + json_bytes(list_of(node("n1"), pod("a"))),
     "UTF-16, as PowerShell writes": json_bytes(list_of(node("n1"), pod("a"))).decode().encode("utf-16"),
     "YAML documents": (NODE + "---\n" + POD).encode(),
     "YAML List": b"apiVersion: v1\nkind: List\nitems:\n- {apiVersion: v1, kind: Node, metadata: {name: n1}}\n"
     b"- {apiVersion: v1, kind: Pod, metadata: {name: a}}\n",
-    "flow style that looks like JSON": b"{apiVersion: v1, kind: Node, metadata: {name: n1}}\n---\n"
-    + POD.encode(),
+    "flow style that looks like JSON": b"{apiVersion: v1, kind: Node, metadata: {name: n1}}\n---\n" + POD.encode(),
     "JSON documents with separators": json_bytes(node("n1")) + b"\n---\n" + json_bytes(pod("a")) + b"\n",
 }
 
@@ -209,9 +207,7 @@ class TestSourceLocations:
             assert json.JSONDecoder().raw_decode(start)[0]["metadata"]["name"] == obj.name
 
     def test_concatenated_json_objects_have_document_and_line_numbers(self, in_tmp_path):
-        loaded = load_bytes(
-            in_tmp_path, json_bytes(node("n1"), indent=1) + b"\n\n" + json_bytes(list_of(pod("a")))
-        )
+        loaded = load_bytes(in_tmp_path, json_bytes(node("n1"), indent=1) + b"\n\n" + json_bytes(list_of(pod("a"))))
         assert [loaded.place_of(i) for i in (0, 1)] == [
             Place("in", document=1, line=1),
             Place("in", document=2, line=9),
@@ -255,9 +251,7 @@ class TestLoadDocument:
 
     def test_missing_field_uses_line_of_its_parent(self, in_tmp_path):
         (in_tmp_path / "in").write_bytes(self.YAML)
-        assert load_document("in").place("profiles", 0, "weight") == Place(
-            "in", line=3, field="profiles[0].weight"
-        )
+        assert load_document("in").place("profiles", 0, "weight") == Place("in", line=3, field="profiles[0].weight")
 
     @pytest.mark.parametrize(
         ("content", "message"),

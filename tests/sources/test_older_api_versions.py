@@ -107,9 +107,7 @@ def _current_version(kind, spec, version, **more):
 )
 def test_old_api_version_is_converted_with_its_own_defaults(tmp_path, form, version, kind, spec, means):
     old = {"apiVersion": version, "kind": kind, "metadata": {"name": "x"}, "spec": spec}
-    assert _read(tmp_path, old, form) == _current_version(
-        kind, means, OLDER_VERSIONS[version, kind].current_version
-    )
+    assert _read(tmp_path, old, form) == _current_version(kind, means, OLDER_VERSIONS[version, kind].current_version)
 
 
 @pytest.mark.parametrize(("version", "kind"), OLDER_VERSIONS, ids=" ".join)
@@ -124,7 +122,4 @@ def test_every_supported_old_api_version_is_converted(tmp_path, version, kind):
 @pytest.mark.parametrize("spec", [None, [], "text", {"template": []}, {"devices": [1]}, {"selector": 3}])
 @pytest.mark.parametrize(("version", "kind"), OLDER_VERSIONS, ids=" ".join)
 def test_conversion_tolerates_malformed_spec(version, kind, spec):
-    assert (
-        OLDER_VERSIONS[version, kind].upgrade({"apiVersion": version, "kind": kind, "spec": spec})["kind"]
-        == kind
-    )
+    assert OLDER_VERSIONS[version, kind].upgrade({"apiVersion": version, "kind": kind, "spec": spec})["kind"] == kind

@@ -47,9 +47,7 @@ BAD = {"cpu": "500m", "memory": "lots"}
             ["spec.limits[0].default.memory"],
             id="limit range",
         ),
-        pytest.param(
-            RuntimeClass, {"overhead": {"podFixed": BAD}}, ["overhead.podFixed.memory"], id="runtime class"
-        ),
+        pytest.param(RuntimeClass, {"overhead": {"podFixed": BAD}}, ["overhead.podFixed.memory"], id="runtime class"),
         pytest.param(
             PersistentVolumeClaim,
             {"spec": {"resources": {"requests": {"storage": "1 Gi"}}}},
@@ -72,9 +70,7 @@ def test_invalid_quantities_are_found_in_every_resource_field(type_: type[TopLev
 
 def test_cached_check_still_reports_invalid_quantities():
     check = QuantityCheck()
-    good = decode(
-        {"status": {"allocatable": {"cpu": 4, "memory": "1Gi", "pods": "0", "x": 0, "y": 0.5}}}, Node
-    )
+    good = decode({"status": {"allocatable": {"cpu": 4, "memory": "1Gi", "pods": "0", "x": 0, "y": 0.5}}}, Node)
     bad = decode({"status": {"allocatable": BAD}}, Node)
     for _ in range(2):
         assert list(check.find_invalid(good)) == []

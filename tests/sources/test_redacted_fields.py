@@ -191,9 +191,7 @@ OPAQUE = {
         pytest.param('device.attributes["d"]["model"] in ["a100", "h100"]', ["a100", "h100"], id="a list"),
         pytest.param('"a" in device.attributes["d"].models', ["a"], id="a list of a device"),
         pytest.param('"model" in device.attributes["d"]', [], id="the name of an attribute"),
-        pytest.param(
-            '"d" in device.attributes && has(device.attributes["d"].x)', [], id="the name of a domain"
-        ),
+        pytest.param('"d" in device.attributes && has(device.attributes["d"].x)', [], id="the name of a domain"),
         pytest.param('device.attributes[?"d"].?model.orValue("none") == "x"', ["none", "x"], id="optional"),
         pytest.param('device.driver == "d" || "d" == device.driver', [], id="the driver"),
         pytest.param('device.capacity["d"].m.compareTo(quantity("1Gi")) > 0', [], id="a quantity"),

@@ -99,9 +99,7 @@ def test_built_in_namespaces_are_kept_and_order_is_preserved():
 
 def test_label_values_compared_with_gt_are_not_redacted():
     term = {"matchExpressions": [{"key": "gen", "operator": "Gt", "values": ["3"]}]}
-    affinity = {
-        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
-    }
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
     first, two, after = redacted(
         node("n1", gen="4", rack="4"), node("n2", gen="old"), pod("p", affinity=affinity)
     ).objects

@@ -130,9 +130,7 @@ def test_snapshot_keeps_fields_needed_for_scheduling(kind):
     ],
 )
 def test_snapshot_drops_secrets_from_nested_objects(version, kind, spec):
-    assert SECRET not in str(
-        cut({"apiVersion": version, "kind": kind, "metadata": leaky_metadata(), "spec": spec})
-    )
+    assert SECRET not in str(cut({"apiVersion": version, "kind": kind, "metadata": leaky_metadata(), "spec": spec}))
 
 
 def test_unnamed_pod_keeps_generate_name():

@@ -9,9 +9,7 @@ from kschedctl.sources.yaml import read_yaml
     ("text", "template"),
     [
         pytest.param(b"# Source: shop/templates/web.yaml\na: 1\n", "shop/templates/web.yaml", id="helm"),
-        pytest.param(
-            b"# Source: shop/templates/web.yaml\r\na: 1\r\n", "shop/templates/web.yaml", id="windows"
-        ),
+        pytest.param(b"# Source: shop/templates/web.yaml\r\na: 1\r\n", "shop/templates/web.yaml", id="windows"),
         pytest.param(b"\n# a note\n# Source: a/b.yaml\n# more\na: 1\n", "a/b.yaml", id="among comments"),
         pytest.param(b"a: 1\n# Source: a/b.yaml\n", None, id="below the first line"),
         pytest.param(b"# a Source: a/b.yaml\na: 1\n", None, id="another comment"),

@@ -12,9 +12,7 @@ from kschedctl.sources.load import load
 from .builders import NODE, POD, json_bytes, list_of, node, pod
 
 SEEDS = [
-    (
-        NODE + "---\n" + POD + "spec:\n  containers:\n  - {name: c, resources: {requests: {cpu: 1}}}\n"
-    ).encode(),
+    (NODE + "---\n" + POD + "spec:\n  containers:\n  - {name: c, resources: {requests: {cpu: 1}}}\n").encode(),
     b"a: &a {x: [1]}\nb:\n  <<: *a\n  c: *a\n",
     json_bytes(list_of(node("n1"), pod("a", containers=[{"name": "c", "image": "i\u00e9"}])), indent=1),
     json_bytes(pod("a")) * 2,
@@ -29,8 +27,7 @@ def damaged(draw: st.DrawFn) -> bytes:
     for _ in range(draw(st.integers(1, 4))):
         start = draw(st.integers(0, len(text)))
         text[start : start + draw(st.integers(0, 3))] = draw(
-            st.binary(max_size=3)
-            | st.sampled_from([b"\n", b"\t", b"{", b"]", b"null", b"&a ", b"*a", b"---\n", b"5"])
+            st.binary(max_size=3) | st.sampled_from([b"\n", b"\t", b"{", b"]", b"null", b"&a ", b"*a", b"---\n", b"5"])
         )
     return bytes(text)
 

@@ -242,9 +242,7 @@ def test_snapshot_and_manifests_load_together():
 def test_conflicting_object_in_snapshot_and_file_is_rejected():
     with open("more.json", "w") as file:
         json.dump(pod("web-1"), file)
-    with pytest.raises(
-        InputError, match=r"Pod default/web-1 is given twice with different content; first at s\.json"
-    ):
+    with pytest.raises(InputError, match=r"Pod default/web-1 is given twice with different content; first at s\.json"):
         load([saved(*REPLICAS), "more.json"])
 
 

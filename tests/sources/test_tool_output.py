@@ -123,9 +123,7 @@ def test_cluster_info_dump_stdout_is_read_and_checked_for_gaps(dump):
 def test_paginated_list_needs_all_later_pages(dump, pages, is_complete):
     def page(remaining):
         paging = {"continue": f"t{remaining}", "remainingItemCount": remaining} if remaining else {}
-        return list_of(pod(f"p{remaining}"), kind="PodList") | {
-            "metadata": {"resourceVersion": "5", **paging}
-        }
+        return list_of(pod(f"p{remaining}"), kind="PodList") | {"metadata": {"resourceVersion": "5", **paging}}
 
     assert codes(read("".join(dump(page(n)) for n in pages))) == ([] if is_complete else ["list-truncated"])
 

@@ -35,12 +35,8 @@ def unknown_fields_in(manifest: str) -> list[str]:
 @pytest.mark.parametrize(
     ("spec", "expected"),
     [
-        pytest.param(
-            "{tolerationz: []}", 'spec.tolerationz -> did you mean "tolerations"?', id="last letter"
-        ),
-        pytest.param(
-            "{nodeSelecter: {}}", 'spec.nodeSelecter -> did you mean "nodeSelector"?', id="one letter"
-        ),
+        pytest.param("{tolerationz: []}", 'spec.tolerationz -> did you mean "tolerations"?', id="last letter"),
+        pytest.param("{nodeSelecter: {}}", 'spec.nodeSelecter -> did you mean "nodeSelector"?', id="one letter"),
         pytest.param("{nodeselector: {}}", 'spec.nodeselector -> did you mean "nodeSelector"?', id="case"),
         pytest.param(
             "{topologySpreadConstraint: []}",
@@ -48,9 +44,7 @@ def unknown_fields_in(manifest: str) -> list[str]:
             id="singular",
         ),
         pytest.param("{afinity: {}}", 'spec.afinity -> did you mean "affinity"?', id="a letter less"),
-        pytest.param(
-            "{dnsPolice: x}", 'spec.dnsPolice -> did you mean "dnsPolicy"?', id="of one that is not read"
-        ),
+        pytest.param("{dnsPolice: x}", 'spec.dnsPolice -> did you mean "dnsPolicy"?', id="of one that is not read"),
         pytest.param("{frobnicate: 1}", "spec.frobnicate", id="like nothing"),
         pytest.param("{tolerationz: null}", 'spec.tolerationz -> did you mean "tolerations"?', id="null"),
         pytest.param(
@@ -81,8 +75,7 @@ def unknown_fields_in(manifest: str) -> list[str]:
         ),
         pytest.param(
             "{volumes: [{name: a, ephemeral: {volumeClaimTemplate: {spec: {storageClass: x}}}}]}",
-            "spec.volumes.0.ephemeral.volumeClaimTemplate.spec.storageClass -> did you mean "
-            '"storageClassName"?',
+            'spec.volumes.0.ephemeral.volumeClaimTemplate.spec.storageClass -> did you mean "storageClassName"?',
             id="in a claim template",
         ),
     ],
@@ -115,9 +108,7 @@ def test_workload_and_its_pod_template_are_both_checked(spec, expected):
     "spec",
     [
         pytest.param("{serviceAccount: a, serviceAccountName: a}", id="deprecated"),
-        pytest.param(
-            "{containers: [{name: a, livenessProbe: {whatever: 1}, env: [{nam: a}]}]}", id="below unread"
-        ),
+        pytest.param("{containers: [{name: a, livenessProbe: {whatever: 1}, env: [{nam: a}]}]}", id="below unread"),
         pytest.param("{nodeSelector: {tolerations: a}, overhead: {anything: 1}}", id="keys of a map"),
         pytest.param("{volumes: [{name: a, configMap: {name: b}}, {name: c, emptyDir: {}}]}", id="volumes"),
         pytest.param("{tolerations: null, containers: [null]}", id="nulls"),
@@ -193,9 +184,7 @@ class TestLoading:
                 "in, line 1: items[1].",
                 id="read the slow way",
             ),
-            pytest.param(
-                gzip.compress(f"{POD}spec: {{tolerationz: []}}\n".encode()), "in, line 5: ", id="gzip"
-            ),
+            pytest.param(gzip.compress(f"{POD}spec: {{tolerationz: []}}\n".encode()), "in, line 5: ", id="gzip"),
         ],
     )
     def test_warning_includes_file_and_line(self, content, place):

@@ -92,9 +92,7 @@ def test_object_that_was_added_to_a_snapshot_does_not_raise_its_version():
     assert unstored(snapshot(HPA)) == unstored(snapshot()) - {"HorizontalPodAutoscaler"}
 
 
-@pytest.mark.parametrize(
-    "writer", ["kschedctl 0.2.0", "kschedctl 0.10.0", "other 0.1.0", "kschedctl dev", ""]
-)
+@pytest.mark.parametrize("writer", ["kschedctl 0.2.0", "kschedctl 0.10.0", "other 0.1.0", "kschedctl dev", ""])
 def test_other_writers_store_every_kind(writer):
     assert unstored(snapshot(takenBy=writer)) == set()
 

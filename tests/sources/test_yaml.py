@@ -43,9 +43,7 @@ def problems(text: str) -> list[tuple[int, str]]:
         ),
         pytest.param("<<: {a: 1}\n'<<': 2", {"a": 1, "<<": 2}, id="quoted merge key is a key"),
         pytest.param("<<: [{a: 1}, {a: 2, b: 2}]", {"a": 1, "b": 2}, id="merge of a list: the first wins"),
-        pytest.param(
-            "a: 1\n<<: {a: 2}", {"a": 2}, id="merge overrides what stands before it, as in go-yaml v2"
-        ),
+        pytest.param("a: 1\n<<: {a: 2}", {"a": 2}, id="merge overrides what stands before it, as in go-yaml v2"),
         pytest.param("a:\nb: ~", {"a": None, "b": None}, id="nulls"),
         pytest.param("a: |\n  x\n  y\n", {"a": "x\ny\n"}, id="block text"),
         pytest.param("{a: {}, b: []}", {"a": {}, "b": []}, id="flow style"),
@@ -88,21 +86,15 @@ def test_broken_document_does_not_hide_the_others():
             ],
             id="every duplicate key",
         ),
-        pytest.param(
-            "1: a\n'1': b\n", [(2, 'the key "1" is given twice in one mapping')], id="equal as JSON keys"
-        ),
+        pytest.param("1: a\n'1': b\n", [(2, 'the key "1" is given twice in one mapping')], id="equal as JSON keys"),
         pytest.param(
             "<<: {a: 1}\na: 2\na: 3\n",
             [(3, 'the key "a" is given twice in one mapping')],
             id="a merged key may be overridden once",
         ),
-        pytest.param(
-            "a: *b\n", [(1, "*b refers to an anchor that is not defined before it")], id="unknown alias"
-        ),
+        pytest.param("a: *b\n", [(1, "*b refers to an anchor that is not defined before it")], id="unknown alias"),
         pytest.param("a: &a\n- *a\n", [(2, "the anchor &a contains itself")], id="endless alias"),
-        pytest.param(
-            "a:\n  <<: 5\n", [(2, "a merge key << takes a mapping or a list of mappings")], id="bad merge"
-        ),
+        pytest.param("a:\n  <<: 5\n", [(2, "a merge key << takes a mapping or a list of mappings")], id="bad merge"),
         pytest.param("? [1]\n: 2\n", [(1, "a mapping or a list cannot be a key")], id="complex key"),
         pytest.param("~: 2\n", [(1, "a key cannot be null")], id="null key"),
         pytest.param("a: !!int x\n", [(1, '"x" is not a valid int')], id="tag that does not fit"),
@@ -119,8 +111,7 @@ def test_broken_document_does_not_hide_the_others():
             [
                 (
                     3,
-                    "not YAML: while scanning a quoted scalar: found unexpected end of stream"
-                    " (it starts on line 1)",
+                    "not YAML: while scanning a quoted scalar: found unexpected end of stream (it starts on line 1)",
                 )
             ],
             id="open quote",
@@ -140,14 +131,10 @@ def test_alias_bomb_is_refused_without_building_it():
 
 def test_invalid_utf8_is_reported_with_line():
     (document,) = read_yaml(b"a: b\nc: \xff\n")
-    assert [(p.line, p.message) for p in document.problems] == [
-        (2, "not UTF-8 text: the byte 0xff is invalid")
-    ]
+    assert [(p.line, p.message) for p in document.problems] == [(2, "not UTF-8 text: the byte 0xff is invalid")]
 
 
-KEYS = st.text(
-    st.characters(codec="ascii", categories=["L", "Nd"], include_characters="./-"), min_size=1, max_size=12
-)
+KEYS = st.text(st.characters(codec="ascii", categories=["L", "Nd"], include_characters="./-"), min_size=1, max_size=12)
 NUMBER_LIKE = st.from_regex(r"[-+]?[0-9._eE:xob]{1,8}", fullmatch=True)
 SCALARS = st.one_of(
     st.none(),

@@ -92,9 +92,7 @@ def word(rng):
 
 def random_data(rng, depth):
     def text():
-        return (
-            "".join(word(rng) for _ in range(rng.randrange(4))) if rng.random() < 0.4 else rng.choice("abcde")
-        )
+        return "".join(word(rng) for _ in range(rng.randrange(4))) if rng.random() < 0.4 else rng.choice("abcde")
 
     match rng.randrange(4) if depth else 0:
         case 0:

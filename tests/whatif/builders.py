@@ -38,9 +38,7 @@ def replica(name: str, on: str = "", owner: str = "web-abc", **more: Any) -> Dat
 
 def workload(kind: str, name: str, replicas: int | None = None, *, cpu: str = "1", **spec: Any) -> Data:
     """Build a workload whose pods have a CPU request."""
-    template_spec: Data = {
-        "containers": [{"name": "c", "image": "app", "resources": {"requests": {"cpu": cpu}}}]
-    }
+    template_spec: Data = {"containers": [{"name": "c", "image": "app", "resources": {"requests": {"cpu": cpu}}}]}
     template_spec |= spec.pop("pod", {})
     full: Data = {
         "selector": {"matchLabels": {"app": name}},
@@ -62,9 +60,7 @@ def owned_replica_set(name: str, deployment: Data) -> Data:
         "kind": "ReplicaSet",
         "metadata": {
             "name": name,
-            "ownerReferences": [
-                {"kind": "Deployment", "name": deployment["metadata"]["name"], "controller": True}
-            ],
+            "ownerReferences": [{"kind": "Deployment", "name": deployment["metadata"]["name"], "controller": True}],
         },
         "spec": {
             "selector": {"matchLabels": labels},
@@ -95,29 +91,21 @@ def run(
     configuration = CONFIGURATION
     if config is not None:
         configuration = load_configuration(config, DEFAULT, feature_gates(DEFAULT, gates or {}), IN_TREE)
-    plan = SimulationSpec(
-        objects(manifests), rollout, changes, single_pass, effects, replay, record_events=True
-    )
+    plan = SimulationSpec(objects(manifests), rollout, changes, single_pass, effects, replay, record_events=True)
     inspector = None if inspect is None else lambda session: inspect
-    return simulate(
-        Session(objects(cluster), configuration), SchedulingOptions(**options), plan, inspector=inspector
-    )
+    return simulate(Session(objects(cluster), configuration), SchedulingOptions(**options), plan, inspector=inspector)
 
 
 def fatal_losses(unit, session, at_once, *more, **options):
     """The failures of so many nodes or zones that a cluster does not survive."""
-    return FailureTolerance(**{unit.value: at_once}).fatal_failures(
-        Simulator.attach(session), *more, **options
-    )
+    return FailureTolerance(**{unit.value: at_once}).fatal_failures(Simulator.attach(session), *more, **options)
 
 
 def without_controllers(session, loop):
     """A simulator on a session in which no preempted pod is replaced."""
     simulator = Simulator.attach(session)
     simulator.make_loop = loop
-    simulator.api_state.outdated_pods = {
-        (record.namespace, record.name) for record in session.cluster.pods.records
-    }
+    simulator.api_state.outdated_pods = {(record.namespace, record.name) for record in session.cluster.pods.records}
     return simulator
 
 

@@ -67,9 +67,7 @@ def test_csv_trace_creates_one_pod_per_row(tmp_path):
             id="a misspelt field of a patch",
         ),
         pytest.param("kind: Arrivals\narrivals:\n- 7\n", "expected an entry with at:", 3, id="no entry"),
-        pytest.param(
-            "kind: Arrivals\narrivals:\n- {at: 1}\n", "expected one of create", 3, id="nothing happens"
-        ),
+        pytest.param("kind: Arrivals\narrivals:\n- {at: 1}\n", "expected one of create", 3, id="nothing happens"),
         pytest.param(f"kind: Arrivals\narrivals:\n- {{create: {POD}}}\n", "at is required", 3, id="no time"),
         pytest.param(
             f"kind: Arrivals\narrivals:\n- {{at: soon, create: {POD}}}\n",
@@ -101,9 +99,7 @@ def test_csv_trace_creates_one_pod_per_row(tmp_path):
             3,
             id="what cannot end",
         ),
-        pytest.param(
-            "kind: Arrivals\narrivals:\n- {at: 1, delete: {kind: Node}}\n", "kind and name", 3, id="no name"
-        ),
+        pytest.param("kind: Arrivals\narrivals:\n- {at: 1, delete: {kind: Node}}\n", "kind and name", 3, id="no name"),
         pytest.param(
             "kind: Arrivals\narrivals:\n- {at: 1, delete: {kind: Nodule, name: n1}}\n",
             "Nodule is not a supported resource type",

@@ -44,9 +44,7 @@ def ask(data: Data, share: int = 1) -> ReplicaSource:
 def capacity(
     cluster: Sequence[Data], *asks: ReplicaSource, options=OPTIONS, configuration=CONFIGURATION, **more
 ) -> CapacityResult:
-    return CapacityCounter(Session(objects(cluster), configuration), options).count_capacity(
-        FillRequest(asks, **more)
-    )
+    return CapacityCounter(Session(objects(cluster), configuration), options).count_capacity(FillRequest(asks, **more))
 
 
 def counts(found: CapacityResult) -> dict[str, list[int]]:
@@ -97,9 +95,7 @@ def random_pod(choose: random.Random, name: str = "more") -> Data:
         term: Data = {"topologyKey": choose.choice([ZONE, HOST]), "labelSelector": mine}
         terms = [term if kind == "required" else {"weight": 5, "podAffinityTerm": term}]
         spec["affinity"] = {
-            choose.choice(["podAffinity", "podAntiAffinity"]): {
-                f"{kind}DuringSchedulingIgnoredDuringExecution": terms
-            }
+            choose.choice(["podAffinity", "podAntiAffinity"]): {f"{kind}DuringSchedulingIgnoredDuringExecution": terms}
         }
     if choose.random() < 0.3:
         spec["tolerations"] = [{"operator": "Exists"}]
@@ -157,10 +153,7 @@ def test_bulk_filling_matches_filling_one_set_at_a_time(seed, monkeypatch):
     huge = [huge_node(choose, name) for name in choose.choice([["big"], ["big"], ["big", "bigger"]])]
     cluster = [*random_cluster(choose), *huge]
     cluster += [pod(f"q{i}", "big", labels={"app": "web"}, **repelling(choose)) for i in range(2)]
-    kinds = [
-        ask(random_pod(choose, f"kind{i}"), choose.choice([1, 1, 2, 3]))
-        for i in range(choose.choice([1, 2, 3]))
-    ]
+    kinds = [ask(random_pod(choose, f"kind{i}"), choose.choice([1, 1, 2, 3])) for i in range(choose.choice([1, 2, 3]))]
     limit = choose.choice([40, 200, 1_000])
     options = SchedulingOptions(
         tie_break=choose.choice([TieBreak.UPSTREAM, *TieBreak]),
@@ -259,8 +252,7 @@ def test_capacity_per_node_is_limited_by_cpu_memory_or_pod_count():
     assert counts(result) == {"n1": [2], "n2": [3], "n3": [1]}
     assert result.fill_result.outcome is Outcome.UNSCHEDULABLE
     assert (
-        result.utilization_after.total()["cpu"].requested - result.utilization_before.total()["cpu"].requested
-        == 6000
+        result.utilization_after.total()["cpu"].requested - result.utilization_before.total()["cpu"].requested == 6000
     )
 
 
@@ -379,10 +371,7 @@ def test_existing_daemon_set_pods_are_not_counted_twice():
     running = pod("agent-x", "n1", cpu="1", owner=controlled("DaemonSet", "agent"))
     cluster = [node("n1", cpu="4"), agent, running]
 
-    assert (
-        capacity(cluster, ask(workload("Deployment", "w", 1)), other_objects=objects(agent)).fill_result.sets
-        == 3
-    )
+    assert capacity(cluster, ask(workload("Deployment", "w", 1)), other_objects=objects(agent)).fill_result.sets == 3
 
 
 def test_capacity_of_a_daemon_set_is_a_usage_error():
@@ -457,9 +446,7 @@ def test_nodes_needed_for_a_target_account_for_daemon_set_pods():
 
     assert estate.count_capacity(question).fill_result.sets == 1
     # A copy of n1 fits 3 pods: it gets the DaemonSet pod, but not the other pods of n1.
-    result = [
-        estate.find_missing_nodes(question, wanted, [AddNode(like="n1")]).nodes for wanted in (2, 4, 5, 40)
-    ]
+    result = [estate.find_missing_nodes(question, wanted, [AddNode(like="n1")]).nodes for wanted in (2, 4, 5, 40)]
     assert result == [1, 1, 2, 13]
 
 
@@ -495,9 +482,7 @@ def test_nodes_needed_is_none_if_the_pod_exceeds_the_node_type():
 def test_huge_nodes_reach_the_limit_quickly(names):
     """If one node fits everything, there is no choice to make, so pods need not be scheduled one by one."""
     with max_calls(150_000):
-        result = capacity(
-            [node(name, cpu="8Ei", pods="8Ei") for name in names], ask(pod("more")), max_sets=3_000
-        )
+        result = capacity([node(name, cpu="8Ei", pods="8Ei") for name in names], ask(pod("more")), max_sets=3_000)
     assert result.fill_result.sets == 3_000
     assert sum(taken for (taken,) in result.fill_result.by_node.values()) == 3_000
     assert set(result.fill_result.by_node) == set(names)

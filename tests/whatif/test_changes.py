@@ -62,9 +62,7 @@ PODS = [
     [
         pytest.param(DrainNodes("n1"), ["web-1"], ["bare"], ["agent-1", "kube-proxy-n1"], id="drain"),
         pytest.param(RemoveNode("n1"), ["web-1"], ["bare"], [], id="remove"),
-        pytest.param(
-            FailDomain("topology.kubernetes.io/zone", "a"), ["web-1"], ["bare"], [], id="domain is gone"
-        ),
+        pytest.param(FailDomain("topology.kubernetes.io/zone", "a"), ["web-1"], ["bare"], [], id="domain is gone"),
         pytest.param(Delete("Node/n1"), ["web-1"], ["bare"], [], id="delete"),
         pytest.param(Delete("pod/web-1"), ["web-1"], [], ["agent-1", "bare", "kube-proxy-n1"], id="one pod"),
         pytest.param(Cordon("n1"), [], [], ["agent-1", "bare", "kube-proxy-n1", "web-1"], id="cordon"),
@@ -174,15 +172,9 @@ def _shape(name: str, labels: dict[str, str]) -> Node:
         pytest.param(AddNode(2, like="bare"), [None, None], id="copies of one without the label"),
         pytest.param(AddNode(1, template=_shape("big", {})), ["big"], id="a template without"),
         pytest.param(AddNode(2, template=_shape("big", {})), ["big-new-1", "big-new-2"], id="several"),
-        pytest.param(
-            AddNode(1, template=_shape("n1", {HOSTNAME: "n1"})), ["n1-new-1"], id="its name is taken"
-        ),
-        pytest.param(
-            AddNode(2, template=_shape("big", {HOSTNAME: "big"})), ["big-new-1", "big-new-2"], id="its own"
-        ),
-        pytest.param(
-            AddNode(1, template=_shape("big", {HOSTNAME: "h7"})), ["h7"], id="one that says otherwise"
-        ),
+        pytest.param(AddNode(1, template=_shape("n1", {HOSTNAME: "n1"})), ["n1-new-1"], id="its name is taken"),
+        pytest.param(AddNode(2, template=_shape("big", {HOSTNAME: "big"})), ["big-new-1", "big-new-2"], id="its own"),
+        pytest.param(AddNode(1, template=_shape("big", {HOSTNAME: "h7"})), ["h7"], id="one that says otherwise"),
         pytest.param(
             AddNode(2, template=_shape("big", {HOSTNAME: "h7"})),
             ["big-new-1", "big-new-2"],

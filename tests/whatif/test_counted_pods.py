@@ -118,9 +118,7 @@ def test_compare_report_is_the_same_with_counted_or_created_pods(monkeypatch, tm
     rng = random.Random(f"sides {seed}")
     cluster, release = _release(seed)
     for name, items in (("cluster", cluster), ("release", release)):
-        (tmp_path / f"{name}.json").write_text(
-            json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
-        )
+        (tmp_path / f"{name}.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     huge = next(one for one in release if one["metadata"]["name"] == "huge")
     changes = rng.choice(
         [

@@ -97,9 +97,7 @@ def test_node_whose_pod_can_never_start_counts_as_unavailable():
 
 
 def test_on_delete_replaces_no_pods_but_starts_missing_ones():
-    done, result = roll(
-        cluster(node("n1"), node("n2"), node("n3"), without=("n3",)), agents(kind="OnDelete", cpu="2")
-    )
+    done, result = roll(cluster(node("n1"), node("n2"), node("n3"), without=("n3",)), agents(kind="OnDelete", cpu="2"))
 
     assert (done.steps, done.updated, done.old, done.stuck) == (0, 1, 2, "")
     assert done.kept_reason.startswith("OnDelete")

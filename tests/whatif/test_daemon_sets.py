@@ -89,9 +89,7 @@ def test_daemon_set_pod_is_deleted_when_its_node_becomes_ineligible(known, chang
     assert remaining_old_pods(result) == (["agent-n1"] if kept else [])
     assert placements(result) == {}
     assert result.lost_pods == []
-    assert result.notes == (
-        [] if kept else ["DaemonSet/agent no longer runs on n1 after the label or taint change"]
-    )
+    assert result.notes == ([] if kept else ["DaemonSet/agent no longer runs on n1 after the label or taint change"])
 
 
 def test_daemon_set_pod_with_toleration_seconds_stays_on_its_node():

@@ -49,9 +49,7 @@ def expected_waves(zone: str) -> dict[str, int]:
     """
     documents = [d for d in yaml.load_all(FIXTURE.read_text(), yaml.CSafeLoader) if d]
     rules = {
-        d["spec"]["selector"]["matchLabels"]["app"]: d["spec"]
-        for d in documents
-        if d["kind"] == "PodDisruptionBudget"
+        d["spec"]["selector"]["matchLabels"]["app"]: d["spec"] for d in documents if d["kind"] == "PodDisruptionBudget"
     }
     pods = [d for d in documents if d["kind"] == "Pod" and d["status"]["phase"] == "Running"]
     total: dict[str, int] = defaultdict(int)
@@ -423,8 +421,7 @@ def test_stateful_set_replicas_are_recreated_in_order_after_a_drain():
 
 def test_pdb_deadlock_lists_pending_but_not_uncreated_replicas():
     members = [
-        pod(f"db-{i}", "n1", cpu="1", owner=controlled("StatefulSet", "db"), labels={"app": "db"})
-        for i in range(3)
+        pod(f"db-{i}", "n1", cpu="1", owner=controlled("StatefulSet", "db"), labels={"app": "db"}) for i in range(3)
     ]
     more = Scale("statefulset/db", 5)
     held = pdb("db", "db", minAvailable=3)

@@ -72,9 +72,7 @@ def test_pods_are_grouped_only_if_their_result_must_be_the_same(pods, found):
         pytest.param({"tie_break": TieBreak.FIRST}, TOGETHER, id="the first by name"),
         pytest.param({"tie_break": TieBreak.UPSTREAM}, TOGETHER, id="as the real one"),
         pytest.param({"tie_break": TieBreak.RANDOM}, APART, id="drawn for each pod"),
-        pytest.param(
-            {"sampling": Sampling.UPSTREAM}, APART, id="preemption begins at a node drawn for each pod"
-        ),
+        pytest.param({"sampling": Sampling.UPSTREAM}, APART, id="preemption begins at a node drawn for each pod"),
     ],
 )
 def test_random_tie_break_or_sampling_prevents_grouping_pods(options, found):

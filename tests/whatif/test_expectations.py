@@ -116,12 +116,8 @@ def test_checks_fail_for_a_workload_without_pods(expectations):
     "expectations",
     [
         pytest.param(Expectations(on_nodes=(OnNodesExpectation("deployment/web", "n1"),)), id="on nodes"),
-        pytest.param(
-            Expectations(spread=(SpreadExpectation("deployment/web", HOST, max_skew=1),)), id="skew"
-        ),
-        pytest.param(
-            Expectations(spread=(SpreadExpectation("deployment/web", HOST, min_domains=1),)), id="domains"
-        ),
+        pytest.param(Expectations(spread=(SpreadExpectation("deployment/web", HOST, max_skew=1),)), id="skew"),
+        pytest.param(Expectations(spread=(SpreadExpectation("deployment/web", HOST, min_domains=1),)), id="domains"),
     ],
 )
 def test_placement_checks_fail_if_no_pod_is_scheduled(expectations):

@@ -57,9 +57,7 @@ def test_one_rollout_frees_capacity_for_the_surge_of_another(replicas, effects):
     ]
     result = run(cluster, manifests=release, rollout=RolloutMode.ROLLING, effects=effects)
 
-    assert [(update.updated, update.old, update.stuck) for update in result.rollouts] == [
-        (replicas, 0, "")
-    ] * 2
+    assert [(update.updated, update.old, update.stuck) for update in result.rollouts] == [(replicas, 0, "")] * 2
     assert result.pending == []
 
 
@@ -70,9 +68,7 @@ def test_stateful_set_rollout_frees_capacity_for_a_deployment_surge():
         *(pod(f"db-{i}", "n", cpu="2", owner=owner) for i in (0, 1)),
     ]
     release = [workload("Deployment", "a", 2, strategy=SURGE), workload("StatefulSet", "db", 2)]
-    result = run(
-        [node("n", cpu="8"), *deployed("a", 2), *members], manifests=release, rollout=RolloutMode.ROLLING
-    )
+    result = run([node("n", cpu="8"), *deployed("a", 2), *members], manifests=release, rollout=RolloutMode.ROLLING)
 
     assert [(update.updated, update.old, update.stuck) for update in result.rollouts] == [(2, 0, "")] * 2
 
@@ -158,9 +154,7 @@ def test_already_terminating_pod_is_removed_for_a_preemptor():
 def test_opportunistic_batching_is_noted_when_pods_reuse_scores(effects, gates, notes):
     config = profile("PodTopologySpread", {"defaultingType": "List"})
     nodes = [node(name) for name in "abc"]
-    result = run(
-        nodes, manifests=[workload("Deployment", "web", 3)], config=config, gates=gates, effects=effects
-    )
+    result = run(nodes, manifests=[workload("Deployment", "web", 3)], config=config, gates=gates, effects=effects)
     reported = [note for note in result.notes if "OpportunisticBatching" in note]
     assert len(reported) == notes
     assert all(note.startswith("2 pods reused the scores of an equivalent pod") for note in reported)

@@ -155,9 +155,7 @@ def test_running_job_continues_when_its_cron_job_is_reapplied():
     job["metadata"]["ownerReferences"] = [
         {"apiVersion": "batch/v1", "kind": "CronJob", "name": "nightly", "uid": "c", "controller": True}
     ]
-    running = pod(
-        "nightly-1-a", "n1", cpu="1", owner={"apiVersion": "batch/v1", "kind": "Job", "name": "nightly-1"}
-    )
+    running = pod("nightly-1-a", "n1", cpu="1", owner={"apiVersion": "batch/v1", "kind": "Job", "name": "nightly-1"})
     result = run([node("n1", cpu="4"), cron, job, running], manifests=[cron], rollout=RolloutMode.ROLLING)
 
     assert result.rollouts == []

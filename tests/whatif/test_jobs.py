@@ -77,12 +77,8 @@ def test_failed_replacement_policy_replaces_a_pod_after_it_terminates(policy, ma
 
 @pytest.mark.parametrize(("policy", "made"), [("Failed", 0), ("TerminatingOrFailed", 1)])
 def test_failed_replacement_policy_waits_for_a_pod_on_unreachable_node(policy, made):
-    result = run(
-        [*NODES, job(podReplacementPolicy=policy), worker()], FailDomain(ZONE, "a", FailMode.UNREACHABLE)
-    )
+    result = run([*NODES, job(podReplacementPolicy=policy), worker()], FailDomain(ZONE, "a", FailMode.UNREACHABLE))
 
     assert len(result.tasks) - len(result.not_created) == made
-    assert [task.waits_for for task in result.not_created] == ["the old pod batch-a to finish terminating"][
-        made:
-    ]
+    assert [task.waits_for for task in result.not_created] == ["the old pod batch-a to finish terminating"][made:]
     assert remaining_old_pods(result) == ["batch-a"]

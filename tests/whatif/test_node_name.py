@@ -12,9 +12,7 @@ from .builders import CONFIGURATION, node, nodes_of, objects, placements, pod, r
 
 def kubelet_rejections(found):
     """Map pod names, without the default namespace, to the kubelet's rejection reason."""
-    return {
-        task.name.removeprefix("default/"): str(task.kubelet_rejection) for task in found.kubelet_rejected
-    }
+    return {task.name.removeprefix("default/"): str(task.kubelet_rejection) for task in found.kubelet_rejected}
 
 
 def test_replica_beyond_node_capacity_is_rejected_with_out_of_cpu():
@@ -22,9 +20,7 @@ def test_replica_beyond_node_capacity_is_rejected_with_out_of_cpu():
     result = run([node("n0"), node("n1")], manifests=[release])
 
     assert nodes_of(result, "Deployment/web") == [None, *["n0"] * 8]
-    assert list(kubelet_rejections(result).values()) == [
-        "OutOfcpu: Insufficient cpu: requests 0.5, 0 of 4 free"
-    ]
+    assert list(kubelet_rejections(result).values()) == ["OutOfcpu: Insufficient cpu: requests 0.5, 0 of 4 free"]
     assert result.pending == []
 
 
@@ -34,9 +30,7 @@ def test_replica_beyond_node_capacity_is_rejected_with_out_of_cpu():
         pytest.param({}, {}, None, id="admitted"),
         pytest.param({"cordoned": True}, {}, None, id="a cordon is the scheduler's"),
         pytest.param({"taints": ["a=b:NoSchedule"]}, {}, None, id="so are other taints"),
-        pytest.param(
-            {"cpu": "1"}, {"cpu": "2"}, "OutOfcpu: Insufficient cpu: requests 2, 1 of 1 free", id="cpu"
-        ),
+        pytest.param({"cpu": "1"}, {"cpu": "2"}, "OutOfcpu: Insufficient cpu: requests 2, 1 of 1 free", id="cpu"),
         pytest.param(
             {"memory": "1Gi"},
             {"memory": "2Gi"},
@@ -44,18 +38,14 @@ def test_replica_beyond_node_capacity_is_rejected_with_out_of_cpu():
             id="memory",
         ),
         pytest.param({"pods": "0"}, {}, "OutOfpods: Too many pods: node has 0, limit is 0", id="pods"),
-        pytest.param(
-            {"pods": "0", "cpu": "1"}, {"cpu": "2"}, "OutOfpods", id="the number of pods is looked at first"
-        ),
+        pytest.param({"pods": "0", "cpu": "1"}, {"cpu": "2"}, "OutOfpods", id="the number of pods is looked at first"),
         pytest.param(
             {"more": {"example.com/gpu": "1"}},
             {"more": {"example.com/gpu": "2"}},
             "OutOfexample.com/gpu: Insufficient example.com/gpu: requests 2, ",
             id="a device plugin's resource",
         ),
-        pytest.param(
-            {}, {"more": {"example.com/gpu": "2"}}, None, id="a resource that the node does not know"
-        ),
+        pytest.param({}, {"more": {"example.com/gpu": "2"}}, None, id="a resource that the node does not know"),
         pytest.param({}, {"nodeSelector": {"disk": "ssd"}}, "NodeAffinity: ", id="selector"),
         pytest.param(
             {"taints": ["a=b:NoExecute"]},
@@ -154,9 +144,7 @@ def test_preempted_pod_returns_to_its_named_node_and_is_rejected():
 
 
 def test_kubelet_rejection_does_not_affect_an_equivalent_unbound_pod():
-    result = run(
-        [node("n0", cpu="1"), node("n1")], manifests=[pod("p", nodeName="n0", cpu="2"), pod("q", cpu="2")]
-    )
+    result = run([node("n0", cpu="1"), node("n1")], manifests=[pod("p", nodeName="n0", cpu="2"), pod("q", cpu="2")])
 
     assert placements(result) == {"p": None, "q": "n1"}
 

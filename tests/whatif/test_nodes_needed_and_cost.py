@@ -24,9 +24,7 @@ def basis(*manifests: Data) -> ScenarioInputs:
 def needed(
     at_most: int, *manifests: Data, shape: str = "like=n1", context: ChangeContext | None = None
 ) -> ExpectationResult:
-    return check_nodes_needed(
-        NodesNeededExpectation(shape, at_most, context or ChangeContext()), basis(*manifests)
-    )
+    return check_nodes_needed(NodesNeededExpectation(shape, at_most, context or ChangeContext()), basis(*manifests))
 
 
 def messages(check: ExpectationResult) -> list[str]:
@@ -127,6 +125,4 @@ def test_cost_check_requires_a_catalogue_with_prices(tmp_path):
 
     with pytest.raises(InputError, match="the catalog has no prices") as error:
         check_cost(CostExpectation(path, 1), basis(WEB))
-    assert (
-        error.value.hint == "Set pricePerHour on every entry of shapes, or use the nodesNeeded expectation."
-    )
+    assert error.value.hint == "Set pricePerHour on every entry of shapes, or use the nodesNeeded expectation."

@@ -69,9 +69,7 @@ def test_negative_or_huge_catalogue_price_is_rejected(tmp_path, price):
 @pytest.mark.parametrize("value", [HUGE, "1e308", "1e999", "-1", "9223372036854775808"])
 @pytest.mark.parametrize("field", ["at", "duration", "end", "grace"])
 def test_negative_or_huge_arrival_time_is_rejected(tmp_path, field, value):
-    pod = json.dumps(
-        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": {"containers": []}}
-    )
+    pod = json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": {"containers": []}})
     what = '"delete": {"kind": "Pod", "name": "p"}' if field == "grace" else f'"create": {pod}'
     at = "" if field == "at" else '"at": 0, '
     path = tmp_path / "arrivals.json"

@@ -34,12 +34,8 @@ def sizes(found: SimulationResult) -> list[str]:
 @pytest.mark.parametrize("rollout", RolloutMode)
 @pytest.mark.parametrize("replica_set", [True, False])
 @pytest.mark.parametrize(("replicas", "made", "kept"), [(2, [], 2), (3, ["1"], 2), (1, [], 1)])
-def test_applying_a_paused_deployment_changes_only_its_replica_count(
-    rollout, replica_set, replicas, made, kept
-):
-    result = run(
-        cluster(replica_set=replica_set), manifests=[web(replicas, "3", paused=True)], rollout=rollout
-    )
+def test_applying_a_paused_deployment_changes_only_its_replica_count(rollout, replica_set, replicas, made, kept):
+    result = run(cluster(replica_set=replica_set), manifests=[web(replicas, "3", paused=True)], rollout=rollout)
 
     assert sizes(result) == made
     assert len(remaining_old_pods(result)) == kept

@@ -123,9 +123,7 @@ def test_volume_dra_and_affinity_decisions_survive_pickling(path):
         gates = feature_gates(scenario.version, scenario.gates)
         configuration = load_configuration(scenario.config, scenario.version, gates, IN_TREE)
         here = Session(scenario.objects, configuration, GOLDEN_OPTIONS)
-        entered = [
-            record for pod in scenario.pods if isinstance(record := here.add_candidate(pod), PodRecord)
-        ]
+        entered = [record for pod in scenario.pods if isinstance(record := here.add_candidate(pod), PodRecord)]
         for record in entered:
             there = copied(here)
             again = there.cluster.pods.records[record.id]

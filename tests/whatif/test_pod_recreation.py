@@ -70,9 +70,7 @@ def test_stateful_set_pod_on_an_unreachable_node_is_not_recreated():
 
 @pytest.mark.parametrize("rollout", RolloutMode)
 def test_applied_daemon_set_gets_exactly_one_pod_on_a_new_node(rollout):
-    result = run(
-        [node("n1")], AddNode(like="n1"), manifests=[workload("DaemonSet", "agent")], rollout=rollout
-    )
+    result = run([node("n1")], AddNode(like="n1"), manifests=[workload("DaemonSet", "agent")], rollout=rollout)
 
     assert nodes_of(result, "DaemonSet/agent") == ["n1", "n1-new-1"]
 
@@ -87,9 +85,7 @@ def test_applied_daemon_set_gets_exactly_one_pod_on_a_new_node(rollout):
             [],
             id="its set is known",
         ),
-        pytest.param(
-            [pod("a", "n1", owner=DAEMON, terminating=True)], {"a": "n1"}, [], id="it was terminating"
-        ),
+        pytest.param([pod("a", "n1", owner=DAEMON, terminating=True)], {"a": "n1"}, [], id="it was terminating"),
         pytest.param(
             [workload("DaemonSet", "agent", pod={"nodeSelector": {"x": "y"}}), pod("a", "n1", owner=DAEMON)],
             {},

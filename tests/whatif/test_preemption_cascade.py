@@ -39,13 +39,9 @@ def drawn(victims):
     [
         pytest.param(pod("v", "n1", cpu="1", owner=owned()), "v Moves n2", id="made anew by its controller"),
         pytest.param(pod("v", "n1", cpu="1"), "v Gone", id="by nobody"),
-        pytest.param(
-            pod("v", "n1", cpu="1", owner=owned("DaemonSet")), "v Pending", id="daemons have one node"
-        ),
+        pytest.param(pod("v", "n1", cpu="1", owner=owned("DaemonSet")), "v Pending", id="daemons have one node"),
         pytest.param(pod("v", "n1", cpu="1", owner=owned("Node")), "v Static", id="of a node itself"),
-        pytest.param(
-            pod("v", "n1", cpu="1", owner=owned(), terminating=True), "v Leaving", id="leaving already"
-        ),
+        pytest.param(pod("v", "n1", cpu="1", owner=owned(), terminating=True), "v Leaving", id="leaving already"),
         pytest.param(pod("v", "n1", cpu="3", owner=owned()), "v Pending", id="no room anywhere"),
         pytest.param(
             pod("v", "n1", cpu="1", owner=owned(), preemptionPolicy="Never", nominated="n9"),

@@ -67,9 +67,7 @@ def test_existing_pending_pods_arrive_at_their_creation_time():
 
 
 def test_arriving_node_requeues_a_pending_pod():
-    _, queue = replayed(
-        [node("n", cpu="1")], pod_arrival(0, pod("big", cpu="3")), changes(20, create=node("m"))
-    )
+    _, queue = replayed([node("n", cpu="1")], pod_arrival(0, pod("big", cpu="3")), changes(20, create=node("m")))
 
     assert waits(queue) == {"big": (0, 20, 2)}
 
@@ -85,9 +83,7 @@ def test_result_lists_pending_pods_with_the_blocking_plugin():
     gated = pod("gated", schedulingGates=[{"name": "g"}])
     _, queue = replayed([node("n", cpu="1")], pod_arrival(0, pod("big", cpu="3")), pod_arrival(0, gated))
 
-    waiting = {
-        w.tracked_pod.pod.name: (w.sub_queue, w.gated, [p.name for p in w.plugins]) for w in queue.waiting
-    }
+    waiting = {w.tracked_pod.pod.name: (w.sub_queue, w.gated, [p.name for p in w.plugins]) for w in queue.waiting}
     assert waiting == {
         "big": (Subqueue.UNSCHEDULABLE, False, ["NodeResourcesFit"]),
         "gated": (Subqueue.UNSCHEDULABLE, True, ["SchedulingGates"]),

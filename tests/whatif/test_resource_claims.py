@@ -15,9 +15,7 @@ from kschedctl.whatif.simulate import SimulationSpec, simulate
 
 from .builders import CONFIGURATION, Data, node, objects, placements, pod, replica
 
-TEMPLATE = make(
-    ResourceClaimTemplate, "gpu", "default", spec={"spec": {"devices": {"requests": [exactly()]}}}
-)
+TEMPLATE = make(ResourceClaimTemplate, "gpu", "default", spec={"spec": {"devices": {"requests": [exactly()]}}})
 
 
 def in_default(made: Any, **meta: Any) -> TopLevel:
@@ -79,18 +77,14 @@ def test_preempting_a_pod_frees_its_devices():
 
 
 @pytest.mark.parametrize(("others", "target"), [(("n2",), "n2"), ((), None)], ids=["elsewhere", "nowhere"])
-def test_drained_pod_is_rescheduled_only_if_another_node_has_a_device(
-    others: tuple[str, ...], target: str | None
-):
+def test_drained_pod_is_rescheduled_only_if_another_node_has_a_device(others: tuple[str, ...], target: str | None):
     cluster = [node("n1"), node("n2"), trainer("old", "n1")]
     placed = run(cluster, [*gpus("n1", *others), held_by("old", "n1")], DrainNodes("n1"))
     assert placed == {"old": target}
 
 
 @pytest.mark.parametrize("shared", [True, False], ids=["shared", "made for the pod"])
-@pytest.mark.parametrize(
-    ("evictable", "target"), [(False, {"waits": None}), (True, {"old": "n2", "waits": None})]
-)
+@pytest.mark.parametrize(("evictable", "target"), [(False, {"waits": None}), (True, {"old": "n2", "waits": None})])
 def test_device_stays_allocated_until_the_drain_evicts_its_pod(
     shared: bool, evictable: bool, target: dict[str, str | None]
 ):

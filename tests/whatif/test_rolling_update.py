@@ -66,9 +66,7 @@ def test_rollout_is_stuck_without_capacity_for_the_surge_pod():
 
 
 def test_rollout_to_larger_pods_gets_stuck_partway():
-    done, result = roll(
-        [node("n1", cpu="5"), *running(4)], deployment(4, cpu="2", maxSurge=0, maxUnavailable=1)
-    )
+    done, result = roll([node("n1", cpu="5"), *running(4)], deployment(4, cpu="2", maxSurge=0, maxUnavailable=1))
 
     # 3 old pods and 1 new 2-CPU pod use 5 CPUs. The next new pod needs 2, but an old pod frees only 1.
     assert (done.updated, done.old) == (1, 2)
@@ -128,9 +126,7 @@ def members(count: int, **spec) -> list[Data]:
     ]
 
 
-@pytest.mark.parametrize(
-    ("partition", "updated"), [(0, ["db-0", "db-1", "db-2"]), (2, ["db-2"]), (3, []), (9, [])]
-)
+@pytest.mark.parametrize(("partition", "updated"), [(0, ["db-0", "db-1", "db-2"]), (2, ["db-2"]), (3, []), (9, [])])
 def test_stateful_set_is_updated_only_down_to_its_partition(partition, updated):
     done, result = roll([node("n1", cpu="3"), *members(3)], stateful(3, partition=partition))
 
@@ -179,9 +175,7 @@ def test_deployment_with_an_unchanged_template_only_scales(replicas, new, kept):
     assert "Deployment/web: assuming no rollout" in " ".join(result.notes)
 
 
-@pytest.mark.parametrize(
-    ("replicas", "new", "kept"), [(4, ["db-3"], ["db-0", "db-1", "db-2"]), (1, [], ["db-0"])]
-)
+@pytest.mark.parametrize(("replicas", "new", "kept"), [(4, ["db-3"], ["db-0", "db-1", "db-2"]), (1, [], ["db-0"])])
 def test_stateful_set_with_an_unchanged_template_only_scales(replicas, new, kept):
     result = unrolled(members(3, **SAME), stateful(replicas))
 
@@ -202,9 +196,7 @@ def test_unchanged_daemon_set_only_gets_its_missing_pods():
 def test_replica_set_template_change_keeps_existing_pods(kind, replicas, new, kept):
     selector = {"selector": {"app": "r"}} if kind == "ReplicationController" else {}
     pods = [pod(f"r-{i}", "n1", cpu="1", owner=controlled(kind, "r")) for i in range(2)]
-    result = unrolled(
-        [workload(kind, "r", 2, **selector), *pods], workload(kind, "r", replicas, cpu="2", **selector)
-    )
+    result = unrolled([workload(kind, "r", 2, **selector), *pods], workload(kind, "r", replicas, cpu="2", **selector))
 
     assert len(result.tasks) == new
     assert len(remaining_old_pods(result)) == kept

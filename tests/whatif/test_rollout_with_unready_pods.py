@@ -90,15 +90,11 @@ def daemon_set_pod(on: str, bound: bool = True) -> Data:
     pinned = {
         "nodeAffinity": {
             "requiredDuringSchedulingIgnoredDuringExecution": {
-                "nodeSelectorTerms": [
-                    {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [on]}]}
-                ]
+                "nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [on]}]}]
             }
         }
     }
-    return pod(
-        f"agent-{on}", on if bound else "", cpu="1", owner=controlled("DaemonSet", "agent"), affinity=pinned
-    )
+    return pod(f"agent-{on}", on if bound else "", cpu="1", owner=controlled("DaemonSet", "agent"), affinity=pinned)
 
 
 def agents(kind: str = "RollingUpdate", cpu: str = "1") -> Data:
@@ -197,9 +193,7 @@ def test_unschedulable_replica_blocks_ordered_ready_but_not_parallel(policy, upd
 
 def test_pending_replica_that_fits_is_updated_in_ordinal_order():
     members = [stateful_set_pod(0), stateful_set_pod(1), stateful_set_pod(2, on="")]
-    result = run(
-        [node("n1", cpu="3"), db("", **OTHER), *members], manifests=[db("")], rollout=RolloutMode.ROLLING
-    )
+    result = run([node("n1", cpu="3"), db("", **OTHER), *members], manifests=[db("")], rollout=RolloutMode.ROLLING)
 
     assert [t.name.removeprefix("default/") for t in result.tasks] == ["db-2", "db-1", "db-0"]
     (done,) = result.rollouts

@@ -243,9 +243,7 @@ def test_pod_is_attributed_to_a_replica_set_missing_from_the_input():
 def test_equivalent_pending_pods_are_diagnosed_only_once(single_pass):
     inspected = []
     cluster = [node("n1", cpu="4"), *(pod(f"big-{i}", cpu="3") for i in range(3)), pod("small", cpu="1")]
-    result = run(
-        cluster, single_pass=single_pass, inspect=lambda decision: inspected.append(decision) or "why"
-    )
+    result = run(cluster, single_pass=single_pass, inspect=lambda decision: inspected.append(decision) or "why")
 
     assert [task.inspected for task in result.pending] == ["why", "why"]
     assert len(inspected) == 1

@@ -40,7 +40,5 @@ def test_max_skew_violation_is_reported_only_after_a_finished_rollout(places, st
     rollouts = [RolloutResult(_KEY, 1, 5, 0, stuck)]
     result = violated_spreads(loaded, tasks, rollouts)
     assert [item.domain_counts for item in result] == ([] if counts is None else [counts])
-    ends = [
-        (item.is_violated, item.is_per_revision) for item in spreads_after_rollout(loaded, tasks, rollouts)
-    ]
+    ends = [(item.is_violated, item.is_per_revision) for item in spreads_after_rollout(loaded, tasks, rollouts)]
     assert ends == ([] if stuck else [(counts is not None, False)])

@@ -21,9 +21,7 @@ def db(replicas: int, cpu: str = "1", **spec: Any) -> Data:
     return workload("StatefulSet", "db", replicas, cpu=cpu, **spec)
 
 
-def stateful_set_pod(
-    ordinal: int, on: str = "n1", cpu: str = "1", status: Data | None = None, **more: Any
-) -> Data:
+def stateful_set_pod(ordinal: int, on: str = "n1", cpu: str = "1", status: Data | None = None, **more: Any) -> Data:
     made = pod(f"db-{ordinal}", on, cpu=cpu, owner=DB, **more)
     made["status"] |= status or {}
     return made
@@ -92,9 +90,7 @@ def test_existing_pending_replica_blocks_only_new_replicas():
     ("there", "waits_for"),
     [
         pytest.param(stateful_set_pod(0, status=NOT_READY), "db-0, which is not ready", id="not ready"),
-        pytest.param(
-            stateful_set_pod(0, status={"phase": "Pending"}), "db-0, which is not ready", id="starting"
-        ),
+        pytest.param(stateful_set_pod(0, status={"phase": "Pending"}), "db-0, which is not ready", id="starting"),
         pytest.param(stateful_set_pod(0, terminating=True), "db-0, which is terminating", id="terminating"),
     ],
 )

@@ -41,16 +41,10 @@ def revisions(found: SimulationResult) -> dict[str, str]:
         pytest.param((1, 2), stateful(3, partition=2), {"db-0": "old", "db-2": "new"}, "below partition 2"),
         pytest.param((0,), stateful(3, partition=2), {"db-1": "old", "db-2": "new"}, "below partition 2"),
         pytest.param((0, 1), stateful(4, partition=9), {"db-2": "old", "db-3": "old"}, "below partition 9"),
-        pytest.param(
-            (0, 1), stateful(4, partition=0), dict.fromkeys(("db-0", "db-1", "db-2", "db-3"), "new"), ""
-        ),
+        pytest.param((0, 1), stateful(4, partition=0), dict.fromkeys(("db-0", "db-1", "db-2", "db-3"), "new"), ""),
         pytest.param((1, 2), stateful(3, "OnDelete"), {"db-0": "new"}, "OnDelete: they keep running"),
-        pytest.param(
-            (5, 7), stateful(3, start=5, partition=1), {"db-6": "new", "db-7": "new"}, "below partition 1"
-        ),
-        pytest.param(
-            (6, 7), stateful(3, start=5, partition=1), {"db-5": "old", "db-6": "new", "db-7": "new"}, ""
-        ),
+        pytest.param((5, 7), stateful(3, start=5, partition=1), {"db-6": "new", "db-7": "new"}, "below partition 1"),
+        pytest.param((6, 7), stateful(3, start=5, partition=1), {"db-5": "old", "db-6": "new", "db-7": "new"}, ""),
     ],
 )
 def test_missing_replicas_below_the_partition_use_the_old_template(there, release, made, kept):

@@ -57,9 +57,7 @@ def test_placement_result_includes_per_node_diagnosis() -> None:
     assert placed.diagnosis.fits == ("n1",)
     assert [status.plugin for status in placed.diagnosis.why("n2")] == ["TaintToleration"]
     assert refused.node is None
-    assert (
-        refused.message == "0/2 nodes are available: 1 Insufficient cpu, 1 node(s) had untolerated taint(s)."
-    )
+    assert refused.message == "0/2 nodes are available: 1 Insufficient cpu, 1 node(s) had untolerated taint(s)."
     assert refused.diagnosis is not None
     assert refused.diagnosis.fits == ()
     assert {node: [s.message for s in why] for node, why in refused.diagnosis.by_node.items()} == {
@@ -78,9 +76,7 @@ def test_disabling_diagnosis_keeps_the_failure_message() -> None:
     with Transaction(shop(), diagnose=False) as trial:
         refused = trial.place(pod("web", cpu="3"))
     assert refused.diagnosis is None
-    assert (
-        refused.message == "0/2 nodes are available: 1 Insufficient cpu, 1 node(s) had untolerated taint(s)."
-    )
+    assert refused.message == "0/2 nodes are available: 1 Insufficient cpu, 1 node(s) had untolerated taint(s)."
 
 
 def test_placement_can_be_restricted_to_given_nodes() -> None:
@@ -195,9 +191,7 @@ def test_unschedulable_pod_can_be_retried_after_a_change() -> None:
     ("change", "rejects"),
     [
         pytest.param(lambda t: t.cordon("n1"), ["NodeUnschedulable", "TaintToleration"], id="cordoned"),
-        pytest.param(
-            lambda t: t.taint("n1", Taint(key="a", effect="NoSchedule")), ["TaintToleration"], id="tainted"
-        ),
+        pytest.param(lambda t: t.taint("n1", Taint(key="a", effect="NoSchedule")), ["TaintToleration"], id="tainted"),
         pytest.param(lambda t: t.label("n1", ZONE, "z"), ["NodeAffinity"], id="labelled"),
         pytest.param(lambda t: t.label("n1", ZONE, None), ["NodeAffinity"], id="label taken off"),
         pytest.param(lambda t: t.set_allocatable("n1", {"cpu": "1"}), ["NodeResourcesFit"], id="other room"),
@@ -265,9 +259,7 @@ def test_exception_rolls_back_the_transaction() -> None:
             id="another name",
         ),
         pytest.param(lambda t: t.set_allocatable("n1", {"cpu": "many"}), "many", id="no quantity"),
-        pytest.param(
-            lambda t: t.put_back(t.remove("waits")), "cannot put back default/waits", id="was on no node"
-        ),
+        pytest.param(lambda t: t.put_back(t.remove("waits")), "cannot put back default/waits", id="was on no node"),
         pytest.param(lambda t: t.put(t.node("n1")), "do not accept a Node", id="a node as an object"),
         pytest.param(lambda t: t.keep(), "cannot keep the outermost", id="nobody to keep it"),
         pytest.param(
@@ -287,9 +279,7 @@ def test_exception_rolls_back_the_transaction() -> None:
         ),
     ],
 )
-def test_api_misuse_raises_a_specific_usage_error(
-    what: Callable[[Transaction], object], message: str
-) -> None:
+def test_api_misuse_raises_a_specific_usage_error(what: Callable[[Transaction], object], message: str) -> None:
     with Transaction(shop()) as trial, pytest.raises(UsageError, match=message):
         what(trial)
 
@@ -464,9 +454,7 @@ def loaded(seed: int) -> Session:
 
 @settings(max_examples=60)
 @given(seed=st.integers(0, 20), steps=STEPS)
-def test_ending_a_transaction_restores_the_whole_cluster_state(
-    seed: int, steps: list[tuple[str, int]]
-) -> None:
+def test_ending_a_transaction_restores_the_whole_cluster_state(seed: int, steps: list[tuple[str, int]]) -> None:
     asked = loaded(seed)
     before = cluster_state(asked)
     play(asked, steps, lambda _: None)
@@ -475,9 +463,7 @@ def test_ending_a_transaction_restores_the_whole_cluster_state(
 
 @settings(max_examples=40)
 @given(seed=st.integers(0, 20), steps=STEPS)
-def test_transaction_decides_like_a_cluster_rebuilt_from_its_objects(
-    seed: int, steps: list[tuple[str, int]]
-) -> None:
+def test_transaction_decides_like_a_cluster_rebuilt_from_its_objects(seed: int, steps: list[tuple[str, int]]) -> None:
     """Compare feasible nodes and rejection reasons only. Ties may differ because node order may differ."""
 
     def look(trial: Transaction) -> None:

@@ -27,13 +27,9 @@ def make_pod(name: str, on: str = "n1", cost: str = "", created: str = "", **sta
     ("first", "then"),
     [
         pytest.param(make_pod("z", on=""), make_pod("a", on="n1", **NOT_READY), id="on no node"),
-        pytest.param(
-            make_pod("z", phase="Pending"), make_pod("a", phase="Unknown"), id="pending before unknown"
-        ),
+        pytest.param(make_pod("z", phase="Pending"), make_pod("a", phase="Unknown"), id="pending before unknown"),
         pytest.param(make_pod("z", phase="Unknown"), make_pod("a", **NOT_READY), id="unknown before running"),
-        pytest.param(
-            make_pod("z", **NOT_READY), make_pod("a", cost="-5", **READY), id="not ready before cheap"
-        ),
+        pytest.param(make_pod("z", **NOT_READY), make_pod("a", cost="-5", **READY), id="not ready before cheap"),
         pytest.param(make_pod("z", cost="-5"), make_pod("a"), id="the cheapest"),
         pytest.param(
             make_pod("z", created="2024-01-02T00:00:00Z"),

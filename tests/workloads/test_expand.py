@@ -93,9 +93,7 @@ def test_deployment_reuses_the_replica_set_with_the_same_template():
         """)
     deployment = from_yaml(DEPLOYMENT)
 
-    assert {p.metadata.labels["pod-template-hash"] for p in expand(deployment, replica_sets=[live]).pods} == {
-        "5d9c7"
-    }
+    assert {p.metadata.labels["pod-template-hash"] for p in expand(deployment, replica_sets=[live]).pods} == {"5d9c7"}
     changed = from_yaml(DEPLOYMENT.replace("web:1", "web:2"))
     assert expand(changed, replica_sets=[live]).others[0].name != "web-5d9c7"
 
@@ -337,6 +335,4 @@ def test_ephemeral_pvcs_and_templated_resource_claims_are_created():
     assert volume.metadata.controller.uid == ready.uid
     assert isinstance(device, ResourceClaim)
     assert device.metadata.labels == {"kind": "gpu"}
-    assert [(s.name, s.resource_claim_name) for s in ready.status.resource_claim_statuses] == [
-        ("gpu", device.name)
-    ]
+    assert [(s.name, s.resource_claim_name) for s in ready.status.resource_claim_statuses] == [("gpu", device.name)]

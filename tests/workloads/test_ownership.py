@@ -38,21 +38,15 @@ def _pod(owner: str = "", labels: str = "{}", namespace: str = "default"):
     ("owner", "labels", "root"),
     [
         pytest.param("", "{}", ("Pod", "p"), id="nothing controls it"),
-        pytest.param(
-            "{kind: ReplicaSet, name: web-abc, controller: true}", "{}", ("Deployment", "web"), id="chain"
-        ),
+        pytest.param("{kind: ReplicaSet, name: web-abc, controller: true}", "{}", ("Deployment", "web"), id="chain"),
         pytest.param(
             "{kind: ReplicaSet, name: api-5d9, controller: true}",
             "{pod-template-hash: 5d9}",
             ("Deployment", "api"),
             id="the replica set is not in the input",
         ),
-        pytest.param(
-            "{kind: ReplicaSet, name: alone, controller: true}", "{}", ("ReplicaSet", "alone"), id="no hash"
-        ),
-        pytest.param(
-            "{kind: Job, name: nightly-7, controller: true}", "{}", ("CronJob", "nightly"), id="cron job"
-        ),
+        pytest.param("{kind: ReplicaSet, name: alone, controller: true}", "{}", ("ReplicaSet", "alone"), id="no hash"),
+        pytest.param("{kind: Job, name: nightly-7, controller: true}", "{}", ("CronJob", "nightly"), id="cron job"),
         pytest.param("{kind: ReplicaSet, name: web-abc}", "{}", ("Pod", "p"), id="owner without control"),
     ],
 )

@@ -61,9 +61,7 @@ def test_sections_are_written_in_order():
     ]
 
 
-@pytest.mark.parametrize(
-    ("tone", "mark"), [(Tone.YES, "✅ "), (Tone.NO, "❌ "), (Tone.MIXED, "⚠️ "), (Tone.PLAIN, "")]
-)
+@pytest.mark.parametrize(("tone", "mark"), [(Tone.YES, "✅ "), (Tone.NO, "❌ "), (Tone.MIXED, "⚠️ "), (Tone.PLAIN, "")])
 def test_verdict_heading_has_emoji_for_its_outcome(tone, mark):
     assert render(verdict=Headline(tone, "so")) == [f"### {mark}so\n"]
 
@@ -73,10 +71,7 @@ def test_multi_report_summary_is_written_unless_quiet():
     below = ReportDocument(Headline(Tone.PLAIN, "1 of 2 placed"), is_summary=True)
     documents = [above, ReportDocument(YES), below]
 
-    assert (
-        "".join(markdown_pieces(documents, DisplayOptions()))
-        == "## ❌ 1 of 2\n\n### ✅ it fits\n\n1 of 2 placed\n"
-    )
+    assert "".join(markdown_pieces(documents, DisplayOptions())) == "## ❌ 1 of 2\n\n### ✅ it fits\n\n1 of 2 placed\n"
     assert "".join(markdown_pieces(documents, DisplayOptions(quiet=True))) == "### ✅ it fits\n"
 
 
@@ -88,9 +83,7 @@ def test_tables_are_aligned_escaped_and_truncated():
         Column("used", CellKind.SHARE),
     ]
     rows = [
-        Row(
-            ["x|y", 1, NodeNames([("n1", ":2"), ("n2", "")]), FractionCell(0.5, "50 %")], is_highlighted=True
-        ),
+        Row(["x|y", 1, NodeNames([("n1", ":2"), ("n2", "")]), FractionCell(0.5, "50 %")], is_highlighted=True),
         Row(["z", 0, NodeNames.from_names([f"n{i}" for i in range(25)]), FractionCell(None, "-")]),
         Row(["left out", 0, NodeNames([]), FractionCell(None, "-")]),
     ]
@@ -134,9 +127,7 @@ def test_multi_line_facts_become_nested_lists():
     facts = FactList(
         [
             Fact("note", ["a_b", "c"]),
-            Fact(
-                "then", ["two"], [(0, "a moves"), (1, "b goes"), (0, "left out")], {OutputMedium.MARKDOWN: 2}
-            ),
+            Fact("then", ["two"], [(0, "a moves"), (1, "b goes"), (0, "left out")], {OutputMedium.MARKDOWN: 2}),
         ]
     )
 

@@ -53,9 +53,7 @@ def _validate_field(match_field: Field) -> Problems:
     if operator.text not in ("In", "NotIn"):
         yield operator.invalid_value(operator.text, "not a valid selector operator")
     elif len(values.items) != 1:
-        yield values.required(
-            "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
-        )
+        yield values.required("must be only one value when `operator` is 'In' or 'NotIn' for node field selector")
     if match_field["key"].text != NODE_NAME_FIELD:
         yield match_field["key"].invalid_value(match_field["key"].text, "not a valid field selector key")
         return

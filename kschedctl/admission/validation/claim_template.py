@@ -15,13 +15,7 @@ _READ_WRITE_ONCE_POD = "ReadWriteOncePod"
 _VOLUME_MODES = ("Block", "Filesystem")
 _FORBIDDEN_METADATA_FIELDS = (
     *("name", "generateName", "namespace", "selfLink", "uid", "resourceVersion", "generation"),
-    *(
-        "creationTimestamp",
-        "deletionTimestamp",
-        "deletionGracePeriodSeconds",
-        "ownerReferences",
-        "finalizers",
-    ),
+    *("creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "ownerReferences", "finalizers"),
     "managedFields",
 )
 _ERROR_PATH_SPELLINGS = {"uid": "uID"}
@@ -53,8 +47,7 @@ def _validate_access_modes(access_modes: Field) -> Problems:
         if access_mode not in _ACCESS_MODES:
             yield Field(access_modes.path, access_mode).unsupported(_ACCESS_MODES)
     if _READ_WRITE_ONCE_POD in access_modes.strings and any(
-        access_mode in _ACCESS_MODES and access_mode != _READ_WRITE_ONCE_POD
-        for access_mode in access_modes.strings
+        access_mode in _ACCESS_MODES and access_mode != _READ_WRITE_ONCE_POD for access_mode in access_modes.strings
     ):
         yield access_modes.forbidden(f"may not use {_READ_WRITE_ONCE_POD} with other access modes")
 
@@ -92,8 +85,6 @@ def _validate_data_source(data_source: Field) -> Problems:
     yield from validate_required_strings(data_source, "name", "kind")
     api_group, kind = data_source["apiGroup"], data_source["kind"].text
     if not api_group.text and kind != "PersistentVolumeClaim":
-        yield data_source.invalid_value(
-            kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
-        )
+        yield data_source.invalid_value(kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup")
     if api_group.text:
         yield from api_group.invalid_each(dns_subdomain_problems(api_group.text))

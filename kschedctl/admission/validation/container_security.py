@@ -62,9 +62,7 @@ def validate_container_security(security_context: Field, *, has_user_namespace: 
 def _validate_no_escalation(security_context: Field) -> Problems:
     message_prefix = "cannot set `allowPrivilegeEscalation` to false and"
     if security_context["privileged"].is_true:
-        yield security_context.invalid_value(
-            _as_go_struct(security_context), f"{message_prefix} `privileged` to true"
-        )
+        yield security_context.invalid_value(_as_go_struct(security_context), f"{message_prefix} `privileged` to true")
     for capability in security_context["capabilities"]["add"].strings:
         if capability == "CAP_SYS_ADMIN":
             yield security_context.invalid_value(

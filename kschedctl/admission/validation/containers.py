@@ -88,9 +88,7 @@ def validate_init_containers(pod_context: PodValidationContext) -> Problems:
 def validate_ephemeral_containers(pod_context: PodValidationContext) -> Problems:
     """Validate ephemeral containers. A new pod may not have any, but their other errors are reported too."""
     regular_names = {
-        c["name"].text
-        for list_name in ("containers", "initContainers")
-        for c in pod_context.spec[list_name].items
+        c["name"].text for list_name in ("containers", "initContainers") for c in pod_context.spec[list_name].items
     }
     seen_names = set(regular_names)
     for container in pod_context.spec["ephemeralContainers"].items:
@@ -136,11 +134,7 @@ def _validate_container_common(container: Field, pod_context: PodValidationConte
     yield from validate_environment(container, pod_context.gates)
     yield from validate_mounts(container, pod_context.volumes)
     yield from validate_optional_enum(container["imagePullPolicy"], PULL_POLICIES)
-    yield from validate_container_resources(
-        container["resources"], pod_context.claim_names, pod_context.gates
-    )
+    yield from validate_container_resources(container["resources"], pod_context.claim_names, pod_context.gates)
     yield from validate_resize_policies(container, pod_context.spec["restartPolicy"].text, pod_context.gates)
     has_user_namespace = pod_context.spec["hostUsers"].is_false
-    yield from validate_container_security(
-        container["securityContext"], has_user_namespace=has_user_namespace
-    )
+    yield from validate_container_security(container["securityContext"], has_user_namespace=has_user_namespace)

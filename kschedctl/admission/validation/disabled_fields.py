@@ -61,9 +61,7 @@ def _removed_paths(original_value: Any, stripped_value: Any, path: str) -> Itera
         if len(original_value) != len(stripped_value):
             yield path
             return
-        for i, (original_element, stripped_element) in enumerate(
-            zip(original_value, stripped_value, strict=True)
-        ):
+        for i, (original_element, stripped_element) in enumerate(zip(original_value, stripped_value, strict=True)):
             yield from _removed_paths(original_element, stripped_element, f"{path}[{i}]")
 
 

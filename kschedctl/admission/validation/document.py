@@ -24,9 +24,7 @@ Document = dict[str, Any]
 
 _UNTYPED_METADATA_FIELDS: Final = ("finalizers", "generation", "ownerReferences")
 """Metadata fields that the typed objects omit or hold only in part."""
-_PARTLY_TYPED_FIELDS: Final = frozenset(
-    ("schedulingGroup", "workloadRef", "restartPolicyRules", "volumeMounts")
-)
+_PARTLY_TYPED_FIELDS: Final = frozenset(("schedulingGroup", "workloadRef", "restartPolicyRules", "volumeMounts"))
 """Spec and container fields that are only partly typed, and so must come from the manifest."""
 
 
@@ -81,9 +79,7 @@ def _merged_volume(volume: Volume, manifest: Mapping[str, Any]) -> Document:
     return {**document, "emptyDir": {}} if has_no_source else document
 
 
-def _overlay_typed_fields(
-    typed_object: KubeObject, type_: type[KubeObject], manifest: Mapping[str, Any]
-) -> Document:
+def _overlay_typed_fields(typed_object: KubeObject, type_: type[KubeObject], manifest: Mapping[str, Any]) -> Document:
     """Overlay the manifest with the current values of the typed fields."""
     typed_fields = set(type_.__struct_encode_fields__) - _PARTLY_TYPED_FIELDS
     document = {name: value for name, value in manifest.items() if name not in typed_fields}
@@ -102,9 +98,7 @@ def _manifest_section(spec: PodSpec, name: str) -> Mapping[str, Any]:
     return manifest_section if isinstance(manifest_section, Mapping) else {}
 
 
-def _manifest_entries(
-    manifest: Mapping[str, Any], name: str, expected_names: list[str]
-) -> list[Mapping[str, Any]]:
+def _manifest_entries(manifest: Mapping[str, Any], name: str, expected_names: list[str]) -> list[Mapping[str, Any]]:
     """Match list entries to the manifest by position, or by name if entries were added or removed."""
     raw_entries = manifest.get(name)
     mapping_entries = (

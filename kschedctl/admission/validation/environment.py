@@ -113,9 +113,7 @@ def validate_object_field_selector(
     if problem := _conversion_problem(api_version.text or "v1", field.text, subscript_match):
         yield field.invalid(f"error converting fieldPath: {problem}")
     elif subscript_match:
-        key = (
-            subscript_match[2].lower() if subscript_match[1] == "metadata.annotations" else subscript_match[2]
-        )
+        key = subscript_match[2].lower() if subscript_match[1] == "metadata.annotations" else subscript_match[2]
         yield from label_key_errors(Field(selector.path, key), gates)
     else:
         path = "spec.nodeName" if field.text == "spec.host" else field.text
@@ -129,11 +127,7 @@ def _conversion_problem(api_version: str, path: str, subscript_match: re.Match[s
     if subscript_match:
         is_supported = subscript_match[1] in _LABEL_FIELDS
         return "" if is_supported else f"field label does not support subscript: {path}"
-    return (
-        ""
-        if path in _CONVERTIBLE_FIELD_PATHS or path == "spec.host"
-        else f"field label not supported: {path}"
-    )
+    return "" if path in _CONVERTIBLE_FIELD_PATHS or path == "spec.host" else f"field label not supported: {path}"
 
 
 def validate_resource_field(selector: Field, *, in_volume: bool) -> Problems:
@@ -151,9 +145,7 @@ def validate_resource_field(selector: Field, *, in_volume: bool) -> Problems:
     divisor_text, name = str(divisor.quantity), resource.text
     resource_name = name.partition(".")[2]
     if resource_name == "cpu" and name in _RESOURCES and divisor_text not in ("1m", "1"):
-        yield divisor.invalid_value(
-            name, "only divisor's values 1m and 1 are supported with the cpu resource"
-        )
+        yield divisor.invalid_value(name, "only divisor's values 1m and 1 are supported with the cpu resource")
     resource_labels = {"memory": "memory", "ephemeral-storage": "local ephemeral storage"}
     resource_label = (
         "hugepages"

@@ -125,9 +125,7 @@ class Field(Struct):
 
     def duplicate(self, bad_value: str | None = None) -> FieldProblem:
         """Return a `Duplicate value` error."""
-        return FieldProblem(
-            self.path, field_errors.duplicate_value(self.text if bad_value is None else bad_value)
-        )
+        return FieldProblem(self.path, field_errors.duplicate_value(self.text if bad_value is None else bad_value))
 
     def not_found(self, error_detail: str = "") -> FieldProblem:
         """Return a `Not found` error."""

@@ -18,9 +18,7 @@ def label_key_errors(field: Field, gates: AdmissionGates) -> Problems:
 
 def validate_label_value(field: Field, gates: AdmissionGates) -> Problems:
     """Validate a label value."""
-    yield from field.invalid_each(
-        label_value_problems(field.text, in_bytes=gates.facts.label_limits_in_bytes)
-    )
+    yield from field.invalid_each(label_value_problems(field.text, in_bytes=gates.facts.label_limits_in_bytes))
 
 
 def validate_labels(labels: Field, gates: AdmissionGates) -> Problems:

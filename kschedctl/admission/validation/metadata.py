@@ -8,15 +8,8 @@ from collections.abc import Mapping
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.field import Field, Problems, validate_nonnegative
 from kschedctl.admission.validation.labels import label_key_errors, validate_labels
-from kschedctl.admission.validation.security_profiles import (
-    is_profile_annotation,
-    validate_profile_annotations,
-)
-from kschedctl.admission.validation.syntax import (
-    mask_trailing_dash,
-    validate_dns_label,
-    validate_dns_subdomain,
-)
+from kschedctl.admission.validation.security_profiles import is_profile_annotation, validate_profile_annotations
+from kschedctl.admission.validation.syntax import mask_trailing_dash, validate_dns_label, validate_dns_subdomain
 from kschedctl.admission.validation.tolerations import validate_tolerations
 from kschedctl.objects.go_semantics import parse_int, quote
 from kschedctl.objects.name_validation import dns_subdomain_problems, label_key_problems
@@ -74,9 +67,7 @@ def _validate_owners(owner_references: Field, gates: AdmissionGates) -> Problems
             yield from _validate_unindexed_owner(owner_references, owner)
         if owner["apiVersion"].text == "v1" and owner["kind"].text == "Event":
             error_field = owner if gates.facts.owner_errors_have_index else owner_references
-            yield error_field.invalid_value(
-                _printed_owner(owner), "/v1, Kind=Event is disallowed from being an owner"
-            )
+            yield error_field.invalid_value(_printed_owner(owner), "/v1, Kind=Event is disallowed from being an owner")
         if owner["controller"].is_true:
             owner_name = f"{owner['kind'].text}/{owner['name'].text}"
             if first_controller:
@@ -130,9 +121,7 @@ def _validate_finalizers(finalizers: Field, gates: AdmissionGates) -> Problems:
 def spec_relevant_annotations(annotations: Mapping[str, str]) -> dict[str, str]:
     """Return the annotations that affect validation of the pod spec."""
     return {
-        key: value
-        for key, value in annotations.items()
-        if key in _VALIDATED_ANNOTATIONS or is_profile_annotation(key)
+        key: value for key, value in annotations.items() if key in _VALIDATED_ANNOTATIONS or is_profile_annotation(key)
     }
 
 
@@ -142,9 +131,7 @@ def validate_pod_annotations(
     """Validate the well-known pod annotations."""
     annotation_fields = annotations.entries
     if _MIRROR_ANNOTATION in annotation_fields and not spec["nodeName"].text:
-        yield annotation_fields[_MIRROR_ANNOTATION].invalid(
-            "must set spec.nodeName if mirror pod annotation is set"
-        )
+        yield annotation_fields[_MIRROR_ANNOTATION].invalid("must set spec.nodeName if mirror pod annotation is set")
     if _TOLERATIONS in annotation_fields and annotation_fields[_TOLERATIONS].text:
         yield from _validate_tolerations(annotations, annotation_fields[_TOLERATIONS].text, gates)
     if _DELETION_COST_ANNOTATION in annotation_fields and gates.pod_deletion_cost:
@@ -161,9 +148,7 @@ def _validate_tolerations(annotations: Field, tolerations_json: str, gates: Admi
     try:
         tolerations = parse_json(tolerations_json)
     except ValueError:
-        error_detail = (
-            f"invalid character {quote(tolerations_json.lstrip()[:1])} looking for beginning of value"
-        )
+        error_detail = f"invalid character {quote(tolerations_json.lstrip()[:1])} looking for beginning of value"
         yield annotations.invalid_value(_TOLERATIONS, error_detail)
         return
     yield from validate_tolerations(annotations[_TOLERATIONS].with_value(tolerations), gates)

@@ -56,17 +56,13 @@ def _validate_mount_details(mounts: Field, mount: Field, *, is_privileged: bool)
     propagation = Field(f"{mounts.path}.mountPropagation", mount["mountPropagation"].value)
     yield from validate_enum(propagation, _PROPAGATIONS)
     if propagation.text == "Bidirectional" and not is_privileged:
-        yield propagation.forbidden(
-            "Bidirectional mount propagation is available only to privileged containers"
-        )
+        yield propagation.forbidden("Bidirectional mount propagation is available only to privileged containers")
     recursive_read_only = Field(f"{mounts.path}.recursiveReadOnly", mount["recursiveReadOnly"].value)
     if recursive_read_only.text in ("Enabled", "IfPossible"):
         if not mount["readOnly"].is_true:
             yield recursive_read_only.forbidden("may only be specified when readOnly is true")
         if propagation.is_set and propagation.text != "None":
-            yield recursive_read_only.forbidden(
-                "may only be specified when mountPropagation is None or not specified"
-            )
+            yield recursive_read_only.forbidden("may only be specified when mountPropagation is None or not specified")
     yield from validate_enum(recursive_read_only, _RECURSIVE_READ_ONLY_MODES)
 
 
@@ -97,9 +93,7 @@ def _validate_devices(devices: Field, mounts: Field, volumes: Mapping[str, Field
         if volume is None:
             yield name.not_found()
         elif not volume["persistentVolumeClaim"].is_set and not volume["ephemeral"].is_set:
-            yield name.invalid(
-                "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
-            )
+            yield name.invalid("can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode")
         if not path.text:
             yield path.required()
         if path.text in seen_paths:

@@ -144,9 +144,7 @@ def _validate_gang_policy(policy: Field) -> Problems:
     if not set_members:
         yield policy.required(choices_text)
     elif len(set_members) > 1:
-        yield policy.invalid_value(
-            f"{{{', '.join(set_members)}}}", f"{choices_text}, but multiple fields are set"
-        )
+        yield policy.invalid_value(f"{{{', '.join(set_members)}}}", f"{choices_text}, but multiple fields are set")
     elif policy["gang"].is_set and policy["gang"]["minCount"].number <= 0:
         yield policy["gang"]["minCount"].invalid("must be greater than zero")
 
@@ -202,8 +200,7 @@ def _duplicate_name_errors(templates: Sequence[Field], seen_names: set[str]) -> 
 
 def _template_depth(template: Field) -> int:
     return 1 + max(
-        (_template_depth(child_template) for child_template in template[_COMPOSITE_TEMPLATES_FIELD].items),
-        default=0,
+        (_template_depth(child_template) for child_template in template[_COMPOSITE_TEMPLATES_FIELD].items), default=0
     )
 
 
@@ -235,9 +232,7 @@ def _priority(template: Field) -> tuple[str, object]:
 
 def _validate_union(union_field: Field, member_names: Sequence[str]) -> Problems:
     """Check that exactly one member of a union is set."""
-    set_members = [
-        name for name in member_names if union_field[name].is_set and union_field[name].value != []
-    ]
+    set_members = [name for name in member_names if union_field[name].is_set and union_field[name].value != []]
     choices_text = ", ".join(f"`{name}`" for name in member_names)
     if not set_members:
         yield union_field.invalid_value("", f"must specify one of: {choices_text}")

@@ -4,11 +4,7 @@ from __future__ import annotations
 
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.field import Field, Problems
-from kschedctl.admission.validation.syntax import (
-    validate_dns_search,
-    validate_dns_subdomain,
-    validate_ip_address,
-)
+from kschedctl.admission.validation.syntax import validate_dns_search, validate_dns_subdomain, validate_ip_address
 
 _MAX_NAMESERVERS = 3
 _MAX_SEARCHES = 32

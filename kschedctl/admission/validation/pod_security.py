@@ -51,9 +51,7 @@ def _validate_sysctls(sysctls: Field, spec: Field) -> Problems:
         if not name.text:
             yield name.required()
         elif len(name.text) > _MAX_SYSCTL_LENGTH or not re.fullmatch(_SYSCTL, name.text):
-            yield name.invalid(
-                f"must have at most {_MAX_SYSCTL_LENGTH} characters and match regex ^{_SYSCTL}$"
-            )
+            yield name.invalid(f"must have at most {_MAX_SYSCTL_LENGTH} characters and match regex ^{_SYSCTL}$")
         elif name.text in seen_names:
             yield name.duplicate()
         namespace = _host_namespace_field(name.text)

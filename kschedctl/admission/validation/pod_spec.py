@@ -73,9 +73,7 @@ def _validate_spec(
     grace_seconds = grace_period.number if grace_period.is_set else _DEFAULT_GRACE_SECONDS
     volumes: dict[str, Field] = {}
     claim_names = frozenset(claim["name"].text for claim in spec["resourceClaims"].items) - {""}
-    pod_context = PodValidationContext(
-        spec, volumes, claim_names, grace_seconds if grace_seconds >= 0 else 1, gates
-    )
+    pod_context = PodValidationContext(spec, volumes, claim_names, grace_seconds if grace_seconds >= 0 else 1, gates)
     yield from validate_volumes(spec, metadata["name"].text, gates, volumes)
     yield from validate_resource_claims(spec["resourceClaims"], metadata["annotations"])
     yield from validate_containers(pod_context)
@@ -167,9 +165,7 @@ def _validate_group_reference(spec: Field, gates: AdmissionGates) -> Problems:
         workload_ref = spec["workloadRef"]
         if workload_ref.is_set:
             yield from workload_ref["name"].invalid_each(dns_subdomain_problems(workload_ref["name"].text))
-            yield from workload_ref["podGroup"].invalid_each(
-                dns_label_problems(workload_ref["podGroup"].text)
-            )
+            yield from workload_ref["podGroup"].invalid_each(dns_label_problems(workload_ref["podGroup"].text))
             if workload_ref["podGroupReplicaKey"].text:
                 yield from validate_dns_label(workload_ref["podGroupReplicaKey"])
         return

@@ -11,11 +11,7 @@ from kschedctl.admission.validation.field import (
     validate_nonnegative,
     validate_optional_enum,
 )
-from kschedctl.admission.validation.syntax import (
-    validate_header_name,
-    validate_port_num_or_name,
-    validate_port_number,
-)
+from kschedctl.admission.validation.syntax import validate_header_name, validate_port_num_or_name, validate_port_number
 
 _SCHEMES = ("HTTP", "HTTPS")
 _NONNEGATIVE_FIELDS = (
@@ -51,9 +47,7 @@ def validate_lifecycle_and_probes(container: Field, grace_seconds: int, pod_os: 
     lifecycle = container["lifecycle"]
     for lifecycle_hook in (lifecycle["postStart"], lifecycle["preStop"]):
         if lifecycle_hook.is_set:
-            yield from _validate_handler(
-                lifecycle_hook, ("exec", "httpGet", "tcpSocket", "sleep"), grace_seconds
-            )
+            yield from _validate_handler(lifecycle_hook, ("exec", "httpGet", "tcpSocket", "sleep"), grace_seconds)
     if lifecycle["stopSignal"].is_set:
         yield from _validate_signal(lifecycle["stopSignal"], pod_os)
     for name in PROBES:

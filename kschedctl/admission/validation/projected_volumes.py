@@ -97,9 +97,7 @@ def _register_path(
         used_paths.add(path)
 
 
-def _validate_secret_and_config_map(
-    projection_source: Field, volume: Field, used_paths: set[str]
-) -> Problems:
+def _validate_secret_and_config_map(projection_source: Field, volume: Field, used_paths: set[str]) -> Problems:
     for kind in ("secret", "configMap"):
         config_source = projection_source[kind]
         if not config_source.is_set:
@@ -107,9 +105,7 @@ def _validate_secret_and_config_map(
         yield from validate_required_strings(config_source, "name")
         for key_to_path in config_source["items"].items:
             yield from _validate_item(key_to_path)
-            yield from _register_path(
-                volume, key_to_path["path"].text, config_source["name"].text, used_paths
-            )
+            yield from _register_path(volume, key_to_path["path"].text, config_source["name"].text, used_paths)
 
 
 def _validate_token(token: Field, volume: Field) -> Problems:
@@ -158,9 +154,7 @@ def _bundle_as_go_struct(trust_bundle: Field, gates: AdmissionGates) -> dict[str
     return {**go_fields, "Path": trust_bundle["path"].text, **user_field}
 
 
-def _validate_certificate(
-    certificate: Field, volume: Field, used_paths: set[str], gates: AdmissionGates
-) -> Problems:
+def _validate_certificate(certificate: Field, volume: Field, used_paths: set[str], gates: AdmissionGates) -> Problems:
     yield from validate_signer_name(certificate["signerName"])
     yield from _validate_user_annotations(certificate["userAnnotations"])
     key_types = (*_KEY_TYPES, *(MLDSA_KEY_TYPES if gates.mldsa_certificates else ()))
@@ -170,9 +164,7 @@ def _validate_certificate(
     if expiration_seconds.is_set and expiration_seconds.number < 3600:
         yield expiration_seconds.invalid("if provided, maxExpirationSeconds must be >= 3600")
     signer_domain = certificate["signerName"].text.partition("/")[0]
-    max_seconds = (
-        _SECONDS_PER_DAY if f".{signer_domain}".endswith(".kubernetes.io") else 91 * _SECONDS_PER_DAY
-    )
+    max_seconds = _SECONDS_PER_DAY if f".{signer_domain}".endswith(".kubernetes.io") else 91 * _SECONDS_PER_DAY
     if expiration_seconds.number > max_seconds:
         yield expiration_seconds.invalid(f"if provided, maxExpirationSeconds must be <= {max_seconds}")
     certificate_paths = [certificate[name] for name in _CERTIFICATE_PATHS if certificate[name].text]
@@ -180,9 +172,7 @@ def _validate_certificate(
         yield from validate_local_non_reserved_path(path)
         yield from _register_path(volume, path.text, path.text, used_paths)
     if not certificate_paths:
-        yield certificate.required(
-            "specify at least one of credentialBundlePath, keyPath, and certificateChainPath"
-        )
+        yield certificate.required("specify at least one of credentialBundlePath, keyPath, and certificateChainPath")
 
 
 def _validate_user_annotations(annotations: Field) -> Problems:

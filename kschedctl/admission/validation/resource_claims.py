@@ -18,9 +18,7 @@ def validate_resource_claims(claims: Field, annotations: Field) -> Problems:
         yield from _validate_name(claim["name"], seen_names)
         claim_name, template_name = claim["resourceClaimName"], claim["resourceClaimTemplateName"]
         if claim_name.is_set and template_name.is_set:
-            error_detail = (
-                "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
-            )
+            error_detail = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
             yield claim.invalid_value(_as_go_struct(claim), error_detail)
         if not claim_name.is_set and not template_name.is_set:
             error_detail = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"

@@ -50,9 +50,7 @@ _NOT_NEGATIVE = "must be greater than or equal to 0"
 NameRule = Callable[[Field, AdmissionGates], Problems]
 
 
-def validate_container_resources(
-    resources: Field, pod_claims: Collection[str], gates: AdmissionGates
-) -> Problems:
+def validate_container_resources(resources: Field, pod_claims: Collection[str], gates: AdmissionGates) -> Problems:
     """Validate the requests, limits and claims of a container; `pod_claims` are the names in `spec.resourceClaims`."""
     yield from _validate_requirements(resources, _validate_container_resource_name, gates)
     yield from _validate_claims(resources["claims"], pod_claims)
@@ -96,9 +94,7 @@ def _validate_aggregates(resources: Field, spec: PodSpec) -> Problems:
     container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.requests))
     for resource_name, container_total in sorted(container_sums.items()):
         if resource_name in requests and requests[resource_name].quantity < container_total:
-            error_detail = (
-                f"must be greater than or equal to aggregate container requests of {container_total}"
-            )
+            error_detail = f"must be greater than or equal to aggregate container requests of {container_total}"
             yield _invalid_quantity(requests[resource_name], error_detail)
     container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
     for resource_name, container_total in sorted(container_sums.items()):
@@ -130,9 +126,7 @@ def _validate_requirements(resources: Field, name_rule: NameRule, gates: Admissi
         yield resources.forbidden("HugePages require cpu or memory")
 
 
-def _validate_entry(
-    resource_name: str, resource_field: Field, name_rule: NameRule, gates: AdmissionGates
-) -> Problems:
+def _validate_entry(resource_name: str, resource_field: Field, name_rule: NameRule, gates: AdmissionGates) -> Problems:
     yield from name_rule(Field(resource_field.path, resource_name), gates)
     quantity = resource_field.quantity
     if quantity < ZERO:
@@ -142,14 +136,10 @@ def _validate_entry(
     ):
         yield _invalid_quantity(resource_field, "must be an integer")
     if _is_hugepages(resource_name) and not _is_whole_pages(resource_name, quantity):
-        yield _invalid_quantity(
-            resource_field, f"{quantity} is not positive integer multiple of {resource_name}"
-        )
+        yield _invalid_quantity(resource_field, f"{quantity} is not positive integer multiple of {resource_name}")
 
 
-def _validate_request(
-    resources: Field, resource_name: str, request: Quantity, limit: Field | None
-) -> Problems:
+def _validate_request(resources: Field, resource_name: str, request: Quantity, limit: Field | None) -> Problems:
     """Compare a request with its limit. Resources that cannot be overcommitted need an equal limit."""
     can_overcommit = _is_native(resource_name) and not _is_hugepages(resource_name)
     if limit is None:
@@ -210,9 +200,7 @@ def _validate_claims(claims: Field, pod_claims: Collection[str]) -> Problems:
             seen_claim_keys.add(claim_request_key)
         else:
             yield from (
-                claim.duplicate(claim_name)
-                for seen_key in seen_claim_keys
-                if seen_key.startswith(f"{claim_name}/")
+                claim.duplicate(claim_name) for seen_key in seen_claim_keys if seen_key.startswith(f"{claim_name}/")
             )
             seen_claim_keys.add(claim_name)
         if claim_name not in pod_claims:
@@ -245,8 +233,4 @@ def _is_whole_pages(resource_name: str, quantity: Quantity) -> bool:
         page_size = parse_quantity(resource_name.removeprefix(HUGEPAGES_PREFIX))
     except QuantityError:
         return False
-    return (
-        page_size.value() > 0
-        and page_size.milli_value() % 1000 == 0
-        and quantity.value() % page_size.value() == 0
-    )
+    return page_size.value() > 0 and page_size.milli_value() % 1000 == 0 and quantity.value() % page_size.value() == 0

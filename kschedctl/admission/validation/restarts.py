@@ -70,10 +70,7 @@ def validate_resize_policies(container: Field, pod_policy: str, gates: Admission
         if resource in seen_resources:
             yield policy.duplicate(resource)
         seen_resources.add(resource)
-        for policy_value, supported_values in (
-            (resource, _RESIZABLE_RESOURCES),
-            (restart_policy, _RESIZE_POLICIES),
-        ):
+        for policy_value, supported_values in ((resource, _RESIZABLE_RESOURCES), (restart_policy, _RESIZE_POLICIES)):
             if not policy_value:
                 yield resize_policies.required()
             elif policy_value not in supported_values:

@@ -93,9 +93,7 @@ def _validate_seccomp_annotation(annotation: Field) -> Problems:
         yield annotation.invalid("must be a valid seccomp profile")
 
 
-def validate_annotations_match(
-    spec: Field, annotations: Mapping[str, str], containers: list[Field]
-) -> Problems:
+def validate_annotations_match(spec: Field, annotations: Mapping[str, str], containers: list[Field]) -> Problems:
     """Check that a profile set in both a field and an annotation is the same in both."""
     if _SECCOMP_POD in annotations:
         yield from _validate_profile_matches(
@@ -105,9 +103,7 @@ def validate_annotations_match(
         annotation_key = _SECCOMP_CONTAINER + container["name"].text
         if annotation_key in annotations:
             profile = container["securityContext"]["seccompProfile"]
-            yield from _validate_profile_matches(
-                profile, annotations[annotation_key], "seccomp", _SECCOMP_DEFAULTS
-            )
+            yield from _validate_profile_matches(profile, annotations[annotation_key], "seccomp", _SECCOMP_DEFAULTS)
     if spec["os"]["name"].text == "windows":
         return
     for container in containers:
@@ -118,9 +114,7 @@ def validate_annotations_match(
         )
         if annotation_key in annotations:
             profile = (
-                container_profile
-                if container_profile.is_set
-                else Field(container_profile.path, pod_profile.value)
+                container_profile if container_profile.is_set else Field(container_profile.path, pod_profile.value)
             )
             yield from _validate_profile_matches(
                 profile, annotations[annotation_key], "apparmor", ("runtime/default",)

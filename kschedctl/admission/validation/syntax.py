@@ -6,12 +6,7 @@ import re
 from ipaddress import AddressValueError, IPv4Address, IPv6Address
 
 from kschedctl.admission.validation.field import Field, Problems, validate_in_range
-from kschedctl.objects.name_validation import (
-    byte_length,
-    dns_label_problems,
-    dns_subdomain_problems,
-    too_long_message,
-)
+from kschedctl.objects.name_validation import byte_length, dns_label_problems, dns_subdomain_problems, too_long_message
 
 MAX_ID = 2**31 - 1
 """The highest valid user or group ID."""

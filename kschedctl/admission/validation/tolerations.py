@@ -13,9 +13,7 @@ from kschedctl.objects.name_validation import label_value_problems
 _EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _OPERATORS = ("Equal", "Exists")
 _COMPARISON_OPERATORS = ("Lt", "Gt")
-_EMPTY_KEY_MESSAGE = (
-    'operator must be Exists when `key` is empty, which means "match all values and all keys"'
-)
+_EMPTY_KEY_MESSAGE = 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
 
 
 def validate_tolerations(tolerations: Field, gates: AdmissionGates) -> Problems:
@@ -27,9 +25,7 @@ def validate_tolerations(tolerations: Field, gates: AdmissionGates) -> Problems:
         elif operator.text != "Exists":
             yield operator.invalid_value(operator.text, _EMPTY_KEY_MESSAGE)
         if toleration["tolerationSeconds"].is_set and effect.text != "NoExecute":
-            yield effect.invalid_value(
-                effect.text, "effect must be 'NoExecute' when `tolerationSeconds` is set"
-            )
+            yield effect.invalid_value(effect.text, "effect must be 'NoExecute' when `tolerationSeconds` is set")
         yield from _validate_operator(operator, toleration["value"], gates)
         yield from validate_optional_enum(effect, _EFFECTS)
 
@@ -37,15 +33,11 @@ def validate_tolerations(tolerations: Field, gates: AdmissionGates) -> Problems:
 def _validate_operator(operator: Field, toleration_value: Field, gates: AdmissionGates) -> Problems:
     """Validate operator and value. The API server reports most value errors at the operator's path."""
     if operator.text in ("", "Equal"):
-        if problems := label_value_problems(
-            toleration_value.text, in_bytes=gates.facts.label_limits_in_bytes
-        ):
+        if problems := label_value_problems(toleration_value.text, in_bytes=gates.facts.label_limits_in_bytes):
             yield operator.invalid_value(toleration_value.text, ";".join(problems))
     elif operator.text == "Exists":
         if toleration_value.text:
-            yield operator.invalid_value(
-                toleration_value.text, "value must be empty when `operator` is 'Exists'"
-            )
+            yield operator.invalid_value(toleration_value.text, "value must be empty when `operator` is 'Exists'")
     elif operator.text in _COMPARISON_OPERATORS and gates.facts.has_comparison_operators:
         if gates.toleration_comparison_operators:
             yield from _validate_integer(toleration_value)

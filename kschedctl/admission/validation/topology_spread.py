@@ -4,11 +4,7 @@ from __future__ import annotations
 
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.field import Field, Problems, validate_enum
-from kschedctl.admission.validation.labels import (
-    validate_label_selector,
-    validate_merged_keys,
-    validate_unmerged_keys,
-)
+from kschedctl.admission.validation.labels import validate_label_selector, validate_merged_keys, validate_unmerged_keys
 
 _ACTIONS = ("DoNotSchedule", "ScheduleAnyway")
 _POLICIES = ("Honor", "Ignore")

@@ -43,9 +43,7 @@ _HOST_PATH_TYPES = (
 _REGISTRY_MESSAGE = "must be a host:port pair or multiple pairs separated by commas"
 _CACHING_MODES = ("None", "ReadOnly", "ReadWrite")
 _DISK_KINDS = ("Dedicated", "Managed", "Shared")
-_MANAGED_DISK = (
-    "/subscriptions/{sub-id}/resourcegroups/{group-name}/providers/microsoft.compute/disks/{disk-id}"
-)
+_MANAGED_DISK = "/subscriptions/{sub-id}/resourcegroups/{group-name}/providers/microsoft.compute/disks/{disk-id}"
 _BLOB_DISK = "https://{account-name}.blob.core.windows.net/{container-name}/{disk-name}.vhd"
 _ISCSI_NAME_PATTERNS: Final = {
     "iqn": re.compile(r"iqn\.\d{4}-\d{2}\.([A-Za-z0-9\-.]+)(:[^,;*&$|\s]+)$", re.ASCII),
@@ -86,17 +84,14 @@ def _validate_volume(volume: Field, pod_name: str, gates: AdmissionGates) -> Pro
     set_sources = [source_name for source_name in _VALIDATORS_BY_SOURCE if volume[source_name].is_set]
     for source_name in set_sources[:1]:
         yield from _VALIDATORS_BY_SOURCE[source_name](
-            volume[_NESTED_ERROR_NAMES.get(source_name, source_name)].with_value_of(volume[source_name]),
-            gates,
+            volume[_NESTED_ERROR_NAMES.get(source_name, source_name)].with_value_of(volume[source_name]), gates
         )
         if source_name == "ephemeral" and pod_name and name.text:
             claim_name = f"{pod_name}-{name.text}"
             for problem in dns_subdomain_problems(claim_name):
                 yield name.invalid(f'PVC name "{claim_name}": {problem}')
     for source_name in set_sources[1:]:
-        yield volume[_EXTRA_SOURCE_ERROR_NAMES.get(source_name, source_name)].forbidden(
-            _MULTIPLE_SOURCES_MESSAGE
-        )
+        yield volume[_EXTRA_SOURCE_ERROR_NAMES.get(source_name, source_name)].forbidden(_MULTIPLE_SOURCES_MESSAGE)
     yield from _validate_initiator_length(volume)
     if not name.text:
         yield name.required()
@@ -175,9 +170,7 @@ def _validate_iscsi(volume_source: Field, _: AdmissionGates) -> Problems:
         yield volume_source["secretRef"].required()
     if volume_source["initiatorName"].is_set:
         # The API server spells this field in lowercase in the error path.
-        yield from _validate_iscsi_name(
-            volume_source["initiatorname"].with_value_of(volume_source["initiatorName"])
-        )
+        yield from _validate_iscsi_name(volume_source["initiatorname"].with_value_of(volume_source["initiatorName"]))
 
 
 def _validate_iscsi_name(name: Field) -> Problems:

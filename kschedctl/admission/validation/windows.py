@@ -97,8 +97,7 @@ def validate_host_processes(spec: Field, containers: list[Field]) -> Problems:
         return
     if host_process_count != len(containers):
         yield spec.invalid_value(
-            "",
-            "If pod contains any hostProcess containers then all containers must be HostProcess containers",
+            "", "If pod contains any hostProcess containers then all containers must be HostProcess containers"
         )
     if not spec["hostNetwork"].is_true:
         yield spec["hostNetwork"].invalid_value(

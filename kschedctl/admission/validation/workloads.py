@@ -40,9 +40,7 @@ def workload_problems(workload: Workload) -> Problems:
             if not selector_labels:
                 yield Field("spec.selector").required()
             else:
-                selector = Selector(
-                    tuple(Requirement(key, "In", (value,)) for key, value in selector_labels.items())
-                )
+                selector = Selector(tuple(Requirement(key, "In", (value,)) for key, value in selector_labels.items()))
                 yield from _validate_selector_matches(selector, labels)
         case _:
             if not isinstance(workload, DaemonSet):

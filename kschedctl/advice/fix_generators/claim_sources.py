@@ -38,13 +38,9 @@ class ClaimSource(Struct, frozen=True):
         claim_patch = ObjectPatch(self.claim, operations)
         if self.template is None:
             return (claim_patch,)
-        template_operations = tuple(
-            {**operation, "path": self.prefix + operation["path"]} for operation in operations
-        )
+        template_operations = tuple({**operation, "path": self.prefix + operation["path"]} for operation in operations)
         patch = (
-            PodPatch(template_operations)
-            if self.template == _POD
-            else ObjectPatch(self.template, template_operations)
+            PodPatch(template_operations) if self.template == _POD else ObjectPatch(self.template, template_operations)
         )
         return patch, ControllerEffect(claim_patch)
 
@@ -52,9 +48,7 @@ class ClaimSource(Struct, frozen=True):
 _POD = Reference("Pod", "", "")
 
 
-def volume_claim_source(
-    context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim
-) -> ClaimSource:
+def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim) -> ClaimSource:
     """Trace a PVC to itself, an ephemeral volume or a volumeClaimTemplate."""
     claim_reference = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
     if claim_use.ephemeral:
@@ -64,9 +58,7 @@ def volume_claim_source(
         return ClaimSource(claim_reference, f"volume {claim_use.volume}", _POD, template_pointer)
     claim_exists = claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound"
     stateful_set = None if claim_exists else stateful_set_of(context)
-    for template_index, template in enumerate(
-        stateful_set.spec.volume_claim_templates if stateful_set else ()
-    ):
+    for template_index, template in enumerate(stateful_set.spec.volume_claim_templates if stateful_set else ()):
         if stateful_set is not None and claim.name == f"{template.name}-{context.pod.name}":
             template_reference = Reference("StatefulSet", stateful_set.namespace, stateful_set.name)
             note = "an existing StatefulSet must be recreated"
@@ -81,9 +73,7 @@ def volume_claim_source(
     return ClaimSource(claim_reference, f"PVC {claim.name}")
 
 
-def resource_claim_source(
-    context: FixContext, pod_claim: PodResourceClaim, claim: ResourceClaim
-) -> ClaimSource:
+def resource_claim_source(context: FixContext, pod_claim: PodResourceClaim, claim: ResourceClaim) -> ClaimSource:
     """Trace a ResourceClaim to itself or its ResourceClaimTemplate."""
     claim_reference = Reference("ResourceClaim", claim.namespace, claim.name)
     template_name = pod_claim.resource_claim_template_name
@@ -93,9 +83,7 @@ def resource_claim_source(
     ):
         return ClaimSource(claim_reference, f"ResourceClaim {claim.name}")
     template_reference = Reference("ResourceClaimTemplate", claim.namespace, template_name)
-    return ClaimSource(
-        claim_reference, f"ResourceClaimTemplate {template_name}", template_reference, pointer("spec")
-    )
+    return ClaimSource(claim_reference, f"ResourceClaimTemplate {template_name}", template_reference, pointer("spec"))
 
 
 def is_stateful_set_claim(context: FixContext, claim: str) -> bool:
@@ -116,9 +104,7 @@ def claim_from_stateful_set(context: FixContext, claim: str) -> PersistentVolume
     """Build a PVC from its volumeClaimTemplate, if that is in the input."""
     stateful_set = stateful_set_of(context)
     claims = (
-        expand_stateful_set(stateful_set, [pod_ordinal(context.pod.name)]).others
-        if stateful_set is not None
-        else ()
+        expand_stateful_set(stateful_set, [pod_ordinal(context.pod.name)]).others if stateful_set is not None else ()
     )
     return next(
         (

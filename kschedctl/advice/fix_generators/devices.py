@@ -18,9 +18,7 @@ _MAX_COUNTS: Final = 6
 
 def device_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
     """Request fewer devices, or remove a condition."""
-    claim_name_by_entry = {
-        s.name: s.resource_claim_name for s in context.record.pod.status.resource_claim_statuses
-    }
+    claim_name_by_entry = {s.name: s.resource_claim_name for s in context.record.pod.status.resource_claim_statuses}
     for pod_claim in context.spec.resource_claims:
         claim_name = pod_claim.resource_claim_name or claim_name_by_entry.get(pod_claim.name)
         claim = context.cluster.objects.find(ResourceClaim, claim_name or "", context.record.namespace)
@@ -39,9 +37,7 @@ def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[Fi
             cost_factor = round(0.5 + (exact_request.count - device_count) / exact_request.count, 2)
             fix_text = f"Lower {request_label} from {exact_request.count} to {device_count}"
             edits = claim_source.edits(add_op(device_count, *request_path, "count"))
-            yield FixStep(
-                "devices", fix_text, edits, cost_factor=cost_factor, dedup_key=f"count of {request_label}"
-            )
+            yield FixStep("devices", fix_text, edits, cost_factor=cost_factor, dedup_key=f"count of {request_label}")
         if exact_request.allocation_mode == "All":
             edits = claim_source.edits(
                 add_op("ExactCount", *request_path, "allocationMode"), add_op(1, *request_path, "count")
@@ -61,8 +57,4 @@ def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[Fi
 def _smaller_counts(device_count: int) -> list[int]:
     """Return the smaller device counts to try, largest first."""
     upper_bound = min(device_count, MAX_DEVICES + 1)
-    return [
-        n
-        for n in range(upper_bound - 1, 0, -1)
-        if n >= upper_bound - _MAX_COUNTS or n in (upper_bound // 2, 1)
-    ]
+    return [n for n in range(upper_bound - 1, 0, -1) if n >= upper_bound - _MAX_COUNTS or n in (upper_bound // 2, 1)]

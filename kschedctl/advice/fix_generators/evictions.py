@@ -42,18 +42,14 @@ def eviction_fixes(
     removal_trial = _RemovalTrial(context, node_rows, plugins)
     yield from removal_trial.wait_for_terminating()
     # Replicas of one workload are one choice.
-    single_eviction_steps = removal_trial.single_evictions(
-        lambda pod: (pod.pod_class.template, pod.namespace)
-    )
+    single_eviction_steps = removal_trial.single_evictions(lambda pod: (pod.pod_class.template, pod.namespace))
     yield from list(islice(single_eviction_steps, 5)) or removal_trial.multiple_evictions()
     yield from islice(removal_trial.evictions_on_other_nodes(), 3)
     if allow_scale_down:
         yield from removal_trial.scale_down_fixes()
 
 
-def single_evictions_per_node(
-    context: FixContext, node_rows: Ints, plugins: Collection[str]
-) -> Iterator[FixStep]:
+def single_evictions_per_node(context: FixContext, node_rows: Ints, plugins: Collection[str]) -> Iterator[FixStep]:
     """Yield, for each node, the least important pod whose eviction is enough."""
     yield from _RemovalTrial(context, node_rows, plugins).single_evictions(
         lambda pod: context.cluster.pods.node[pod.id]
@@ -76,9 +72,7 @@ class _RemovalTrial:
 
     def _remove_stepwise(self, node_rows: Ints, pods: Sequence[Sequence[int]]) -> Iterator[HypotheticalRows]:
         """Remove the next of each row's pods in every step, and yield the rows. A pod ID of -1 skips a step."""
-        trial_rows = self._context.framework.hypothetical_rows(
-            self._pre_filter_phase, self._cluster, node_rows
-        )
+        trial_rows = self._context.framework.hypothetical_rows(self._pre_filter_phase, self._cluster, node_rows)
         for pod_id_per_row in zip_longest(*pods, fillvalue=-1):
             self._context.framework.add_or_remove_pods(
                 self._pre_filter_phase, trial_rows, np.array(pod_id_per_row, np.int64), -1
@@ -87,15 +81,12 @@ class _RemovalTrial:
 
     def _pod_fits_rows(self, trial_rows: HypotheticalRows, row_mask: Mask | None = None) -> Mask:
         framework, pod_record = self._context.framework, self._context.record
-        return framework.run_filter_plugins(
-            pod_record, self._pre_filter_phase, trial_rows, row_mask=row_mask
-        ).feasible
+        return framework.run_filter_plugins(pod_record, self._pre_filter_phase, trial_rows, row_mask=row_mask).feasible
 
     def wait_for_terminating(self) -> Iterator[FixStep]:
         """Wait for terminating pods."""
         terminating_by_row = [
-            [pod_id for pod_id in pods if self._pod_records[pod_id].pod.is_terminating]
-            for pods in self._pods_by_row
+            [pod_id for pod_id in pods if self._pod_records[pod_id].pod.is_terminating] for pods in self._pods_by_row
         ]
         if not any(terminating_by_row):
             return
@@ -121,10 +112,7 @@ class _RemovalTrial:
         framework, sufficient_pods = self._context.framework, list[int]()
         base_rows = framework.hypothetical_rows(self._pre_filter_phase, self._cluster, self._node_rows)
         for pod_id_per_row in zip_longest(*self._pods_by_row, fillvalue=-1):
-            trial_rows, pods = (
-                base_rows.take(np.arange(len(pod_id_per_row))),
-                np.array(pod_id_per_row, np.int64),
-            )
+            trial_rows, pods = (base_rows.take(np.arange(len(pod_id_per_row))), np.array(pod_id_per_row, np.int64))
             framework.add_or_remove_pods(self._pre_filter_phase, trial_rows, pods, -1)
             sufficient_pods += pods[self._pod_fits_rows(trial_rows, pods >= 0)].tolist()
         first_by_key: dict[object, int] = {}
@@ -156,9 +144,7 @@ class _RemovalTrial:
         if not any(self._sees_other_nodes(plugin_name) for plugin_name in self._context.rejected_by_plugin):
             return
         pod_record, node_row_by_pod = self._context.record, self._cluster.pods.node
-        pods_elsewhere = np.flatnonzero(
-            (node_row_by_pod >= 0) & ~np.isin(node_row_by_pod, self._node_rows)
-        ).tolist()
+        pods_elsewhere = np.flatnonzero((node_row_by_pod >= 0) & ~np.isin(node_row_by_pod, self._node_rows)).tolist()
         namespace, labels, has_claims = (
             pod_record.namespace,
             pod_record.pod.labels,
@@ -196,8 +182,7 @@ class _RemovalTrial:
                 and workload_key not in autoscaled_workloads
             ):
                 priority_by_workload[workload_key] = max(
-                    priority_by_workload.get(workload_key, -_SYSTEM_CRITICAL_PRIORITY),
-                    self._pod_records[pod].priority,
+                    priority_by_workload.get(workload_key, -_SYSTEM_CRITICAL_PRIORITY), self._pod_records[pod].priority
                 )
         for workload_key in sorted(
             priority_by_workload, key=lambda workload_key: (priority_by_workload[workload_key], workload_key)
@@ -207,9 +192,7 @@ class _RemovalTrial:
     def _scale_down_steps(self, workload_key: WorkloadKey) -> Iterator[FixStep]:
         """Remove a workload's replicas in its controller's order, and yield each count that frees a node."""
         replicas = [
-            (pod_id, pod)
-            for pod_id, pod in self._bound_pods_of_workload(workload_key)
-            if not pod.is_terminating
+            (pod_id, pod) for pod_id, pod in self._bound_pods_of_workload(workload_key) if not pod.is_terminating
         ]
         if len(replicas) > _MAX_REPLICAS:
             return
@@ -251,9 +234,7 @@ class _RemovalTrial:
                 for pod_class in map(pod_table.classes.__getitem__, range(len(pod_table.classes)))
             ]
         )
-        bound_pod_ids = np.flatnonzero(
-            class_in_workload[pod_table.pod_class] & (pod_table.node >= 0)
-        ).tolist()
+        bound_pod_ids = np.flatnonzero(class_in_workload[pod_table.pod_class] & (pod_table.node >= 0)).tolist()
         return [
             (pod_id, source_pod)
             for pod_id in bound_pod_ids
@@ -290,8 +271,7 @@ class _RemovalTrial:
             "move" if are_all_recreated else "evict",
             f"Evict {pod_names_text} from {self._cluster.nodes.names[row]}",
             tuple(
-                _pod_eviction(pod_record, will_be_recreated=is_recreated(pod_record.pod))
-                for pod_record in pod_records
+                _pod_eviction(pod_record, will_be_recreated=is_recreated(pod_record.pod)) for pod_record in pod_records
             ),
             cost_factor=len(pods),
             node_row=row,
@@ -300,6 +280,4 @@ class _RemovalTrial:
 
 
 def _pod_eviction(pod_record: PodRecord, *, will_be_recreated: bool) -> PodEviction:
-    return PodEviction(
-        pod_record.id, Reference("Pod", pod_record.namespace, pod_record.name), will_be_recreated
-    )
+    return PodEviction(pod_record.id, Reference("Pod", pod_record.namespace, pod_record.name), will_be_recreated)

@@ -34,30 +34,21 @@ def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> FixStep:
     operations: list[Operation] = []
     needs_host_network = False
     for containers_field, container_index, port_index in _port_locations(context, ports):
-        has_host_port = (
-            "hostPort" in context.document["spec"][containers_field][container_index]["ports"][port_index]
-        )
+        has_host_port = "hostPort" in context.document["spec"][containers_field][container_index]["ports"][port_index]
         needs_host_network |= not has_host_port
         if has_host_port:
-            operations.append(
-                remove_op("spec", containers_field, container_index, "ports", port_index, "hostPort")
-            )
+            operations.append(remove_op("spec", containers_field, container_index, "ports", port_index, "hostPort"))
     if needs_host_network:
         operations.append(remove_op("spec", "hostNetwork"))
     ports_text = " and ".join(f"{number}/{protocol}" for _, protocol, number in sorted(ports))
-    fix_text = (
-        f"Remove hostNetwork (port {ports_text})" if needs_host_network else f"Remove hostPort {ports_text}"
-    )
+    fix_text = f"Remove hostNetwork (port {ports_text})" if needs_host_network else f"Remove hostPort {ports_text}"
     return FixStep("host-port", fix_text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
 
 
 def _port_locations(context: FixContext, ports: set[HostPort]) -> Iterator[tuple[str, int, int]]:
     """Yield the container list, container index and port index of each host port."""
     spec = context.spec
-    for containers_field, containers in (
-        ("containers", spec.containers),
-        ("initContainers", spec.init_containers),
-    ):
+    for containers_field, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
         for container_index, container in enumerate(containers):
             for port_index, port in enumerate(container.ports):
                 host_port = (port.host_ip or "0.0.0.0", port.protocol or "TCP", port.host_port)

@@ -11,13 +11,7 @@ from kschedctl.advice.fix_generators.claim_sources import ClaimSource
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, ObjectPatch, Reference
 from kschedctl.advice.json_patch import add_labels, add_op, add_with_parents, remove_op, to_document
 from kschedctl.advice.risk import Risk, risk_of_reduction
-from kschedctl.objects.meta import (
-    NodeSelector,
-    NodeSelectorRequirement,
-    NodeSelectorTerm,
-    ObjectMeta,
-    ResourceList,
-)
+from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import (
     CsiStorageCapacity,
@@ -71,16 +65,10 @@ def _is_released(context: FixContext, volume: PersistentVolume) -> bool:
 
 
 def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> FixStep:
-    volume_reference, operation = (
-        Reference("PersistentVolume", "", volume.name),
-        remove_op("spec", "claimRef"),
-    )
+    volume_reference, operation = (Reference("PersistentVolume", "", volume.name), remove_op("spec", "claimRef"))
     mark_available_op = add_with_parents(to_document(volume), "Available", "status", "phase")
     previous_claim_ref = volume.spec.claim_ref
-    is_same_claim = previous_claim_ref is not None and (
-        previous_claim_ref.namespace,
-        previous_claim_ref.name,
-    ) == (
+    is_same_claim = previous_claim_ref is not None and (previous_claim_ref.namespace, previous_claim_ref.name) == (
         claim.namespace,
         claim.name,
     )
@@ -123,8 +111,7 @@ def _shrink_claim(
     """Shrink the PVC to an available volume or to the provisioner's capacity."""
     requested_bytes, class_name = storage_bytes(claim.spec.resources.requests), claim_class_name(claim)
     size_text_by_bytes = {
-        storage_bytes(volume.spec.capacity): str(volume.spec.capacity.get("storage"))
-        for volume in class_volumes
+        storage_bytes(volume.spec.capacity): str(volume.spec.capacity.get("storage")) for volume in class_volumes
     }
     for capacity in context.cluster.objects.all(CsiStorageCapacity).values():
         for raw_quantity in (capacity.maximum_volume_size, capacity.capacity):

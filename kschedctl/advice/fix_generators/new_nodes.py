@@ -48,26 +48,18 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
     node_rows = _suitable_rows(context, np.arange(len(nodes)))
     closed_zones = {_zone(node) for node in nodes if node.name in closed_nodes}
     open_zones = {_zone(nodes[row]) for row in node_rows if nodes[row].name not in closed_nodes}
-    evacuated_zones = (
-        closed_zones - open_zones if open_zones and len(closed_zones) == 1 < len(closed_nodes) else set()
-    )
-    type_rows = _distinct_node_types(
-        context, [row for row in node_rows if _zone(nodes[row]) not in evacuated_zones]
-    )
+    evacuated_zones = closed_zones - open_zones if open_zones and len(closed_zones) == 1 < len(closed_nodes) else set()
+    type_rows = _distinct_node_types(context, [row for row in node_rows if _zone(nodes[row]) not in evacuated_zones])
     topology, volume_conflict = _volume_topology(context), _rejected_mask(context, *_STORAGE_PLUGINS)
     spreads_over_zones = _spreads_over_zones(context)
     is_zonal = (
-        spreads_over_zones
-        or bool(topology or evacuated_zones)
-        or ZONE in str((spec.node_selector, spec.affinity))
+        spreads_over_zones or bool(topology or evacuated_zones) or ZONE in str((spec.node_selector, spec.affinity))
     )
     for row in type_rows[:_MAX_NODE_TYPES]:
         source_node, needs_other_zone = nodes[row], volume_conflict[row] and topology
         template = _with_topology(source_node, topology) if needs_other_zone else source_node
         templates = {_zone(template): (template, source_node)}
-        for node in (
-            nodes[other_row] for other_row in type_rows if spreads_over_zones and not needs_other_zone
-        ):
+        for node in (nodes[other_row] for other_row in type_rows if spreads_over_zones and not needs_other_zone):
             if len({(_node_pool(n), n.status.allocatable.get("cpu")) for n in (node, source_node)}) == 1:
                 templates.setdefault(_zone(node), (node, node))
         if _zone(template) not in evacuated_zones:
@@ -103,9 +95,7 @@ def _add_nodes_text(source_node: Node, new_node_count: int) -> str:
         return f"Add {plural(new_node_count, 'node')} like {source_node.name}"
     nodes_text = plural(new_node_count, f"{instance_type} node" if instance_type else "node")
     if node_pool := source_node.metadata.labels.get(NODE_POOL):  # a NodePool has no size to raise by hand
-        return (
-            f"Check that the limits and requirements of NodePool {node_pool} let Karpenter add {nodes_text}"
-        )
+        return f"Check that the limits and requirements of NodePool {node_pool} let Karpenter add {nodes_text}"
     return f"Add {nodes_text} to pool {pool}"
 
 
@@ -139,21 +129,13 @@ def _add_nodes_step(
         with_node_count=partial(_add_nodes_step, context, templates, is_zonal),
     )
     nodes = (context.cluster.nodes.objects[row] for row in np.flatnonzero(context.cluster.present.mask))
-    healthy_zones = {
-        _zone(node) for node in nodes if all(t.key != UNREACHABLE_TAINT for t in node.spec.taints)
-    }
+    healthy_zones = {_zone(node) for node in nodes if all(t.key != UNREACHABLE_TAINT for t in node.spec.taints)}
     if failed_zones := [
-        zone
-        for template, _ in templates[:new_node_count]
-        if (zone := _zone(template)) and zone not in healthy_zones
+        zone for template, _ in templates[:new_node_count] if (zone := _zone(template)) and zone not in healthy_zones
     ]:
-        return replace(
-            step, cost_factor=2, risk=Risk.TRADE_OFF, note=f"only if zone {failed_zones[0]} is available"
-        )
+        return replace(step, cost_factor=2, risk=Risk.TRADE_OFF, note=f"only if zone {failed_zones[0]} is available")
     if _needs_devices(context):
-        return replace(
-            step, cost_factor=2, risk=Risk.TRADE_OFF, note="nodes with these devices can be expensive"
-        )
+        return replace(step, cost_factor=2, risk=Risk.TRADE_OFF, note="nodes with these devices can be expensive")
     if locations and _volume_topology(context):
         return replace(step, note="adds cost; the pod's volumes require that location")
     return step
@@ -163,9 +145,7 @@ def _needs_devices(context: FixContext) -> bool:
     return bool(context.spec.resource_claims) or any(map(_ACCELERATOR.search, context.requests))
 
 
-def add_nodes_like(
-    context: FixContext, node_rows: Ints, new_node_count: int, text_suffix: str
-) -> FixStep | None:
+def add_nodes_like(context: FixContext, node_rows: Ints, new_node_count: int, text_suffix: str) -> FixStep | None:
     """Add nodes of the smallest suitable type among `node_rows`. `text_suffix` is appended to the text."""
     type_rows = _distinct_node_types(context, _suitable_rows(context, node_rows))
     if not type_rows:
@@ -193,9 +173,7 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
         slice_specs = (s.spec for s in cluster.objects.all(ResourceSlice).values())
         gpu_node_names = {spec.node_name for spec in slice_specs if _ACCELERATOR.search(spec.driver)}
         suitable_mask &= np.array([node.name not in gpu_node_names for node in nodes], bool)
-    constraint_masks = [
-        mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"
-    ]
+    constraint_masks = [mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"]
     node_rows, distance_from_fit = (
         node_rows[suitable_mask[node_rows]],
         sum(constraint_masks) + context.shortfall() / 2,
@@ -267,14 +245,10 @@ def _with_topology(node: Node, topology: Mapping[str, str]) -> Node:
     """Copy a node to another location, keeping its zone and region consistent with the driver's labels."""
     old_labels = node.metadata.labels
     new_value_by_old = {
-        old_labels[label_key]: label_value
-        for label_key, label_value in topology.items()
-        if label_key in old_labels
+        old_labels[label_key]: label_value for label_key, label_value in topology.items() if label_key in old_labels
     }
     labels = {
-        label_key: new_value_by_old.get(label_value, label_value)
-        if label_key in TOPOLOGY_LABELS
-        else label_value
+        label_key: new_value_by_old.get(label_value, label_value) if label_key in TOPOLOGY_LABELS else label_value
         for label_key, label_value in old_labels.items()
     }
     return replace(node, metadata=replace(node.metadata, labels=labels | dict(topology)))

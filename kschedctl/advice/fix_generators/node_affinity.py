@@ -76,8 +76,7 @@ def is_managed_label(label_key: str) -> bool:
 def selects_pool(spec: PodSpec) -> bool:
     """Return whether a pod selects nodes by more than their platform and location."""
     return any(
-        not label_key.endswith(_PLATFORM_LABELS + _LOCATION_SUFFIXES)
-        for label_key, _, _ in _required_labels(spec)
+        not label_key.endswith(_PLATFORM_LABELS + _LOCATION_SUFFIXES) for label_key, _, _ in _required_labels(spec)
     )
 
 
@@ -114,9 +113,7 @@ def _typo_fixes(context: FixContext) -> Iterator[FixStep]:
                 else (remove_op(*selector_path, label_key), add_op(values[0], *selector_path, corrected_name))
             )
             yield FixStep(
-                "typo",
-                f"Change {field_description} key {label_key} to {corrected_name}",
-                (PodPatch(operations),),
+                "typo", f"Change {field_description} key {label_key} to {corrected_name}", (PodPatch(operations),)
             )
         for index, label_value in enumerate(values if known_values.isdisjoint(values) else ()):
             if corrected_name := closest_name(label_value, known_values):
@@ -150,23 +147,16 @@ def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[FixSteps]:
         reason = f"all {len(terms)} terms" if terms else "without terms it matches nothing"
         fix_text = f"Remove the required node affinity ({reason})"
         patch = PodPatch((remove_op("spec", *_TERMS_PATH[:3]),))
-        yield (
-            *selector_steps,
-            FixStep("selector-drop", fix_text, (patch,), cost_factor=max(1.0, len(terms) / 2)),
-        )
+        yield (*selector_steps, FixStep("selector-drop", fix_text, (patch,), cost_factor=max(1.0, len(terms) / 2)))
 
 
 def _selector_fixes(context: FixContext, node: Node) -> Iterator[FixStep]:
     """Remove unmatched nodeSelector entries, except those that admission added."""
     node_selector = context.document["spec"].get("nodeSelector", {})
-    unmatched_keys = [
-        k for k, v in (context.spec.node_selector or {}).items() if node.metadata.labels.get(k) != v
-    ]
+    unmatched_keys = [k for k, v in (context.spec.node_selector or {}).items() if node.metadata.labels.get(k) != v]
     for label_key in filter(node_selector.__contains__, unmatched_keys):
         patch = PodPatch((remove_op("spec", "nodeSelector", label_key),))
-        yield FixStep(
-            "selector-drop", f"Remove nodeSelector {label_key}={node_selector[label_key]}", (patch,)
-        )
+        yield FixStep("selector-drop", f"Remove nodeSelector {label_key}={node_selector[label_key]}", (patch,))
 
 
 def _term_fixes(
@@ -239,9 +229,7 @@ def _relax_requirement(
             f"Allow {requirement.key}={label_value} in the node affinity",
             add_op(label_value, *path, "-"),
         )
-    elif (
-        requirement.operator == "NotIn" and label_value in requirement.values and len(requirement.values) > 1
-    ):
+    elif requirement.operator == "NotIn" and label_value in requirement.values and len(requirement.values) > 1:
         fix_text = f"Stop excluding {requirement.key}={label_value} in the node affinity"
         operation = remove_op(*path, requirement.values.index(label_value))
     else:
@@ -259,9 +247,7 @@ def _nearest_bound(requirement: NodeSelectorRequirement, label_value: str) -> in
     # A fractional bound matches nothing, so use the adjacent integer.
     bound = float(requirement.values[0])
     return (
-        min(math.floor(bound), nearest_bound)
-        if requirement.operator == "Gt"
-        else max(math.ceil(bound), nearest_bound)
+        min(math.floor(bound), nearest_bound) if requirement.operator == "Gt" else max(math.ceil(bound), nearest_bound)
     )
 
 
@@ -278,9 +264,7 @@ def _requirement_text(requirement: NodeSelectorRequirement) -> str:
 
 
 def _affinity_matches_node(required_affinity: NodeSelector, node: Node) -> bool:
-    return any(
-        term.matches(node.metadata.labels, node.name) for term in lenient_node_terms(required_affinity)
-    )
+    return any(term.matches(node.metadata.labels, node.name) for term in lenient_node_terms(required_affinity))
 
 
 def _requirement_accepts_node(requirement: NodeSelectorRequirement, node: Node, *, is_field: bool) -> bool:
@@ -293,9 +277,7 @@ def _requirement_accepts_node(requirement: NodeSelectorRequirement, node: Node, 
 def _missing_labels(spec: PodSpec, node: Node) -> dict[str, str]:
     """Return the labels that would make a node match, or none if labels are not enough."""
     missing_labels = {k: v for k, v in (spec.node_selector or {}).items() if node.metadata.labels.get(k) != v}
-    if (required_affinity := _required_affinity(spec)) is None or _affinity_matches_node(
-        required_affinity, node
-    ):
+    if (required_affinity := _required_affinity(spec)) is None or _affinity_matches_node(required_affinity, node):
         return missing_labels
     for term in required_affinity.node_selector_terms:
         if not all(

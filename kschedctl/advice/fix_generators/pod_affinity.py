@@ -44,16 +44,10 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[FixSteps]]:
             fix_text = f"Make the {rule_text} over {current_key} preferred"
             preferred_term = {
                 "weight": 100,
-                "podAffinityTerm": context.document["spec"]["affinity"][affinity_field][_REQUIRED][
-                    term_index
-                ],
+                "podAffinityTerm": context.document["spec"]["affinity"][affinity_field][_REQUIRED][term_index],
             }
-            add_preferred = add_with_parents(
-                context.document, preferred_term, *term_path[:3], _PREFERRED, "-"
-            )
-            make_preferred = FixStep(
-                "affinity-drop", fix_text, (PodPatch((remove_op(*term_path), add_preferred)),)
-            )
+            add_preferred = add_with_parents(context.document, preferred_term, *term_path[:3], _PREFERRED, "-")
+            make_preferred = FixStep("affinity-drop", fix_text, (PodPatch((remove_op(*term_path), add_preferred)),))
             term_fixes: list[FixSteps] = [(make_preferred,)]
             for other_key in _other_topology_keys(term.topology_key, wider=affinity_field == "podAffinity"):
                 patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))

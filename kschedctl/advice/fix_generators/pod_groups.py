@@ -20,12 +20,7 @@ from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.group_summary import GroupSummary
 
-_NODE_TYPE_LABELS: Final = (
-    "kubernetes.io/os",
-    "kubernetes.io/arch",
-    "node.kubernetes.io/instance-type",
-    "beta.",
-)
+_NODE_TYPE_LABELS: Final = ("kubernetes.io/os", "kubernetes.io/arch", "node.kubernetes.io/instance-type", "beta.")
 """Labels that describe a node's type, not its location."""
 _MAX_KEYS: Final = 4
 _MAX_DOMAINS: Final = 3
@@ -41,17 +36,12 @@ def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_coun
         count_field = "minGroupCount"
     elif kind == "Workload":
         workload = cluster.objects.find(Workload, group_name, namespace)
-        pod_group_names = (
-            [workload_group.name for workload_group in workload.spec.pod_groups] if workload else []
-        )
+        pod_group_names = [workload_group.name for workload_group in workload.spec.pod_groups] if workload else []
         if not pod_group_names or subgroup_names[0] not in pod_group_names:
             return None
         path = ("spec", "podGroups", pod_group_names.index(subgroup_names[0]), "policy", "gang")
     assert group_summary.minimum is not None
-    group_reference, operation = (
-        Reference(kind, namespace, group_name),
-        replace_op(min_count, *path, count_field),
-    )
+    group_reference, operation = (Reference(kind, namespace, group_name), replace_op(min_count, *path, count_field))
     # The minimum of a PodGroup is mutable from the API versions of Kubernetes 1.37 on.
     pod_group = cluster.objects.find(PodGroup, group_name, namespace) if kind == "PodGroup" else None
     is_mutable = pod_group is not None and not pod_group.api_version.endswith("/v1alpha2")
@@ -61,9 +51,7 @@ def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_coun
         (ObjectPatch(group_reference, (operation,)),),
         cost_factor=round(0.5 + 1.5 * (1 - min_count / group_summary.minimum), 2),
         command=kubectl.patch(group_reference, [operation]) if is_mutable else "",
-        note=""
-        if is_mutable
-        else f"the group can start with fewer pods; an existing {kind} may have to be recreated",
+        note="" if is_mutable else f"the group can start with fewer pods; an existing {kind} may have to be recreated",
         risk=risk_of_reduction(group_summary.minimum, min_count),
         dedup_key="minimum",
     )
@@ -80,9 +68,7 @@ def topology_key_fixes(cluster: ClusterState, group_summary: GroupSummary) -> It
     for wider_key in wider_keys(cluster, topology_key):
         operation = replace_op(wider_key, *path, 0, "key")
         fix_text = f"Widen the topology key from {topology_key} to {wider_key}"
-        yield FixStep(
-            "topology-key", fix_text, (ObjectPatch(group_reference, (operation,)),), dedup_key="topology"
-        )
+        yield FixStep("topology-key", fix_text, (ObjectPatch(group_reference, (operation,)),), dedup_key="topology")
     fix_text = f"Remove the topology constraint ({topology_key})"
     edit = ObjectPatch(group_reference, (remove_op("spec", "schedulingConstraints"),))
     yield FixStep("topology-key", fix_text, (edit,), cost_factor=1.3, dedup_key="topology")
@@ -103,9 +89,7 @@ def wider_keys(cluster: ClusterState, topology_key: str) -> list[str]:
             if key_value is not None
         }
         domains = {value for _, value in value_pairs}
-        if None not in domains and len(value_pairs) == len({key_value for key_value, _ in value_pairs}) > len(
-            domains
-        ):
+        if None not in domains and len(value_pairs) == len({key_value for key_value, _ in value_pairs}) > len(domains):
             ranked_keys.append((-len(domains), other_key))
     return [other_key for _, other_key in sorted(ranked_keys)][:_MAX_KEYS]
 
@@ -143,18 +127,13 @@ def best_domains(context: FixContext, group_summary: GroupSummary) -> list[tuple
 def new_nodes_in_domain(context: FixContext, node_rows: Ints, domain: str, max_nodes: int) -> list[FixStep]:
     """Return changes that add 1 to `max_nodes` nodes to a domain."""
     domain_suffix = f" with {domain}" if domain else ""
-    steps = (
-        add_nodes_like(context, node_rows, node_count, domain_suffix)
-        for node_count in range(1, max_nodes + 1)
-    )
+    steps = (add_nodes_like(context, node_rows, node_count, domain_suffix) for node_count in range(1, max_nodes + 1))
     return [step for step in steps if step is not None]
 
 
 def evictions_in_domain(context: FixContext, node_rows: Ints) -> list[FixStep]:
     """Return evictions that each free capacity for one more pod, least important first."""
-    plugins = {
-        plugin_name for plugin_name, mask in context.rejected_by_plugin.items() if mask[node_rows].any()
-    }
+    plugins = {plugin_name for plugin_name, mask in context.rejected_by_plugin.items() if mask[node_rows].any()}
     return list(single_evictions_per_node(context, node_rows, plugins))[:_MAX_EVICTIONS]
 
 
@@ -171,13 +150,9 @@ def smaller_requests(context: FixContext, node_rows: Ints, member_count: int) ->
     (resource_name,) = short_resources
     free_amounts = context.free_without_protected(resource_name)[node_rows].tolist()
     free_shares = {
-        free_amount // pods_per_node
-        for free_amount in free_amounts
-        for pods_per_node in range(1, member_count + 1)
+        free_amount // pods_per_node for free_amount in free_amounts for pods_per_node in range(1, member_count + 1)
     }
-    candidate_amounts = sorted(
-        (share for share in free_shares if 0 < share < requests[resource_name]), reverse=True
-    )
+    candidate_amounts = sorted((share for share in free_shares if 0 < share < requests[resource_name]), reverse=True)
     return [
         step
         for max_request in candidate_amounts

@@ -24,9 +24,7 @@ _MAX_USER_PRIORITY = 1_000_000_000
 def priority_fixes(context: FixContext) -> Iterator[FixStep]:
     """Use a higher PriorityClass, lowest first. System classes are never suggested."""
     priority_floor = (
-        context.record.priority - 1
-        if context.record.pod.preemption_policy == "Never"
-        else context.record.priority
+        context.record.priority - 1 if context.record.pod.preemption_policy == "Never" else context.record.priority
     )
     priority_classes = context.cluster.objects.all(PriorityClass).values()
     higher_classes = [
@@ -58,8 +56,7 @@ def scheduling_gate_fixes(context: FixContext) -> Iterator[FixStep]:
     scheduling_gates = context.spec.scheduling_gates
     if scheduling_gates:
         fix_text = (
-            "Wait for a controller to remove scheduling gate "
-            f"{' and '.join(gate.name for gate in scheduling_gates)}"
+            f"Wait for a controller to remove scheduling gate {' and '.join(gate.name for gate in scheduling_gates)}"
         )
         gate_domains = " and ".join(dict.fromkeys(gate.name.partition("/")[0] for gate in scheduling_gates))
         note = (
@@ -71,32 +68,20 @@ def scheduling_gate_fixes(context: FixContext) -> Iterator[FixStep]:
 
 def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node]) -> Iterator[FixSteps]:
     """Yield changes that might make a feasible node score highest."""
-    preferred_path = (
-        "spec",
-        "affinity",
-        "nodeAffinity",
-        "preferredDuringSchedulingIgnoredDuringExecution",
-        "-",
-    )
+    preferred_path = ("spec", "affinity", "nodeAffinity", "preferredDuringSchedulingIgnoredDuringExecution", "-")
     hostname = node.metadata.labels.get(HOSTNAME)
     if hostname is not None:
         term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [hostname]}]}
         operation = add_with_parents(document, {"weight": 100, "preference": term}, *preferred_path)
         fix_text = f"Add a preferred node affinity for {node.name} (weight 100)"
         edits = (PodPatch((operation,)),)
-        yield (
-            FixStep("affinity-relax", fix_text, edits, note="favors one node by name", risk=Risk.TRADE_OFF),
-        )
+        yield (FixStep("affinity-relax", fix_text, edits, note="favors one node by name", risk=Risk.TRADE_OFF),)
     if competing_nodes:
         yield tuple(
             FixStep(
                 "cordon",
                 f"Cordon {competing_node.name}",
-                (
-                    ObjectPatch(
-                        Reference("Node", "", competing_node.name), (add_op(True, "spec", "unschedulable"),)
-                    ),
-                ),
+                (ObjectPatch(Reference("Node", "", competing_node.name), (add_op(True, "spec", "unschedulable"),)),),
                 command=kubectl.kubectl("cordon", competing_node.name),
             )
             for competing_node in competing_nodes

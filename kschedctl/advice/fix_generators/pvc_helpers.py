@@ -30,9 +30,7 @@ _MAX_CLASSES: Final = 3
 
 def provisioning_classes(catalog: StorageCatalog, preferred_class: str = "") -> list[StorageClass]:
     """List dynamic StorageClasses, preferring WaitForFirstConsumer, then `preferred_class`, then the default."""
-    storage_classes = [
-        c for c in catalog.classes.values() if c.provisioner and c.provisioner != NO_PROVISIONER
-    ]
+    storage_classes = [c for c in catalog.classes.values() if c.provisioner and c.provisioner != NO_PROVISIONER]
     return sorted(
         storage_classes,
         key=lambda c: (
@@ -46,9 +44,7 @@ def provisioning_classes(catalog: StorageCatalog, preferred_class: str = "") -> 
 
 def volume_index(context: FixContext, claim_use: ClaimUse) -> int:
     """Return the index of a volume in the pod as written; the admitted spec omits irrelevant volumes."""
-    return next(
-        index for index, volume in enumerate(context.pod.spec.volumes) if volume.name == claim_use.volume
-    )
+    return next(index for index, volume in enumerate(context.pod.spec.volumes) if volume.name == claim_use.volume)
 
 
 def new_claim(
@@ -83,16 +79,7 @@ def delete_claim_command(claim: PersistentVolumeClaim) -> str:
 def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> PodPatch:
     """Point a volume at another PVC."""
     return PodPatch(
-        (
-            add_op(
-                claim,
-                "spec",
-                "volumes",
-                volume_index(context, claim_use),
-                "persistentVolumeClaim",
-                "claimName",
-            ),
-        )
+        (add_op(claim, "spec", "volumes", volume_index(context, claim_use), "persistentVolumeClaim", "claimName"),)
     )
 
 
@@ -121,9 +108,7 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> FixSt
     )
 
 
-def provisioning_effects(
-    claim: PersistentVolumeClaim, storage_class: StorageClass
-) -> tuple[ControllerEffect, ...]:
+def provisioning_effects(claim: PersistentVolumeClaim, storage_class: StorageClass) -> tuple[ControllerEffect, ...]:
     """Return the volume and binding that a new PVC gets at once if its class has volumeBindingMode Immediate."""
     claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
     bound_claim, volume = sync_unbound_claim(Store([storage_class]), claim)

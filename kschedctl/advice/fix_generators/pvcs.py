@@ -41,15 +41,12 @@ def pvc_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
             yield required_steps
         for blocking_set in _blocking_sets(context, list(other_fixes), node_rows):
             for extra_steps in islice(
-                cheapest_first([other_fixes[claim_use] for claim_use in blocking_set], COSTS),
-                _MAX_COMBINATIONS,
+                cheapest_first([other_fixes[claim_use] for claim_use in blocking_set], COSTS), _MAX_COMBINATIONS
             ):
                 yield (*required_steps, *extra_steps)
 
 
-def _blocking_sets(
-    context: FixContext, claim_uses: Sequence[ClaimUse], node_rows: Ints
-) -> list[tuple[ClaimUse, ...]]:
+def _blocking_sets(context: FixContext, claim_uses: Sequence[ClaimUse], node_rows: Ints) -> list[tuple[ClaimUse, ...]]:
     """Return the sets of PVCs that rule out a node, smallest first."""
     single_sets: list[tuple[ClaimUse, ...]] = [(claim_use,) for claim_use in claim_uses]
     if len(claim_uses) < 2:
@@ -92,7 +89,5 @@ def _fixes_for(context: FixContext, claim_use: ClaimUse, node_rows: Ints) -> tup
         return True, recreate_claim(context, claim_use, claim, catalog, reason)
     is_unbound, volume = problem is VolumeClaimProblem.UNBOUND, claim.spec.volume_name
     if not is_unbound and volume and volume not in catalog.volumes:
-        return True, recreate_claim(
-            context, claim_use, claim, catalog, f"PersistentVolume {volume} was not found"
-        )
+        return True, recreate_claim(context, claim_use, claim, catalog, f"PersistentVolume {volume} was not found")
     return is_unbound, valid_claim_fixes(context, claim_use, claim, node_rows, catalog)

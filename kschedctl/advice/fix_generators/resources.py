@@ -67,16 +67,10 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
     if not operations or any(operation["value"] == "0" for operation in operations):
         return None
     container_pairs = zip(
-        (*spec.containers, *spec.init_containers),
-        (*new_spec.containers, *new_spec.init_containers),
-        strict=True,
+        (*spec.containers, *spec.init_containers), (*new_spec.containers, *new_spec.init_containers), strict=True
     )
     request_cuts = [
-        (
-            old.name,
-            _requested_amount(resource_name, old.resources),
-            _requested_amount(resource_name, new.resources),
-        )
+        (old.name, _requested_amount(resource_name, old.resources), _requested_amount(resource_name, new.resources))
         for old, new in container_pairs
         if old != new
     ]
@@ -125,20 +119,13 @@ def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSte
     for node_row in context.closest_rows(full_node_rows[nodes.allowed_pods[full_node_rows] > 0], 1).tolist():
         needed_max_pods = int(context.rows.pod_count[node_row]) + 1
         fix_text = f"Raise the kubelet's maxPods on {nodes.names[node_row]} to at least {needed_max_pods}"
-        yield (
-            FixStep("pod-limit", fix_text, allocatable(node_row, "pods", needed_max_pods), node_row=node_row),
-        )
+        yield (FixStep("pod-limit", fix_text, allocatable(node_row, "pods", needed_max_pods), node_row=node_row),)
     for resource_name, request in context.requests.items():
         if "/" in resource_name and not context.allocatable(resource_name).any():
             node_row = int(node_rows[context.free("cpu")[node_rows].argmax()])
             fix_text = f"Install or repair the device plugin for {resource_name}"
             yield (
-                FixStep(
-                    "device-plugin",
-                    fix_text,
-                    allocatable(node_row, resource_name, request),
-                    node_row=node_row,
-                ),
+                FixStep("device-plugin", fix_text, allocatable(node_row, resource_name, request), node_row=node_row),
             )
 
 
@@ -149,10 +136,7 @@ def _best_rows(context: FixContext, node_rows: Ints) -> Iterator[tuple[tuple[str
     node_rows = node_rows[has_pod_slot]
     resource_names = list(context.requests)
     is_short = np.array(
-        [
-            context.free(resource_name)[node_rows] < context.requests[resource_name]
-            for resource_name in resource_names
-        ],
+        [context.free(resource_name)[node_rows] < context.requests[resource_name] for resource_name in resource_names],
         bool,
     )
     missing_fractions = [
@@ -165,10 +149,7 @@ def _best_rows(context: FixContext, node_rows: Ints) -> Iterator[tuple[tuple[str
         short_resources = tuple(
             resource_name for resource_name, mask in zip(resource_names, is_short, strict=True) if mask[index]
         )
-        if (
-            short_resources
-            and shortfall[index] < shortfall[best_index_by_shortage.setdefault(short_resources, index)]
-        ):
+        if short_resources and shortfall[index] < shortfall[best_index_by_shortage.setdefault(short_resources, index)]:
             best_index_by_shortage[short_resources] = index
     for short_resources, index in sorted(
         best_index_by_shortage.items(), key=lambda item: (len(item[0]), shortfall[item[1]])
@@ -209,9 +190,7 @@ def _with_lower_request(spec: PodSpec, resource_name: str, max_request: int) -> 
     # Each init container runs with the sidecars before it, and the app containers run with all sidecars.
     sidecar_indexes = [i for i in range(init_container_count) if containers[i].is_sidecar]
     init_phases = [
-        [i, *(s for s in sidecar_indexes if s < i)]
-        for i in range(init_container_count)
-        if i not in sidecar_indexes
+        [i, *(s for s in sidecar_indexes if s < i)] for i in range(init_container_count) if i not in sidecar_indexes
     ]
     for running_indexes in (*init_phases, [*range(init_container_count, len(containers)), *sidecar_indexes]):
         while (excess_amount := _pod_request(resource_name, with_only(running_indexes)) - max_request) > 0:
@@ -239,9 +218,7 @@ def _with_request(resources: ResourceRequirements, resource_name: str, amount: i
     amount_text = quantity_text(resource_name, amount)
     updated_resources = replace(resources, requests={**resources.requests, resource_name: amount_text})
     if resource_name in resources.limits and _request_must_equal_limit(resource_name):
-        updated_resources = replace(
-            updated_resources, limits={**resources.limits, resource_name: amount_text}
-        )
+        updated_resources = replace(updated_resources, limits={**resources.limits, resource_name: amount_text})
     return updated_resources
 
 
@@ -267,17 +244,10 @@ def _resource_patch_operations(
     """Yield the patch operations for one resource's changed requests and limits."""
     if old_spec.resources != new_spec.resources and new_spec.resources is not None:
         yield add_with_parents(
-            document,
-            new_spec.resources.requests[resource_name],
-            "spec",
-            "resources",
-            "requests",
-            resource_name,
+            document, new_spec.resources.requests[resource_name], "spec", "resources", "requests", resource_name
         )
     for spec_attribute, json_field in (("containers", "containers"), ("init_containers", "initContainers")):
-        container_pairs = zip(
-            getattr(old_spec, spec_attribute), getattr(new_spec, spec_attribute), strict=True
-        )
+        container_pairs = zip(getattr(old_spec, spec_attribute), getattr(new_spec, spec_attribute), strict=True)
         for index, (old_container, new_container) in enumerate(container_pairs):
             path = ("spec", json_field, index, "resources")
             for resources_field in ("requests", "limits"):

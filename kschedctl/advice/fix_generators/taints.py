@@ -78,9 +78,7 @@ def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
         if not any(taint.key in _FAULT_REPAIRS for taint in blocking_taints):
             yield tuple(_toleration_steps(context, blocking_taints))
         for node_row in context.closest_rows(np.array(tainted_rows, np.int64), 2).tolist():
-            yield tuple(
-                _taint_removal_steps(context.cluster.nodes.objects[node_row], blocking_taints, node_row)
-            )
+            yield tuple(_taint_removal_steps(context.cluster.nodes.objects[node_row], blocking_taints, node_row))
 
 
 def untolerated_taints(context: FixContext, node: Node) -> tuple[Taint, ...]:
@@ -98,14 +96,9 @@ def untolerated_taints(context: FixContext, node: Node) -> tuple[Taint, ...]:
 def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -> Iterator[FixStep]:
     for taint in blocking_taints:
         toleration = Toleration(
-            key=taint.key,
-            operator="Equal" if taint.value else "Exists",
-            value=taint.value,
-            effect=taint.effect,
+            key=taint.key, operator="Equal" if taint.value else "Exists", value=taint.value, effect=taint.effect
         )
-        operation = add_with_parents(
-            context.document, msgspec.to_builtins(toleration), "spec", "tolerations", "-"
-        )
+        operation = add_with_parents(context.document, msgspec.to_builtins(toleration), "spec", "tolerations", "-")
         step = FixStep("toleration", f"Tolerate {taint}", (PodPatch((operation,)),))
         if not _is_own_pool(context, taint):
             step = msgspec.structs.replace(
@@ -119,10 +112,7 @@ def _is_own_pool(context: FixContext, taint: Taint) -> bool:
     is_device = any(taint.key in node.status.allocatable for node in context.cluster.nodes.objects)
     if taint.key in _SYSTEM_TAINTS or (is_device and taint.key not in context.requests):
         return False
-    cluster, device_resources = (
-        context.cluster,
-        [node_name for node_name in context.requests if "/" in node_name],
-    )
+    cluster, device_resources = (context.cluster, [node_name for node_name in context.requests if "/" in node_name])
     selected_mask = cluster.present.mask.copy()
     if selects_pool(context.spec):
         selected_mask &= required_node_mask(context.spec, cluster)
@@ -140,27 +130,19 @@ def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_ro
         # A fault usually sets a NoSchedule and a NoExecute taint, and one repair removes both.
         edit = ObjectPatch(_node_reference(node), _taint_removals(node, taint_key))
         yield FixStep(
-            "node-repair",
-            f"{_FAULT_REPAIRS[taint_key]} {node.name}",
-            (edit,),
-            node_row=node_row,
-            dedup_key=taint_key,
+            "node-repair", f"{_FAULT_REPAIRS[taint_key]} {node.name}", (edit,), node_row=node_row, dedup_key=taint_key
         )
     for taint_index, taint in reversed(list(enumerate(node.spec.taints))):
         if taint not in blocking_taints or taint.key in _FAULT_REPAIRS:
             continue
         edit = ObjectPatch(_node_reference(node), (remove_op("spec", "taints", taint_index),))
         command = kubectl.kubectl("taint", "nodes", node.name, f"{taint}-")
-        yield FixStep(
-            "taint", f"Remove taint {taint} from {node.name}", (edit,), node_row=node_row, command=command
-        )
+        yield FixStep("taint", f"Remove taint {taint} from {node.name}", (edit,), node_row=node_row, command=command)
 
 
 def _taint_removals(node: Node, taint_key: str) -> tuple[Operation, ...]:
     """Remove all taints with a key, last first, so that the indexes stay valid."""
-    taint_indexes = [
-        taint_index for taint_index, taint in enumerate(node.spec.taints) if taint.key == taint_key
-    ]
+    taint_indexes = [taint_index for taint_index, taint in enumerate(node.spec.taints) if taint.key == taint_key]
     return tuple(remove_op("spec", "taints", taint_index) for taint_index in reversed(taint_indexes))
 
 

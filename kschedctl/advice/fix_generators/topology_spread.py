@@ -25,9 +25,7 @@ _CONSTRAINTS_FIELD: Final = "topologySpreadConstraints"
 
 def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
     """Relax each DoNotSchedule constraint that rejects some of the nodes."""
-    hard_constraint_counts: tuple[HardConstraintCounts, ...] | None = context.pre_filter_phase.states.get(
-        PLUGIN_NAME
-    )
+    hard_constraint_counts: tuple[HardConstraintCounts, ...] | None = context.pre_filter_phase.states.get(PLUGIN_NAME)
     if not hard_constraint_counts:
         return
     constraints = context.spec.topology_spread_constraints
@@ -41,9 +39,7 @@ def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
     ]
     rejecting_constraints = [
         (constraint_index, constraint_counts)
-        for constraint_index, constraint_counts in zip(
-            constraint_indexes, hard_constraint_counts, strict=True
-        )
+        for constraint_index, constraint_counts in zip(constraint_indexes, hard_constraint_counts, strict=True)
         if _constraint_rejects_any(constraint_counts, context, node_rows)
     ]
     for constraint_index, constraint_counts in rejecting_constraints:
@@ -52,14 +48,10 @@ def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
         )
     if len(rejecting_constraints) > 1:
         yield _schedule_anyway(context, [constraint_index for constraint_index, _ in rejecting_constraints])
-    yield from _label_fixes(
-        context, [constraint_counts for _, constraint_counts in rejecting_constraints], node_rows
-    )
+    yield from _label_fixes(context, [constraint_counts for _, constraint_counts in rejecting_constraints], node_rows)
 
 
-def _constraint_rejects_any(
-    constraint_counts: HardConstraintCounts, context: FixContext, node_rows: Ints
-) -> bool:
+def _constraint_rejects_any(constraint_counts: HardConstraintCounts, context: FixContext, node_rows: Ints) -> bool:
     domain_codes = constraint_counts.constraint.column.codes[node_rows]
     skew = constraint_counts.skew(context.rows, None)[node_rows]
     return bool(((domain_codes < 0) | (skew > constraint_counts.constraint.max_skew)).any())
@@ -99,9 +91,7 @@ def _relax_constraint(
     ):
         if current_policy != "Honor":
             fix_text = f"Set {policy_field}: Honor for {spread_description}"
-            yield FixStep(
-                "spread-relax", fix_text, (PodPatch((add_op("Honor", *constraint_path, policy_field),)),)
-            )
+            yield FixStep("spread-relax", fix_text, (PodPatch((add_op("Honor", *constraint_path, policy_field),)),))
     needs_hash_key = HASH_LABEL in context.record.pod.labels and HASH_LABEL not in constraint.match_label_keys
     if needs_hash_key:
         fix_text = f"Set matchLabelKeys: [{HASH_LABEL}] for {spread_description}"
@@ -116,16 +106,12 @@ def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> FixS
     for constraint_index in constraint_indexes:
         if constraints[constraint_index].min_domains is not None:
             operations.append(remove_op("spec", _CONSTRAINTS_FIELD, constraint_index, "minDomains"))
-        operations.append(
-            add_op(SCHEDULE_ANYWAY, "spec", _CONSTRAINTS_FIELD, constraint_index, "whenUnsatisfiable")
-        )
+        operations.append(add_op(SCHEDULE_ANYWAY, "spec", _CONSTRAINTS_FIELD, constraint_index, "whenUnsatisfiable"))
     topology_keys_text = " and over ".join(
         constraints[constraint_index].topology_key for constraint_index in constraint_indexes
     )
     fix_text = f"Set whenUnsatisfiable: {SCHEDULE_ANYWAY} for the spread over {topology_keys_text}"
-    return FixStep(
-        "spread-drop", fix_text, (PodPatch(tuple(operations)),), cost_factor=len(constraint_indexes)
-    )
+    return FixStep("spread-drop", fix_text, (PodPatch(tuple(operations)),), cost_factor=len(constraint_indexes))
 
 
 def _override_defaults(context: FixContext) -> Iterator[FixStep]:
@@ -154,20 +140,13 @@ def _label_fixes(
         for row in context.closest_rows(unlabeled_rows, 2).tolist():
             node = context.cluster.nodes.objects[row]
             domain_values = constraint.column.values
-            domain_value = (
-                domain_values[int(constraint_counts.counts.argmin())] if len(domain_values) else node.name
-            )
+            domain_value = domain_values[int(constraint_counts.counts.argmin())] if len(domain_values) else node.name
             # Only the user knows the node's real domain, so there is no command.
-            other_nodes_text = (
-                ", and the other unlabeled nodes with theirs" if len(unlabeled_rows) > 1 else ""
-            )
+            other_nodes_text = ", and the other unlabeled nodes with theirs" if len(unlabeled_rows) > 1 else ""
             fix_text = (
-                f"If {constraint.topology_key} is the right key, label "
-                f"{node.name} with its value{other_nodes_text}"
+                f"If {constraint.topology_key} is the right key, label {node.name} with its value{other_nodes_text}"
             )
-            note = (
-                f"simulated with {domain_value}" if len(domain_values) else f"simulated for {node.name} only"
-            )
+            note = f"simulated with {domain_value}" if len(domain_values) else f"simulated for {node.name} only"
             note = f"spreading will rely on these labels; {note}"
             yield replace(
                 label_node_step(node, row, {constraint.topology_key: domain_value}),

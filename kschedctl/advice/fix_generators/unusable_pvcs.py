@@ -29,15 +29,10 @@ from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name
 from kschedctl.workloads.generated_claims import ephemeral_claim
 
 
-def missing_claim_fixes(
-    context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog
-) -> Iterator[FixStep]:
+def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[FixStep]:
     """Create a missing PVC, or correct its name."""
     is_from_stateful_set = is_stateful_set_claim(context, claim_use.key.name)
-    if (
-        is_from_stateful_set
-        and (template_claim := claim_from_stateful_set(context, claim_use.key.name)) is not None
-    ):
+    if is_from_stateful_set and (template_claim := claim_from_stateful_set(context, claim_use.key.name)) is not None:
         yield _wait_for_claim(template_claim, "StatefulSet")
     for storage_class in provisioning_classes(catalog):
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, storage_class.name, None)
@@ -55,10 +50,7 @@ def missing_claim_fixes(
             new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None),
         )
         fix_text = f"If the cluster has no PVC {claim.name}, create it and a StorageClass for it"
-        edits, note = (
-            (*step.edits, ObjectCreation((claim,))),
-            "the volume starts empty",
-        )
+        edits, note = ((*step.edits, ObjectCreation((claim,))), "the volume starts empty")
         yield replace(step, text=fix_text, edits=edits, note=note, risk=Risk.TRADE_OFF)
     claim_names = [key.name for key in catalog.claims if key.namespace == claim_use.key.namespace]
     corrected_name = None if is_from_stateful_set else closest_name(claim_use.key.name, claim_names)
@@ -70,9 +62,7 @@ def missing_claim_fixes(
         )
 
 
-def missing_ephemeral_fixes(
-    context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog
-) -> Iterator[FixStep]:
+def missing_ephemeral_fixes(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[FixStep]:
     """Wait for an ephemeral volume's PVC, or change its StorageClass."""
     if (claim := _claim_from_template(context, claim_use)) is None:
         return
@@ -83,19 +73,14 @@ def missing_ephemeral_fixes(
             continue
         path = ("spec", "volumes", index, "ephemeral", "volumeClaimTemplate", "spec", "storageClassName")
         edited_claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
-        edits = (
-            PodPatch((add_op(storage_class.name, *path),)),
-            ControllerEffect(ObjectCreation((edited_claim,))),
-        )
+        edits = (PodPatch((add_op(storage_class.name, *path),)), ControllerEffect(ObjectCreation((edited_claim,))))
         fix_text = f"Use StorageClass {storage_class.name} for volume {claim_use.volume}"
         yield FixStep("storage-class", fix_text, edits, dedup_key=f"class of {claim_use.volume}")
 
 
 def _wait_for_claim(claim: PersistentVolumeClaim, controller_name: str) -> FixStep:
     note, dedup_key = f"the {controller_name} controller creates it", f"claim {claim.name}"
-    return FixStep(
-        "wait", f"Wait for PVC {claim.name}", (ObjectCreation((claim,)),), note=note, dedup_key=dedup_key
-    )
+    return FixStep("wait", f"Wait for PVC {claim.name}", (ObjectCreation((claim,)),), note=note, dedup_key=dedup_key)
 
 
 def _claim_from_template(context: FixContext, claim_use: ClaimUse) -> PersistentVolumeClaim | None:
@@ -128,11 +113,7 @@ def delete_conflicting_claim(
 
 
 def recreate_claim(
-    context: FixContext,
-    claim_use: ClaimUse,
-    claim: PersistentVolumeClaim,
-    catalog: StorageCatalog,
-    reason: str,
+    context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, catalog: StorageCatalog, reason: str
 ) -> Iterator[FixStep]:
     """Recreate an unusable PVC under the same name."""
     for storage_class in provisioning_classes(catalog, claim_class_name(claim)):

@@ -39,11 +39,7 @@ _CLASS_NOTE: Final = "recreates the unbound PVC on different storage"
 
 
 def valid_claim_fixes(
-    context: FixContext,
-    claim_use: ClaimUse,
-    claim: PersistentVolumeClaim,
-    node_rows: Ints,
-    catalog: StorageCatalog,
+    context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, node_rows: Ints, catalog: StorageCatalog
 ) -> Iterator[FixStep]:
     """Change a PVC's class or size, provide a volume for it, or replace it."""
     claim_source = volume_claim_source(context, claim_use, claim)
@@ -75,9 +71,7 @@ def _is_used_by_other_pods(context: FixContext, claim_use: ClaimUse) -> bool:
     )
 
 
-def _change_class(
-    claim: PersistentVolumeClaim, claim_source: ClaimSource, storage_class: StorageClass
-) -> FixStep:
+def _change_class(claim: PersistentVolumeClaim, claim_source: ClaimSource, storage_class: StorageClass) -> FixStep:
     operation = add_with_parents(to_document(claim), storage_class.name, "spec", "storageClassName")
     return FixStep(
         "storage-class",

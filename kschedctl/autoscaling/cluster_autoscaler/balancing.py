@@ -54,8 +54,7 @@ def balance_scale_up(new_node_count: int, groups: Sequence[GroupSize]) -> list[i
     group_sizes, group_indexes = [group.size for group in groups], []
     for _ in range(min(new_node_count, headroom(groups))):
         smallest_group_index = min(
-            (i for i, group in enumerate(groups) if group_sizes[i] < group.maximum),
-            key=group_sizes.__getitem__,
+            (i for i, group in enumerate(groups) if group_sizes[i] < group.maximum), key=group_sizes.__getitem__
         )
         group_sizes[smallest_group_index] += 1
         group_indexes.append(smallest_group_index)
@@ -67,9 +66,7 @@ def are_nodes_similar(
 ) -> bool:
     """Return whether two groups are balanced against each other (upstream IsCloudProviderNodeInfoSimilar)."""
     first_node, second_node = first_template.node, second_template.node
-    differing_keys = {
-        key for key, _ in first_node.metadata.labels.items() ^ second_node.metadata.labels.items()
-    }
+    differing_keys = {key for key, _ in first_node.metadata.labels.items() ^ second_node.metadata.labels.items()}
     equal_keys = first_node.metadata.labels.keys() - differing_keys
     if flags.balancing_label:
         return equal_keys.issuperset(flags.balancing_label)
@@ -78,13 +75,9 @@ def are_nodes_similar(
     return (
         differing_keys <= _IGNORED_LABELS.union(flags.balancing_ignore_label)
         and node_capacity(first_node) | {"memory": 0} == node_capacity(second_node) | {"memory": 0}
+        and _within_tolerance(node_capacity(first_node), node_capacity(second_node), flags.memory_difference_ratio)
         and _within_tolerance(
-            node_capacity(first_node), node_capacity(second_node), flags.memory_difference_ratio
-        )
-        and _within_tolerance(
-            node_allocatable(first_node),
-            node_allocatable(second_node),
-            flags.max_allocatable_difference_ratio,
+            node_allocatable(first_node), node_allocatable(second_node), flags.max_allocatable_difference_ratio
         )
         and _within_tolerance(first_template.free, second_template.free, flags.max_free_difference_ratio)
     )

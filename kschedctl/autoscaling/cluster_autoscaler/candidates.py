@@ -76,9 +76,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
     def filter_reasons(self, pod_class: int) -> list[str]:
         """Return the filter messages for a class that fits in none of the zones."""
         rejection_statuses = [
-            status
-            for template_fit in self.zone_fits
-            if (status := template_fit.rejections[pod_class]) is not None
+            status for template_fit in self.zone_fits if (status := template_fit.rejections[pod_class]) is not None
         ]
         reasons = dict.fromkeys(reason for status in rejection_statuses for reason in status.reasons)
         return list(reasons) if len(rejection_statuses) == len(self.zone_fits) else []
@@ -107,14 +105,10 @@ def no_scale_up_reasons(candidates: Sequence[GroupCandidate], pod_class: int) ->
         filter_reason_lists = [
             candidate.filter_reasons(pod_class) for candidate in candidates if not candidate.skip_reason
         ]
-        event_message = not_triggered_message(
-            [*filter_reason_lists, *([reason.message] for reason in skip_reasons)]
-        )
+        event_message = not_triggered_message([*filter_reason_lists, *([reason.message] for reason in skip_reasons)])
     else:
         event_message = ""
-    return tuple(
-        replace(candidate.no_scale_up_reason(pod_class), event=event_message) for candidate in candidates
-    )
+    return tuple(replace(candidate.no_scale_up_reason(pod_class), event=event_message) for candidate in candidates)
 
 
 def not_triggered_message(reasons_by_group: Iterable[Sequence[str]]) -> str:
@@ -144,9 +138,9 @@ def group_candidates(
     topology_keys = sorted({key for pod in sample_pods for key in spread_keys(pod)} - {HOSTNAME})
     templates_by_domain: dict[tuple[str | None, ...], list[NewNode]] = {}
     for template in templates:
-        templates_by_domain.setdefault(
-            tuple(map(template.node.metadata.labels.get, topology_keys)), []
-        ).append(template)
+        templates_by_domain.setdefault(tuple(map(template.node.metadata.labels.get, topology_keys)), []).append(
+            template
+        )
     template_fits = [
         template_fit
         for template_batch in templates_by_domain.values()
@@ -155,18 +149,13 @@ def group_candidates(
     candidates = []
     for name, group in autoscaler.groups.items():
         group_size = GroupSize(
-            len(nodes_by_group[name]) + group.instances_without_node,
-            settings.max_sizes.get(name, group.max_size),
+            len(nodes_by_group[name]) + group.instances_without_node, settings.max_sizes.get(name, group.max_size)
         )
         group_fits = [template_fit for template_fit in template_fits if template_fit.template.pool == name]
         unhealthy_reason = NOT_READY if too_many_unready(autoscaler.flags, nodes_by_group[name]) else ""
-        skip_reason = _skip_reason(
-            group, group_size, group_fits, limits, group.unavailable_reason or unhealthy_reason
-        )
+        skip_reason = _skip_reason(group, group_size, group_fits, limits, group.unavailable_reason or unhealthy_reason)
         candidates.append(
-            GroupCandidate(
-                group, group_size, Counter(map(node_zone, nodes_by_group[name])), group_fits, skip_reason
-            )
+            GroupCandidate(group, group_size, Counter(map(node_zone, nodes_by_group[name])), group_fits, skip_reason)
         )
     return candidates
 
@@ -176,9 +165,7 @@ def _template_fits(
 ) -> list[TemplateFit]:
     with snapshot.fork():
         node_names = snapshot.add_nodes(templates)
-        rejections_by_node = zip(
-            *(snapshot.filter_statuses(pod, node_names) for pod in sample_pods), strict=True
-        )
+        rejections_by_node = zip(*(snapshot.filter_statuses(pod, node_names) for pod in sample_pods), strict=True)
         return [
             TemplateFit(template, TemplateNodeInfo(template.node, snapshot.free_resources(name)), rejections)
             for template, name, rejections in zip(templates, node_names, rejections_by_node, strict=True)
@@ -208,10 +195,7 @@ def _skip_reason(
         )
     reached_limits = [
         PoolLimit(
-            r := limit.resource,
-            format_resource_amount(r, limit.maximum),
-            format_resource_amount(r, limit.used),
-            True,
+            r := limit.resource, format_resource_amount(r, limit.maximum), format_resource_amount(r, limit.used), True
         )
         for limit in limits
         if not all(limit.cap_node_count(1, template_fit.template.node) for template_fit in template_fits)
@@ -219,8 +203,4 @@ def _skip_reason(
     limited_resources = [limit.resource for limit in reached_limits]
     message = f'exceeded quota: "cluster-wide", resources: {", ".join(limited_resources)}'
     message = _MAX_NODES_MESSAGE if "nodes" in limited_resources else message
-    return (
-        no_scale_up_reason(group.name, NoScaleUpCode.LIMIT, message, *reached_limits)
-        if reached_limits
-        else None
-    )
+    return no_scale_up_reason(group.name, NoScaleUpCode.LIMIT, message, *reached_limits) if reached_limits else None

@@ -67,9 +67,7 @@ class ClusterSnapshot:
 
     def evaluate(self, pod: PodRecord) -> Evaluation:
         """Run PreFilter and Filter on all nodes."""
-        self._template_repeats = (
-            self._template_repeats + 1 if pod.pod_class.template == self._last_template else 0
-        )
+        self._template_repeats = self._template_repeats + 1 if pod.pod_class.template == self._last_template else 0
         self._last_template = pod.pod_class.template
         if self._template_repeats >= _CACHE_AFTER_REPEATS and (
             cached_evaluation := self._evaluation_cache.evaluate(self._framework, pod, self.cluster)
@@ -91,9 +89,7 @@ class ClusterSnapshot:
             return [evaluation.phase.status] * len(nodes)
         rows = [self.cluster.nodes.row_of[name] for name in nodes]
         return [
-            filter_results.row_status(row)
-            if filter_results.evaluated[row]
-            else evaluation.absent_nodes_status
+            filter_results.row_status(row) if filter_results.evaluated[row] else evaluation.absent_nodes_status
             for row in rows
         ]
 

@@ -44,7 +44,5 @@ def _collect_autoscaler_objects(objects: Iterable[TopLevel]) -> AutoscalerObject
                 autoscaler_commands.append(obj.kschedctl_autoscaler)
     has_status = any(config_map.kschedctl_status is not None for config_map in config_maps)
     return AutoscalerObjects(
-        tuple(config_maps),
-        tuple(autoscaler_commands),
-        bool(autoscaler_commands) or (has_status and not is_stopped),
+        tuple(config_maps), tuple(autoscaler_commands), bool(autoscaler_commands) or (has_status and not is_stopped)
     )

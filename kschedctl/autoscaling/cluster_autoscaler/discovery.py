@@ -21,13 +21,7 @@ from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, NodeGroupStatus, resolve_priorities
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import (
-    AKS_POOL,
-    GKE_POOL,
-    POOL_LABELS,
-    GroupMatcher,
-    short_group_name,
-)
+from kschedctl.objects.node_group_members import AKS_POOL, GKE_POOL, POOL_LABELS, GroupMatcher, short_group_name
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.scheduler.framework.versions import Version
 from kschedctl.scheduler.framework.versions.cluster_autoscaler import AutoscalerBehavior
@@ -58,9 +52,7 @@ def discover(autoscaling: AutoscalingSettings, version: Version) -> ClusterAutos
         InputError: `--node-groups` does not fit the cluster.
     """
     minor_version = int(version.minor.partition(".")[2])
-    return autoscaling.loaded.cached(
-        (ClusterAutoscaler, minor_version), lambda: _discover(autoscaling, minor_version)
-    )
+    return autoscaling.loaded.cached((ClusterAutoscaler, minor_version), lambda: _discover(autoscaling, minor_version))
 
 
 def _discover(autoscaling: AutoscalingSettings, minor_version: int) -> ClusterAutoscaler:
@@ -72,8 +64,7 @@ def _discover(autoscaling: AutoscalingSettings, minor_version: int) -> ClusterAu
     flags, invalid_flag_names = default_flags.with_flags([*command.flags, *groups_file.flags])
     groups, membership = _GroupFinder(objects, groups_file, nodes, flags).find()
     unmodeled_notes = [
-        f"Cluster Autoscaler's --{name} could not be read; assuming its default"
-        for name in invalid_flag_names
+        f"Cluster Autoscaler's --{name} could not be read; assuming its default" for name in invalid_flag_names
     ]
     unmodeled_notes += _unmodeled_features(objects, flags, groups, nodes)
     assumes_flags = not (objects.commands or groups_file.flags)
@@ -91,23 +82,16 @@ def _default_flags(version_rules: AutoscalerBehavior, managed_nodes: Sequence[No
 
 
 def _unmodeled_features(
-    objects: AutoscalerObjects,
-    flags: AutoscalerFlags,
-    groups: Mapping[str, AutoscaledGroup],
-    nodes: Sequence[Node],
+    objects: AutoscalerObjects, flags: AutoscalerFlags, groups: Mapping[str, AutoscaledGroup], nodes: Sequence[Node]
 ) -> Iterator[str]:
     unmodeled_flags = [flag_name for flag_name in _UNMODELED_FLAGS if getattr(flags, FLAG_FIELDS[flag_name])]
-    unmodeled_flags += [
-        f"expander={flag_name}" for flag_name in ("price", "grpc") if flag_name in flags.expander
-    ]
+    unmodeled_flags += [f"expander={flag_name}" for flag_name in ("price", "grpc") if flag_name in flags.expander]
     if flags.enforce_node_group_min_size and any(g.loaded_size < g.min_size for g in groups.values()):
         unmodeled_flags.append("enforce-node-group-min-size")
     yield from (f"Cluster Autoscaler's --{flag_name} is not simulated" for flag_name in unmodeled_flags)
     if len(objects.commands) > 1:
         yield f"the cluster runs {len(objects.commands)} Cluster Autoscalers; using the flags of the first"
-    if any(
-        n.name.startswith("gk3-") or n.metadata.labels.get(GKE_POOL, "").startswith("nap-") for n in nodes
-    ):
+    if any(n.name.startswith("gk3-") or n.metadata.labels.get(GKE_POOL, "").startswith("nap-") for n in nodes):
         yield "GKE node auto-provisioning may create node pools, which is not simulated"
     if any("cloud.google.com/compute-class" in node.metadata.labels for node in nodes):
         yield "GKE compute classes are not simulated"
@@ -117,18 +101,9 @@ class _GroupFinder:
     """Merges `--nodes` flags, the status ConfigMap and `--node-groups`. Later ones take precedence."""
 
     def __init__(
-        self,
-        objects: AutoscalerObjects,
-        groups_file: NodeGroupFile,
-        nodes: Sequence[Node],
-        flags: AutoscalerFlags,
+        self, objects: AutoscalerObjects, groups_file: NodeGroupFile, nodes: Sequence[Node], flags: AutoscalerFlags
     ) -> None:
-        self._autoscaler_objects, self._groups_file, self._nodes, self._flags = (
-            objects,
-            groups_file,
-            nodes,
-            flags,
-        )
+        self._autoscaler_objects, self._groups_file, self._nodes, self._flags = (objects, groups_file, nodes, flags)
         self._cluster_labels = ClusterLabels(nodes)
         autoscaler_statuses = [config_map.kschedctl_status for config_map in objects.config_maps]
         self._status_by_group = {
@@ -142,15 +117,12 @@ class _GroupFinder:
             name = self._group_matcher.group_by_name(group_entry.name) or short_group_name(group_entry.name)
             if self._entry_by_group.setdefault(name, group_entry) is not group_entry:
                 raise groups_file.error(
-                    group_entry,
-                    f"{group_entry.name} and {self._entry_by_group[name].name} are the same node group",
+                    group_entry, f"{group_entry.name} and {self._entry_by_group[name].name} are the same node group"
                 )
 
     def find(self) -> tuple[dict[str, AutoscaledGroup], GroupMembership]:
         selectors = {name: s for name in self._entry_by_group if (s := self._node_selector(name)) is not None}
-        membership = GroupMembership(
-            tuple(sorted({*self._status_by_group, *self._entry_by_group})), selectors
-        )
+        membership = GroupMembership(tuple(sorted({*self._status_by_group, *self._entry_by_group})), selectors)
         nodes_by_group = membership.nodes_by_group(self._nodes)
         # A group in the file replaces the discovered groups whose nodes it takes over.
         taken_over_groups = {
@@ -162,25 +134,20 @@ class _GroupFinder:
             if nodes_by_group[name] or name in self._entry_by_group or name not in taken_over_groups
         ]
         priorities = self._priorities(group_names)
-        groups = {
-            name: self._build_group(name, nodes_by_group[name], priorities.get(name)) for name in group_names
-        }
+        groups = {name: self._build_group(name, nodes_by_group[name], priorities.get(name)) for name in group_names}
         return groups, GroupMembership(tuple(group_names), selectors)
 
     def _node_selector(self, name: str) -> Mapping[str, str] | None:
         if self._entry_by_group[name].node_selector is not None or name in self._status_by_group:
             return self._entry_by_group[name].node_selector
-        pool_label_keys = (
-            key for key in POOL_LABELS for node in self._nodes if node.metadata.labels.get(key) == name
-        )
+        pool_label_keys = (key for key in POOL_LABELS for node in self._nodes if node.metadata.labels.get(key) == name)
         return next(({key: name} for key in pool_label_keys), None)
 
     def _priorities(self, group_names: Sequence[str]) -> dict[str, int]:
         if "priority" not in self._flags.expander:
             return {}
         name_by_group_id = {
-            self._status_by_group[name].name if name in self._status_by_group else name: name
-            for name in group_names
+            self._status_by_group[name].name if name in self._status_by_group else name: name for name in group_names
         }
         priority_rules = [
             rule
@@ -198,13 +165,9 @@ class _GroupFinder:
             self._status_by_group.get(name, NodeGroupStatus()),
         )
         sample_nodes = (
-            [node for node in self._nodes if node.name == group_entry.like]
-            if group_entry.like
-            else member_nodes
+            [node for node in self._nodes if node.name == group_entry.like] if group_entry.like else member_nodes
         )
-        templates = group_templates(
-            replace(group_entry, name=name), sample_nodes, self._flags, self._cluster_labels
-        )
+        templates = group_templates(replace(group_entry, name=name), sample_nodes, self._flags, self._cluster_labels)
         self._validate_entry(
             group_entry,
             is_discovered=name in self._status_by_group,
@@ -212,9 +175,7 @@ class _GroupFinder:
             has_templates=bool(templates),
         )
         target_size = max(status.target or 0, len(member_nodes))
-        registered_count = (
-            target_size if status.registered is None else max(status.registered, len(member_nodes))
-        )
+        registered_count = target_size if status.registered is None else max(status.registered, len(member_nodes))
         upcoming_count = max(target_size - registered_count - status.long_unregistered, 0)
         return AutoscaledGroup(
             name=name,
@@ -237,21 +198,15 @@ class _GroupFinder:
         self, group_entry: GroupEntry, *, is_discovered: bool, has_sample_nodes: bool, has_templates: bool
     ) -> None:
         groups_hint = (
-            f" The cluster's groups: {format_names(sorted(self._status_by_group))}."
-            if self._status_by_group
-            else ""
+            f" The cluster's groups: {format_names(sorted(self._status_by_group))}." if self._status_by_group else ""
         )
         if group_entry.like and not has_sample_nodes:
             raise self._groups_file.error(group_entry, f"like: node {group_entry.like!r} not found")
         if not has_templates and (not is_discovered or group_entry.template != GroupEntry("").template):
             hint = f"Set nodeSelector, like, or cpu and memory in template.allocatable.{groups_hint}"
-            raise self._groups_file.error(
-                group_entry, f"node group {group_entry.name!r} has no node to copy", hint
-            )
+            raise self._groups_file.error(group_entry, f"node group {group_entry.name!r} has no node to copy", hint)
         if group_entry.max_size is None and not is_discovered:
-            message = (
-                f"maxSize is required, because the autoscaler's status does not list {group_entry.name!r}"
-            )
+            message = f"maxSize is required, because the autoscaler's status does not list {group_entry.name!r}"
             raise self._groups_file.error(group_entry, message, groups_hint.strip() or None)
 
 
@@ -264,10 +219,6 @@ def _group_assumptions(
             f"but {len(member_nodes)} in the input; its size may be wrong"
         )
     capacities = [node_capacity(node) for node in sample_nodes]
-    amounts_by_resource = (
-        [capacity.get(resource, 0) for capacity in capacities] for resource in ("cpu", "memory")
-    )
-    if sample_nodes and any(
-        min(node_amounts) < 0.9 * max(node_amounts) for node_amounts in amounts_by_resource
-    ):
+    amounts_by_resource = ([capacity.get(resource, 0) for capacity in capacities] for resource in ("cpu", "memory"))
+    if sample_nodes and any(min(node_amounts) < 0.9 * max(node_amounts) for node_amounts in amounts_by_resource):
         yield f"node group {name} has nodes of different sizes; assuming the smallest in each zone"

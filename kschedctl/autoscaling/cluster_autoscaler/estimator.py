@@ -45,11 +45,7 @@ def estimate_nodes(
 def spread_keys(pod: PodRecord) -> list[str]:
     """Return the topology keys of a pod's hard spread constraints, to which even empty nodes matter."""
     constraints = pod.pod.spec.topology_spread_constraints
-    return [
-        constraint.topology_key
-        for constraint in constraints
-        if constraint.when_unsatisfiable == "DoNotSchedule"
-    ]
+    return [constraint.topology_key for constraint in constraints if constraint.when_unsatisfiable == "DoNotSchedule"]
 
 
 class _BinPacker:
@@ -75,11 +71,7 @@ class _BinPacker:
 
     def pack(self, pods: Sequence[PodRecord]) -> None:
         unplaced_pods = deque(pods)
-        while (
-            unplaced_pods
-            and self._opened_count
-            and self._place_pod(unplaced_pods[0], slice(self._opened_count))
-        ):
+        while unplaced_pods and self._opened_count and self._place_pod(unplaced_pods[0], slice(self._opened_count)):
             unplaced_pods.popleft()
         while unplaced_pods and not self._is_exhausted and self._place_on_new_node(unplaced_pods[0]):
             unplaced_pods.popleft()
@@ -87,9 +79,7 @@ class _BinPacker:
     def _place_on_new_node(self, pod: PodRecord) -> bool:
         if self._opened_count:
             last_node_name = self._node_names[self._opened_count - 1]
-            if self._place_on_last(pod) or (
-                self._exceeds_skew(pod, last_node_name) and self._place_pod(pod, None)
-            ):
+            if self._place_on_last(pod) or (self._exceeds_skew(pod, last_node_name) and self._place_pod(pod, None)):
                 return True
             if last_node_name not in self.pods_by_node:
                 return False
@@ -103,22 +93,15 @@ class _BinPacker:
         if not self._version_rules.estimates_hostname_spread or HOSTNAME not in spread_keys(pod):
             return False
         (status,) = self._snapshot.filter_statuses(pod, [node])
-        return status is not None and (status.plugin, status.code) == (
-            "PodTopologySpread",
-            Code.UNSCHEDULABLE,
-        )
+        return status is not None and (status.plugin, status.code) == ("PodTopologySpread", Code.UNSCHEDULABLE)
 
     def _open_node(self) -> None:
         if self._opened_count == len(self._node_names):
             batch_size = (
-                min(self._opened_count // 2 + 2, self._max_nodes - self._opened_count)
-                if self._in_batches
-                else 1
+                min(self._opened_count // 2 + 2, self._max_nodes - self._opened_count) if self._in_batches else 1
             )
             self._node_names += self._snapshot.add_nodes([self._template] * batch_size)
-            self._node_rows = np.array(
-                [self._snapshot.cluster.nodes.row_of[name] for name in self._node_names]
-            )
+            self._node_rows = np.array([self._snapshot.cluster.nodes.row_of[name] for name in self._node_names])
         self._opened_count += 1
 
     def _place_on_last(self, pod: PodRecord) -> bool:

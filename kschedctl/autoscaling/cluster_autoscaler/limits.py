@@ -28,9 +28,7 @@ class ClusterLimit(Struct, frozen=True):
         """Reduce a number of new nodes to what the limit allows."""
         amount_per_node = self.node_amount(template)
         return (
-            min(node_count, max(self.maximum - self.used, 0) // amount_per_node)
-            if amount_per_node > 0
-            else node_count
+            min(node_count, max(self.maximum - self.used, 0) // amount_per_node) if amount_per_node > 0 else node_count
         )
 
 
@@ -45,9 +43,7 @@ def cluster_limits(flags: AutoscalerFlags, nodes: Sequence[Node]) -> list[Cluste
     ):
         minimum, maximum = (int(bound) * unit_size for bound in bounds_text.split(":"))
         limits.append(
-            ClusterLimit(
-                flag, resource, minimum, maximum, sum(capacity.get(resource, 0) for capacity in capacities)
-            )
+            ClusterLimit(flag, resource, minimum, maximum, sum(capacity.get(resource, 0) for capacity in capacities))
         )
     return limits
 

@@ -19,8 +19,7 @@ from kschedctl.objects.well_known import BETA_ZONE, ZONE
 from kschedctl.scheduler.framework.versions.cluster_autoscaler import AutoscalerBehavior
 
 _UNREADY_TAINTS: Final = frozenset(
-    f"node.kubernetes.io/{name}"
-    for name in ("not-ready", "unreachable", "disk-pressure", "network-unavailable")
+    f"node.kubernetes.io/{name}" for name in ("not-ready", "unreachable", "disk-pressure", "network-unavailable")
 )
 
 

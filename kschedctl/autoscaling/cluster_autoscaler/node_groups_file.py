@@ -20,9 +20,7 @@ from kschedctl.sources.quantities import quantity_message
 from kschedctl.sources.schema_validation import packaged_schema, schema_errors
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
 
-_HEADER_HINT: Final = (
-    "A node groups file begins with apiVersion: kschedctl.dev/v1alpha1 and kind: NodeGroups."
-)
+_HEADER_HINT: Final = "A node groups file begins with apiVersion: kschedctl.dev/v1alpha1 and kind: NodeGroups."
 
 
 class GroupTemplate(Struct, frozen=True):
@@ -86,8 +84,7 @@ def load_node_groups(path: str, stdin: BinaryIO | None = None) -> NodeGroupFile:
         problems = [(mismatch.path, mismatch.message) for mismatch in error.mismatches]
     raise_all([InputError(message, place=document.place(*field_path)) for field_path, message in problems])
     locations = {
-        group_entry.name: document.place("groups", index)
-        for index, group_entry in enumerate(groups_document.groups)
+        group_entry.name: document.place("groups", index) for index, group_entry in enumerate(groups_document.groups)
     }
     return NodeGroupFile(groups_document.groups, groups_document.flags, locations)
 
@@ -99,9 +96,7 @@ def _document_problems(groups_document: _GroupsDocument) -> Iterator[tuple[Field
     for index, group_entry in enumerate(groups_document.groups):
         if group_entry.name in group_names[:index]:
             yield ("groups", index, "name"), f"duplicate group name {group_entry.name}"
-        yield from (
-            (("groups", index, *field_path), message) for field_path, message in _group_problems(group_entry)
-        )
+        yield from ((("groups", index, *field_path), message) for field_path, message in _group_problems(group_entry))
 
 
 def _flag_problems(flag: str) -> Iterator[str]:
@@ -111,9 +106,7 @@ def _flag_problems(flag: str) -> Iterator[str]:
     ((name, value),) = split_flags([flag])
     if name not in FLAG_FIELDS:
         suggestions = get_close_matches(name, FLAG_FIELDS, n=1, cutoff=0.8)
-        yield f"--{name} is not simulated; " + (
-            f"did you mean --{suggestions[0]}?" if suggestions else "remove it"
-        )
+        yield f"--{name} is not simulated; " + (f"did you mean --{suggestions[0]}?" if suggestions else "remove it")
     elif not value:
         yield f"expected --{name}=VALUE"
     else:
@@ -134,10 +127,7 @@ def _group_problems(group_entry: GroupEntry) -> Iterator[tuple[FieldPath, str]]:
             (("nodeSelector", label_key), label_key, value)
             for label_key, value in (group_entry.node_selector or {}).items()
         ),
-        *(
-            (("template", "labels", label_key), label_key, value)
-            for label_key, value in template.labels.items()
-        ),
+        *((("template", "labels", label_key), label_key, value) for label_key, value in template.labels.items()),
         *((("template", "taints", i), t.key, t.value) for i, t in enumerate(template.taints or ())),
         *((("zones", i), "zone", zone) for i, zone in enumerate(group_entry.zones)),
     ]

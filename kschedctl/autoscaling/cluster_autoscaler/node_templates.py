@@ -58,8 +58,7 @@ def group_templates(
         return ()
     sample_by_zone: dict[str, Node] = {}
     for node in sorted(
-        [n for n in sample_nodes if not is_unready(n)] or sample_nodes or [_DEFAULT_NODE],
-        key=_sample_sort_key,
+        [n for n in sample_nodes if not is_unready(n)] or sample_nodes or [_DEFAULT_NODE], key=_sample_sort_key
     ):
         sample_by_zone.setdefault(node_zone(node), node)
     template_by_zone = {}
@@ -93,12 +92,8 @@ def _sample_sort_key(node: Node) -> tuple[int, int, int, int, int, str]:
     return spec.unschedulable, len(spec.taints), *cpu_and_memory, len(node.metadata.labels), node.name
 
 
-def _new_node(
-    group_entry: GroupEntry, sample_node: Node, labels: dict[str, str], flags: AutoscalerFlags
-) -> Node:
-    pool = next(
-        (labels[key] for key in POOL_LABELS if key in labels and not group_entry.like), group_entry.name
-    )
+def _new_node(group_entry: GroupEntry, sample_node: Node, labels: dict[str, str], flags: AutoscalerFlags) -> Node:
+    pool = next((labels[key] for key in POOL_LABELS if key in labels and not group_entry.like), group_entry.name)
     name = re.sub("[^a-z0-9]+", "-", pool.rpartition("/")[2].lower())[:_MAX_NAME_LENGTH].strip("-") or "node"
     taints = sample_node.spec.taints if group_entry.template.taints is None else group_entry.template.taints
     return Node(
@@ -113,15 +108,11 @@ def _new_node(
 
 
 def _template_status(sample_status: NodeStatus, template: GroupTemplate) -> NodeStatus:
-    allocatable = (
-        (sample_status.allocatable or sample_status.capacity) | template.capacity | template.allocatable
-    )
+    allocatable = (sample_status.allocatable or sample_status.capacity) | template.capacity | template.allocatable
     capacity = sample_status.allocatable | sample_status.capacity | template.allocatable | template.capacity
     return replace(sample_status, allocatable=allocatable, capacity=capacity, images=(), conditions=())
 
 
 def _is_transient(taint: Taint, flags: AutoscalerFlags) -> bool:
     transient_keys = _TRANSIENT_TAINTS + flags.startup_taint + flags.status_taint + flags.ignore_taint
-    return taint.key in transient_keys or taint.key.startswith(
-        _TRANSIENT_PREFIXES + flags.startup_taint_prefix
-    )
+    return taint.key in transient_keys or taint.key.startswith(_TRANSIENT_PREFIXES + flags.startup_taint_prefix)

@@ -29,10 +29,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 
 
 def run_scale_up(
-    autoscaler: ClusterAutoscaler,
-    settings: AutoscalingSettings,
-    snapshot: ClusterSnapshot,
-    pods: Sequence[PodRecord],
+    autoscaler: ClusterAutoscaler, settings: AutoscalingSettings, snapshot: ClusterSnapshot, pods: Sequence[PodRecord]
 ) -> ScaleUp:
     """Return the nodes that one round adds for unschedulable pods or, if it adds none, the reasons."""
     with snapshot.fork():
@@ -45,9 +42,7 @@ def run_scale_up(
     for pod, message in pod_selection.ignored:
         scale_up.reasons[_pod_key(pod)] = (no_scale_up_reason("", NoScaleUpCode.IGNORED, message),)
     scale_up.unmodeled += autoscaler.unmodeled
-    if not autoscaler.flags.enable_dynamic_resource_allocation and any(
-        p.pod.spec.resource_claims for p in pods
-    ):
+    if not autoscaler.flags.enable_dynamic_resource_allocation and any(p.pod.spec.resource_claims for p in pods):
         scale_up.unmodeled.append(
             "assuming that Cluster Autoscaler handles ResourceClaims; it needs --enable-dynamic-resource-allocation"
         )
@@ -57,9 +52,7 @@ def run_scale_up(
 def _inactive_reason(autoscaler: ClusterAutoscaler, snapshot: ClusterSnapshot) -> NoScaleUpReason | None:
     nodes = snapshot.cluster.nodes_by_addition()
     if unready_count := too_many_unready(autoscaler.flags, nodes):
-        message = (
-            f"stops while {unready_count} of {len(nodes)} nodes are unready (--max-total-unready-percentage)"
-        )
+        message = f"stops while {unready_count} of {len(nodes)} nodes are unready (--max-total-unready-percentage)"
         return no_scale_up_reason("", NoScaleUpCode.UNAVAILABLE, message)
     if not autoscaler.groups:
         message = "node groups are unknown; add the cluster-autoscaler-status ConfigMap or use --node-groups"
@@ -88,9 +81,7 @@ class ScaleUpRound:
             autoscaler, settings, snapshot, [pods[0] for pods in pod_groups], self._limits
         )
         self._usable_candidates = {
-            c.group.name: c
-            for c in self._candidates
-            if c.skip_reason is None and c.best_fit.schedulable_classes
+            c.group.name: c for c in self._candidates if c.skip_reason is None and c.best_fit.schedulable_classes
         }
 
     def run(self) -> ScaleUp:
@@ -99,9 +90,7 @@ class ScaleUpRound:
         if not options:
             scale_up = ScaleUp()
             for index, pods in enumerate(self._equivalence_groups):
-                scale_up.reasons |= dict.fromkeys(
-                    map(_pod_key, pods), no_scale_up_reasons(self._candidates, index)
-                )
+                scale_up.reasons |= dict.fromkeys(map(_pod_key, pods), no_scale_up_reasons(self._candidates, index))
             return scale_up
         tied_options = best_options(options, self._flags.expander)
         nodes = self.new_nodes(tied_options[0])
@@ -109,9 +98,7 @@ class ScaleUpRound:
         chosen_candidate = self._usable_candidates[tied_options[0].group.name]
         if chosen_candidate.upcoming_nodes:
             node_count_text = plural(chosen_candidate.group.upcoming_nodes, "node")
-            scale_up.notes.append(
-                f"node group {chosen_candidate.group.name} had already requested {node_count_text}"
-            )
+            scale_up.notes.append(f"node group {chosen_candidate.group.name} had already requested {node_count_text}")
         competing_options = [
             tied_option
             for tied_option in tied_options
@@ -123,9 +110,7 @@ class ScaleUpRound:
         }:
             group_names_text = join_with_or(sorted(option.group.name for option in competing_options))
             choice_note = f"Cluster Autoscaler may choose {group_names_text}; assuming the least wasteful"
-            (scale_up.unmodeled if self._choice_matters(competing_options) else scale_up.notes).append(
-                choice_note
-            )
+            (scale_up.unmodeled if self._choice_matters(competing_options) else scale_up.notes).append(choice_note)
         return scale_up
 
     def expansion_options(self) -> list[ExpansionOption]:
@@ -133,9 +118,7 @@ class ScaleUpRound:
         options, usable_candidates = [], list(self._usable_candidates.values())
         for candidate in [c for c in usable_candidates if c.upcoming_nodes][:1] or usable_candidates:
             template = candidate.best_fit.template
-            pod_groups = [
-                self._equivalence_groups[index] for index in sorted(candidate.best_fit.schedulable_classes)
-            ]
+            pod_groups = [self._equivalence_groups[index] for index in sorted(candidate.best_fit.schedulable_classes)]
             if nodes := estimate_nodes(
                 self._snapshot, template, pod_groups, self._max_nodes(candidate), self._version_rules
             ):
@@ -170,9 +153,7 @@ class ScaleUpRound:
             for other_candidate in self._usable_candidates.values()
             if other_candidate is not candidate
             and other_candidate.best_fit.schedulable_classes >= candidate.best_fit.schedulable_classes
-            and are_nodes_similar(
-                candidate.best_fit.node_info, other_candidate.best_fit.node_info, self._flags
-            )
+            and are_nodes_similar(candidate.best_fit.node_info, other_candidate.best_fit.node_info, self._flags)
         ]
 
     def _max_nodes(self, candidate: GroupCandidate) -> int:
@@ -196,10 +177,7 @@ class ScaleUpRound:
         return any(
             first_candidate.best_fit.schedulable_classes != second_candidate.best_fit.schedulable_classes
             for first_candidate, second_candidate in combinations(candidates, 2)
-        ) and any(
-            len(option.nodes) >= self._max_nodes(c)
-            for option, c in zip(tied_options, candidates, strict=True)
-        )
+        ) and any(len(option.nodes) >= self._max_nodes(c) for option, c in zip(tied_options, candidates, strict=True))
 
     def _assumptions(self, nodes: Sequence[NewNode]) -> Iterator[str]:
         added_by_group = Counter(new_node.pool for new_node in nodes)
@@ -208,10 +186,7 @@ class ScaleUpRound:
             yield from candidate.group.assumptions
             if pool := _gke_pool(candidate):
                 yield from self._gke_total_limit_caveats(pool, added_by_group)
-            elif any(
-                fit.schedulable_classes != candidate.best_fit.schedulable_classes
-                for fit in candidate.zone_fits
-            ):
+            elif any(fit.schedulable_classes != candidate.best_fit.schedulable_classes for fit in candidate.zone_fits):
                 yield (
                     f"node group {group_name} spans zones, but some pods fit only certain zones; "
                     "Cluster Autoscaler cannot choose the zone, so they may stay pending"
@@ -221,9 +196,7 @@ class ScaleUpRound:
         """Under a total limit, each zone of a GKE pool shows the headroom of the whole pool."""
         zonal_candidates = [candidate for candidate in self._candidates if _gke_pool(candidate) == pool]
         headrooms = {c.group.max_size - c.group.loaded_size for c in zonal_candidates}
-        pool_growth = sum(
-            c.size.size + added_by_group[c.group.name] - c.group.loaded_size for c in zonal_candidates
-        )
+        pool_growth = sum(c.size.size + added_by_group[c.group.name] - c.group.loaded_size for c in zonal_candidates)
         if len(zonal_candidates) > 1 and len(headrooms) == 1 and pool_growth > min(headrooms):
             yield (
                 f"assuming that the maximum of GKE node pool {pool} applies per zone; "

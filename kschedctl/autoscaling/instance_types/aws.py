@@ -21,11 +21,7 @@ UNLISTED_RESOURCES: Final = ("vpc.amazonaws.com/pod-eni", "vpc.amazonaws.com/Pri
 _STORAGE: Final = "ephemeral-storage"
 _VM_MEMORY_OVERHEAD: Final = 0.075
 _GPU_RESOURCES: Final = {"NVIDIA": "nvidia.com/gpu", "AMD": "amd.com/gpu", "Habana": "habana.ai/gaudi"}
-_WINDOWS_BUILDS: Final = {
-    "windows2019": "10.0.17763",
-    "windows2022": "10.0.20348",
-    "windows2025": "10.0.26100",
-}
+_WINDOWS_BUILDS: Final = {"windows2019": "10.0.17763", "windows2022": "10.0.20348", "windows2025": "10.0.26100"}
 _TENANCY: Final = NodeSelectorRequirement(
     key=f"{aws_labels.PREFIX}tenancy", operator="In", values=("default", "dedicated")
 )
@@ -138,9 +134,7 @@ def _volume_limits(ec2_type: Ec2InstanceType, node_class: AwsNodeClass) -> dict[
     if not (max_attachments := ec2_type.ebs_info.maximum_ebs_attachments):
         return {}
     disk_count = max(node_class.block_devices, 2 if node_class.is_bottlerocket else 1)
-    spare_interfaces = int(
-        ec2_type.ebs_info.attachment_limit_type == "shared"
-    )  # the VPC CNI keeps one attached
+    spare_interfaces = int(ec2_type.ebs_info.attachment_limit_type == "shared")  # the VPC CNI keeps one attached
     return {"ebs.csi.aws.com": max(max_attachments - disk_count - spare_interfaces, 0)}
 
 
@@ -170,18 +164,12 @@ def _overhead(ec2_type: Ec2InstanceType, node_class: AwsNodeClass, capacity: Res
         _STORAGE: "1Gi",
     }
     eviction_thresholds = {
-        "memory": _eviction_threshold(
-            node_class.eviction_hard.get("memory.available", "100Mi"), capacity["memory"]
-        ),
-        _STORAGE: _eviction_threshold(
-            node_class.eviction_hard.get("nodefs.available", "10%"), capacity[_STORAGE]
-        ),
+        "memory": _eviction_threshold(node_class.eviction_hard.get("memory.available", "100Mi"), capacity["memory"]),
+        _STORAGE: _eviction_threshold(node_class.eviction_hard.get("nodefs.available", "10%"), capacity[_STORAGE]),
     }
     reservations = (kube_reserved | node_class.kube_reserved, node_class.system_reserved, eviction_thresholds)
     return {
-        name: str(
-            sum((parse_quantity(reservation.get(name, 0)) for reservation in reservations), parse_quantity(0))
-        )
+        name: str(sum((parse_quantity(reservation.get(name, 0)) for reservation in reservations), parse_quantity(0)))
         for name in kube_reserved
     }
 
@@ -190,8 +178,4 @@ def _eviction_threshold(threshold_text: str, capacity: RawQuantity) -> RawQuanti
     """Return an eviction threshold as an amount. `100%` disables it."""
     if not threshold_text.endswith("%"):
         return threshold_text
-    return (
-        0
-        if threshold_text == "100%"
-        else ceil(parse_quantity(capacity).value() / 100 * float(threshold_text[:-1]))
-    )
+    return 0 if threshold_text == "100%" else ceil(parse_quantity(capacity).value() / 100 * float(threshold_text[:-1]))

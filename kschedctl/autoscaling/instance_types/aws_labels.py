@@ -40,11 +40,7 @@ def absent_label_requirements(labels: Container[str]) -> tuple[NodeSelectorRequi
 
 def labels_from_ec2_type(ec2_type: Ec2InstanceType) -> dict[str, str]:
     """Return the provider's own labels for an instance type."""
-    network_info, instance_store, ebs_info = (
-        ec2_type.network_info,
-        ec2_type.instance_storage_info,
-        ec2_type.ebs_info,
-    )
+    network_info, instance_store, ebs_info = (ec2_type.network_info, ec2_type.instance_storage_info, ec2_type.ebs_info)
     label_values: dict[str, object] = {
         "cpu": ec2_type.v_cpu_info.default_v_cpus,
         "memory": ec2_type.memory_info.mib,
@@ -59,9 +55,7 @@ def labels_from_ec2_type(ec2_type: Ec2InstanceType) -> dict[str, str]:
         "ebs-bandwidth": ebs_info.ebs_optimized_support == "default"
         and ebs_info.ebs_optimized_info.maximum_bandwidth_in_mbps,
         # The provider uses its own table, which this sum matches for most types.
-        "network-bandwidth": round(
-            sum(card.baseline_bandwidth_in_gbps for card in network_info.network_cards) * 1000
-        ),
+        "network-bandwidth": round(sum(card.baseline_bandwidth_in_gbps for card in network_info.network_cards) * 1000),
     }
     label_values |= {key: value for key, value in optional_labels.items() if value}
     accelerators = ec2_type.neuron_info.neuron_devices or ec2_type.inference_accelerator_info.accelerators

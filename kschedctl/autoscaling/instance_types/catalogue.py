@@ -77,9 +77,7 @@ def _parse_entry(
 ) -> CatalogueEntry:
     source_fields = [name for name in _NODE_SOURCE_FIELDS if name in node_type]
     if len(source_fields) != 1:
-        raise InputError(
-            "expected exactly one of like, file or node", place=document.place("shapes", shape_index)
-        )
+        raise InputError("expected exactly one of like, file or node", place=document.place("shapes", shape_index))
     source_path, template = ("shapes", shape_index, source_fields[0]), None
     if "like" not in node_type:
         nodes = (
@@ -90,9 +88,7 @@ def _parse_entry(
         if len(nodes) != 1:
             raise InputError(f"expected one Node, found {len(nodes)}", place=document.place(*source_path))
         metadata = nodes[0].metadata
-        labels = metadata.labels | {
-            INSTANCE_TYPE: metadata.first_label(INSTANCE_TYPE_LABELS) or node_type["name"]
-        }
+        labels = metadata.labels | {INSTANCE_TYPE: metadata.first_label(INSTANCE_TYPE_LABELS) or node_type["name"]}
         template = replace(nodes[0], metadata=replace(metadata, labels=labels))
     return CatalogueEntry(
         name=node_type["name"],

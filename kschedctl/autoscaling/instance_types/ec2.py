@@ -55,12 +55,8 @@ class _Network(_Ec2Object, frozen=True):
     @property
     def interfaces(self) -> int:
         """The interfaces of the default network card, the only one that the VPC CNI uses."""
-        default_cards = (
-            c for c in self.network_cards if c.network_card_index == self.default_network_card_index
-        )
-        return next(
-            (card.maximum_network_interfaces for card in default_cards), self.maximum_network_interfaces
-        )
+        default_cards = (c for c in self.network_cards if c.network_card_index == self.default_network_card_index)
+        return next((card.maximum_network_interfaces for card in default_cards), self.maximum_network_interfaces)
 
 
 class _InstanceStore(_Ec2Object, frozen=True):
@@ -119,9 +115,7 @@ class Ec2InstanceType(_Ec2Object, frozen=True):
     def arch(self) -> str:
         """The value of `kubernetes.io/arch`, or "" if the type cannot be a node."""
         architecture_names = (
-            self.processor_info.supported_architectures
-            if "hvm" in self.supported_virtualization_types
-            else ()
+            self.processor_info.supported_architectures if "hvm" in self.supported_virtualization_types else ()
         )
         return next((_ARCHITECTURES[name] for name in architecture_names if name in _ARCHITECTURES), "")
 
@@ -142,10 +136,7 @@ def read_ec2_types(document: Document) -> tuple[Ec2InstanceType, ...]:
         ec2_types = decode(document.data, _Ec2Response).instance_types
     except SchemaMismatchError as error:
         raise_all(
-            [
-                InputError(mismatch.message, place=document.place(*mismatch.path))
-                for mismatch in error.mismatches
-            ]
+            [InputError(mismatch.message, place=document.place(*mismatch.path)) for mismatch in error.mismatches]
         )
     for index, ec2_type in enumerate(ec2_types):
         required_fields = {
@@ -157,16 +148,12 @@ def read_ec2_types(document: Document) -> tuple[Ec2InstanceType, ...]:
             "NetworkInfo.Ipv4AddressesPerInterface": ec2_type.network_info.ipv4_addresses_per_interface,
         }
         problems: list[KschedError] = [
-            InputError(
-                "missing or empty", place=document.place("InstanceTypes", index, *path.split(".")), hint=_HINT
-            )
+            InputError("missing or empty", place=document.place("InstanceTypes", index, *path.split(".")), hint=_HINT)
             for path, value in required_fields.items()
             if not value
         ]
         raise_all(problems)
     usable_types = {ec2_type.instance_type: ec2_type for ec2_type in ec2_types if ec2_type.arch}
     if not usable_types:
-        raise InputError(
-            "no x86_64 or arm64 instance type", place=document.place("InstanceTypes"), hint=_HINT
-        )
+        raise InputError("no x86_64 or arm64 instance type", place=document.place("InstanceTypes"), hint=_HINT)
     return tuple(usable_types[name] for name in sorted(usable_types))

@@ -59,17 +59,13 @@ def instance_types_from_nodes(nodes: Iterable[Node], csi_nodes: Iterable[CsiNode
                     "",
                 ),
             )
-            sample_nodes[type_and_class] = max(
-                sample_nodes.get(type_and_class, node), node, key=_resource_count
-            )
+            sample_nodes[type_and_class] = max(sample_nodes.get(type_and_class, node), node, key=_resource_count)
             offerings_by_type.setdefault(type_name, set()).add(_offering(node))
     instance_types = (
         replace(
             instance_type_from_node(type_name, node, csi_nodes_by_name.get(node.name)),
             offerings=tuple(
-                sorted(
-                    offerings_by_type[type_name], key=lambda offering: (offering.zone, offering.capacity_type)
-                )
+                sorted(offerings_by_type[type_name], key=lambda offering: (offering.zone, offering.capacity_type))
             ),
             node_class=node_class,
             like=node.name,
@@ -91,9 +87,7 @@ def instance_type_from_node(name: str, node: Node, csi_node: CsiNode | None = No
         name=name,
         labels=aws_labels.labels_from_name(node.metadata.first_label(INSTANCE_TYPE_LABELS) or name) | labels,
         # Only a node that Karpenter labeled shows which labels its type lacks.
-        requirements=aws_labels.absent_label_requirements(labels)
-        if f"{aws_labels.PREFIX}family" in labels
-        else (),
+        requirements=aws_labels.absent_label_requirements(labels) if f"{aws_labels.PREFIX}family" in labels else (),
         capacity=capacity,
         overhead=overhead,
         offerings=(_offering(node),),
@@ -113,12 +107,9 @@ def _capacity_and_overhead(node: Node) -> tuple[ResourceList, ResourceList]:
     }
     for name in usable_amounts:
         if name.startswith("hugepages-") and "memory" in usable_amounts:
-            usable_amounts["memory"] += max(
-                parse_quantity(node.status.capacity.get(name, 0)), usable_amounts[name]
-            )
+            usable_amounts["memory"] += max(parse_quantity(node.status.capacity.get(name, 0)), usable_amounts[name])
     capacity = {
-        name: max(parse_quantity(node.status.capacity.get(name, 0)), usable_amounts[name])
-        for name in usable_amounts
+        name: max(parse_quantity(node.status.capacity.get(name, 0)), usable_amounts[name]) for name in usable_amounts
     }
     return (
         {name: str(amount) for name, amount in capacity.items()},
@@ -134,9 +125,7 @@ def _offering(node: Node) -> Offering:
     labels = node.metadata.labels
     return Offering(
         zone_from_labels(labels),
-        SPOT
-        if any(labels.get(label_key) == label_value for label_key, label_value in _SPOT_LABELS)
-        else ON_DEMAND,
+        SPOT if any(labels.get(label_key) == label_value for label_key, label_value in _SPOT_LABELS) else ON_DEMAND,
     )
 
 

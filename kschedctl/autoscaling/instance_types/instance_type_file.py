@@ -72,10 +72,7 @@ class InstanceTypeFile(Struct, frozen=True):
     def _resolve_catalogue(
         self, nodes: Sequence[Node], csi_nodes: Iterable[CsiNode], default_zones: Sequence[str]
     ) -> Iterator[InstanceType]:
-        cluster_labels, csi_nodes_by_name = (
-            ClusterLabels(nodes),
-            {csi_node.name: csi_node for csi_node in csi_nodes},
-        )
+        cluster_labels, csi_nodes_by_name = (ClusterLabels(nodes), {csi_node.name: csi_node for csi_node in csi_nodes})
         sorted_nodes = sorted(nodes, key=lambda node: node.name)
         problems: list[KschedError] = []
         for catalogue_entry in self.entries:
@@ -85,9 +82,7 @@ class InstanceTypeFile(Struct, frozen=True):
                 problems.append(InputError(error.message, place=catalogue_entry.location, hint=error.hint))
                 continue
             like_node = node.name if catalogue_entry.like_node else ""
-            instance_type = instance_type_from_node(
-                catalogue_entry.name, node, csi_nodes_by_name.get(like_node)
-            )
+            instance_type = instance_type_from_node(catalogue_entry.name, node, csi_nodes_by_name.get(like_node))
             (offering,) = instance_type.offerings
             zones = catalogue_entry.zones or (
                 default_zones if default_zones and not offering.zone else [offering.zone]

@@ -34,11 +34,7 @@ class ClusterLabels:
     def __init__(self, nodes: Iterable[Node]) -> None:
         self._values_by_zone: dict[str, dict[str, str]] = {}
         self._non_zonal_keys: set[str] = set()
-        arch_counts, zone_counts, labeled_node_counts = (
-            Counter[str](),
-            Counter[str](),
-            Counter[tuple[str, str]](),
-        )
+        arch_counts, zone_counts, labeled_node_counts = (Counter[str](), Counter[str](), Counter[tuple[str, str]]())
         for node in nodes:
             labels = node.metadata.labels
             arch_counts[labels.get(ARCH, "amd64")] += 1
@@ -85,9 +81,9 @@ class ClusterLabels:
         """Add the OS and architecture labels, defaulting to Linux on the cluster's most common architecture."""
         default_labels = {}
         for label_key, default in ((OS, "linux"), (ARCH, next(iter(self.architectures), "amd64"))):
-            default_labels[label_key] = default_labels[f"beta.{label_key}"] = labels.get(
-                label_key
-            ) or labels.get(f"beta.{label_key}", default)
+            default_labels[label_key] = default_labels[f"beta.{label_key}"] = labels.get(label_key) or labels.get(
+                f"beta.{label_key}", default
+            )
         return default_labels | dict(labels)
 
 

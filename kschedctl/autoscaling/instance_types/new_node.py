@@ -40,9 +40,7 @@ def build_node(
     """
     template = instance_type.template or Node(api_version="v1", kind="Node")
     if labels is not None:
-        template = replace(
-            template, metadata=ObjectMeta(labels=dict(labels)), spec=NodeSpec(taints=tuple(taints))
-        )
+        template = replace(template, metadata=ObjectMeta(labels=dict(labels)), spec=NodeSpec(taints=tuple(taints)))
     name = name or node_name(instance_type.name, offering.zone)
     node_labels = {
         INSTANCE_TYPE: instance_type.name,
@@ -55,15 +53,11 @@ def build_node(
         **template.metadata.labels,
         HOSTNAME: name,
     }
-    node_labels = cluster_labels.labels_in_zone(
-        cluster_labels.with_kubelet_labels(node_labels), offering.zone
-    )
+    node_labels = cluster_labels.labels_in_zone(cluster_labels.with_kubelet_labels(node_labels), offering.zone)
     return replace(
         template,
         metadata=replace(template.metadata, name=name, labels=node_labels),
-        status=replace(
-            template.status, capacity=instance_type.capacity, allocatable=instance_type.allocatable()
-        ),
+        status=replace(template.status, capacity=instance_type.capacity, allocatable=instance_type.allocatable()),
     )
 
 

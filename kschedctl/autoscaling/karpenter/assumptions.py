@@ -50,15 +50,12 @@ def launch_caveats(
         has_kubelet_overrides or EPHEMERAL_STORAGE in claim.requested
     ):
         yield f"the disk size and reserved resources of {new_node.instance_type} come from another node class"
-    for resource in sorted(
-        filter(is_extended_resource, claim.requested.keys() - class_types.advertised_resources)
-    ):
+    for resource in sorted(filter(is_extended_resource, claim.requested.keys() - class_types.advertised_resources)):
         if not any(_is_device_plugin(daemon_set, new_node) for daemon_set in api.all(DaemonSet)):
             yield f"found no device plugin for NodePool {pool.name}; assuming that its nodes advertise {resource}"
     if (new_node.instance_type, new_node.zone) in class_types.unverified_offerings:
         yield (
-            f"assuming that {new_node.instance_type} is offered in {new_node.zone}, "
-            "where the cluster has no such node"
+            f"assuming that {new_node.instance_type} is offered in {new_node.zone}, where the cluster has no such node"
         )
     if class_types.is_partial and any(requirement.min_values for requirement in spec.requirements):
         yield f"NodePool {pool.name}: minValues cannot be checked without a full list of instance types"

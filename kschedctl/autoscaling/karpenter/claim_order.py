@@ -47,9 +47,7 @@ class ClaimOrder(Generic[T]):
             claims.insert(target_index, claims.pop(index))
         else:
             ranks = {pod_count: rank for rank, pod_count in enumerate(sorted(set(pod_counts)))}
-            claims[:] = map(
-                claims.__getitem__, _go_sort_permutation(tuple(map(ranks.__getitem__, pod_counts)))
-            )
+            claims[:] = map(claims.__getitem__, _go_sort_permutation(tuple(map(ranks.__getitem__, pod_counts))))
         pod_counts.insert(target_index, pod_counts.pop(index))
 
 

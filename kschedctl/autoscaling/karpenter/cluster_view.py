@@ -64,48 +64,35 @@ class StateNode:
         self.name, self.labels = node_or_claim.name, node_or_claim.metadata.labels
         self.taints: tuple[Taint, ...] = node_or_claim.spec.taints
         self.is_initialized = claim is None or labels.get(INITIALIZED) == "true"
-        self.is_deleting = (
-            claim.is_deleting if claim else node_or_claim.metadata.deletion_timestamp is not None
-        )
+        self.is_deleting = claim.is_deleting if claim else node_or_claim.metadata.deletion_timestamp is not None
         self.requested: Amounts | None = None
         if claim and not self.is_initialized:
-            transient_taints = _STARTING_TAINTS | {
-                (taint.key, taint.effect) for taint in claim.spec.startup_taints
-            }
+            transient_taints = _STARTING_TAINTS | {(taint.key, taint.effect) for taint in claim.spec.startup_taints}
             self.taints = tuple(
                 taint
                 for taint in self.taints
-                if (taint.key, taint.effect) not in transient_taints
-                and not taint.key.startswith("readiness.k8s.io/")
+                if (taint.key, taint.effect) not in transient_taints and not taint.key.startswith("readiness.k8s.io/")
             )
 
     @cached_property
     def capacity(self) -> Amounts:
         """Its total resources."""
         reported_resources = (self.node.status.capacity or self.node.status.allocatable) if self.node else {}
-        return self._with_expected_resources(
-            reported_resources, self.claim.status.capacity if self.claim else {}
-        )
+        return self._with_expected_resources(reported_resources, self.claim.status.capacity if self.claim else {})
 
     @cached_property
     def allocatable(self) -> Amounts:
         """The resources for its pods."""
         reported_resources = (self.node.status.allocatable or self.node.status.capacity) if self.node else {}
-        return self._with_expected_resources(
-            reported_resources, self.claim.status.allocatable if self.claim else {}
-        )
+        return self._with_expected_resources(reported_resources, self.claim.status.allocatable if self.claim else {})
 
-    def _with_expected_resources(
-        self, reported_resources: ResourceList, estimated_resources: ResourceList
-    ) -> Amounts:
+    def _with_expected_resources(self, reported_resources: ResourceList, estimated_resources: ResourceList) -> Amounts:
         """Fill in resources that a starting node does not report yet, such as GPUs."""
         amounts = parse_amounts(reported_resources)
         if self.is_initialized:
             return amounts
         return amounts | {
-            name: amount
-            for name, amount in parse_amounts(estimated_resources).items()
-            if not amounts.get(name)
+            name: amount for name, amount in parse_amounts(estimated_resources).items() if not amounts.get(name)
         }
 
 
@@ -119,7 +106,5 @@ def state_nodes(nodes: Iterable[Node], claims: Sequence[NodeClaim]) -> list[Stat
     ]
     paired_claim_names = {state_node.claim.name for state_node in paired_nodes if state_node.claim}
     return paired_nodes + [
-        StateNode(None, claim)
-        for claim in claim_by_provider_id.values()
-        if claim.name not in paired_claim_names
+        StateNode(None, claim) for claim in claim_by_provider_id.values() if claim.name not in paired_claim_names
     ]

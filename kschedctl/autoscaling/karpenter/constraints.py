@@ -54,30 +54,22 @@ class PodConstraints(Struct, frozen=True):
             node_affinity.required.node_selector_terms if node_affinity.required else (),
             tuple(term.preference for term in sorted(node_affinity.preferred, key=_WEIGHT, reverse=True)),
             pod_affinity.required,
-            tuple(
-                term.pod_affinity_term for term in sorted(pod_affinity.preferred, key=_WEIGHT, reverse=True)
-            ),
+            tuple(term.pod_affinity_term for term in sorted(pod_affinity.preferred, key=_WEIGHT, reverse=True)),
             anti_affinity.required,
-            tuple(
-                term.pod_affinity_term for term in sorted(anti_affinity.preferred, key=_WEIGHT, reverse=True)
-            ),
+            tuple(term.pod_affinity_term for term in sorted(anti_affinity.preferred, key=_WEIGHT, reverse=True)),
             spec.topology_spread_constraints,
             spec.tolerations,
         )
 
     def node_term_alternatives(self) -> list[RequirementTerms]:
         """Return the node selector combined with each required node affinity term. Only the first is in force."""
-        return [
-            build_terms(self.node_selector, t.match_expressions)
-            for t in self.node_terms or (NodeSelectorTerm(),)
-        ]
+        return [build_terms(self.node_selector, t.match_expressions) for t in self.node_terms or (NodeSelectorTerm(),)]
 
     def active_terms(self) -> RequirementTerms:
         """Return the node requirements in force, including the heaviest preference."""
         active_node_terms = (*self.node_terms[:1], *self.preferred_node_terms[:1])
         return build_terms(
-            self.node_selector,
-            (expression for term in active_node_terms for expression in term.match_expressions),
+            self.node_selector, (expression for term in active_node_terms for expression in term.match_expressions)
         )
 
     def without_preferences(self) -> PodConstraints:
@@ -86,11 +78,7 @@ class PodConstraints(Struct, frozen=True):
             constraint for constraint in self.spread if constraint.when_unsatisfiable == "DoNotSchedule"
         )
         return replace(
-            self,
-            preferred_node_terms=(),
-            preferred_affinity=(),
-            preferred_anti_affinity=(),
-            spread=spread_constraints,
+            self, preferred_node_terms=(), preferred_affinity=(), preferred_anti_affinity=(), spread=spread_constraints
         )
 
     def relaxed(self, *, soft_taints: bool) -> PodConstraints | None:

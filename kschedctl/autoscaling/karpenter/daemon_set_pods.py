@@ -32,11 +32,7 @@ class ExpectedDaemonPod:
         self._node_term_alternatives = PodConstraints.from_spec(pod.spec).node_term_alternatives()
 
     def match_types(
-        self,
-        taints: Iterable[Taint],
-        requirements: Requirements,
-        type_table: InstanceTypeTable,
-        type_mask: int,
+        self, taints: Iterable[Taint], requirements: Requirements, type_table: InstanceTypeTable, type_mask: int
     ) -> int:
         """Return the instance types of a NodePool that would run this pod.
 
@@ -83,14 +79,10 @@ def daemon_pods(api: ApiReader, example_pods: Iterable[Pod] = ()) -> list[Pod]:
                 daemon_set_key = pod.namespace, owner.name
                 if _creation_time(pod) > _creation_time(newest_pod_by_owner.setdefault(daemon_set_key, pod)):
                     newest_pod_by_owner[daemon_set_key] = pod
-    pod_by_daemon_set = {
-        (p.namespace, p.metadata.controller.name): p for p in example_pods if p.metadata.controller
-    }
+    pod_by_daemon_set = {(p.namespace, p.metadata.controller.name): p for p in example_pods if p.metadata.controller}
     for daemon_set in daemon_sets:
         daemon_set_key = daemon_set.namespace, daemon_set.name
-        pod_by_daemon_set[daemon_set_key] = _representative_pod(
-            daemon_set, newest_pod_by_owner.get(daemon_set_key)
-        )
+        pod_by_daemon_set[daemon_set_key] = _representative_pod(daemon_set, newest_pod_by_owner.get(daemon_set_key))
     return [pod for pod in pod_by_daemon_set.values() if not uses_dra(pod)]
 
 

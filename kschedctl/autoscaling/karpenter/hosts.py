@@ -89,11 +89,7 @@ class PlannedClaim(PlannedHost):
             if not type_options:
                 return 0
         if pod.ports:
-            return (
-                0
-                if ports_conflict(pod.ports, self._ports)
-                else type_options & template.with_free_ports(pod.ports)
-            )
+            return 0 if ports_conflict(pod.ports, self._ports) else type_options & template.with_free_ports(pod.ports)
         return type_options
 
     def options_attaching(self, volumes: DriverClaims) -> int:
@@ -137,9 +133,7 @@ class ExistingHost(PlannedHost):
     def options_attaching(self, volumes: DriverClaims) -> int:
         """Return 1 if the node can attach more volumes."""
         volumes_by_driver = _counts_by_driver(self.volumes | volumes)
-        return all(
-            volumes_by_driver[driver] <= volume_limit for driver, volume_limit in self._volume_limits.items()
-        )
+        return all(volumes_by_driver[driver] <= volume_limit for driver, volume_limit in self._volume_limits.items())
 
     @cached_property
     def _running_pods(self) -> list[Pod]:
@@ -166,9 +160,7 @@ class ExistingHost(PlannedHost):
         )
         for resource_name in self._available_amounts:
             self._available_amounts[resource_name] -= max(
-                expected_daemon_requests.get(resource_name, 0)
-                - running_daemon_requests.get(resource_name, 0),
-                0,
+                expected_daemon_requests.get(resource_name, 0) - running_daemon_requests.get(resource_name, 0), 0
             )
         for pod in self._running_pods:
             self._ports += host_ports(pod.spec)

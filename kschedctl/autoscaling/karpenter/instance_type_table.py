@@ -52,9 +52,7 @@ class AmountColumn:
     def largest(self, type_mask: int) -> int:
         """Return the largest amount among some types."""
         return int(
-            self._sorted_amounts[
-                bisect_left(self._at_least_masks, True, key=lambda mask: not mask & type_mask) - 1
-            ]
+            self._sorted_amounts[bisect_left(self._at_least_masks, True, key=lambda mask: not mask & type_mask) - 1]
         )
 
 
@@ -68,9 +66,7 @@ class InstanceTypeTable:
     """
 
     def __init__(
-        self,
-        instance_types: Sequence[InstanceType],
-        zone_labels: Mapping[str, Mapping[str, str]] | None = None,
+        self, instance_types: Sequence[InstanceType], zone_labels: Mapping[str, Mapping[str, str]] | None = None
     ) -> None:
         self.types = instance_types
         self.by_name = {instance_type.name: instance_type for instance_type in instance_types}
@@ -84,9 +80,7 @@ class InstanceTypeTable:
         self._capacity_columns: dict[str, AmountColumn] = {}
         self._volume_columns: dict[str, AmountColumn] = {}
         self._offering_terms: dict[frozenset[tuple[str, str]], dict[str, ValueSet]] = {}
-        self._cheapest_offering_cache: dict[
-            frozenset[tuple[str, str]], list[tuple[int, tuple[int, Offering]]]
-        ] = {}
+        self._cheapest_offering_cache: dict[frozenset[tuple[str, str]], list[tuple[int, tuple[int, Offering]]]] = {}
         self._offerings_by_price = self._sorted_offerings()
         for type_index, instance_type in enumerate(instance_types):
             self._index_type(type_index, instance_type)
@@ -105,20 +99,13 @@ class InstanceTypeTable:
                 )
                 for label_key in {ZONE, CAPACITY_TYPE}.union(*labels)
             }
-        terms = build_terms(
-            {INSTANCE_TYPE: instance_type.name} | instance_type.labels, instance_type.requirements
-        )
+        terms = build_terms({INSTANCE_TYPE: instance_type.name} | instance_type.labels, instance_type.requirements)
         for label_key, values in intersect(self._offering_terms[offering_keys], terms).items():
             self._type_masks_by_label[label_key][values] |= 1 << type_index
         capacity = self.capacities[type_index]
-        if all(
-            amount <= capacity.get(name, amount)
-            for name, amount in parse_amounts(instance_type.overhead).items()
-        ):
+        if all(amount <= capacity.get(name, amount) for name, amount in parse_amounts(instance_type.overhead).items()):
             for offering in instance_type.offerings:
-                self._types_by_offering[offering.zone, offering.capacity_type] |= (
-                    offering.available << type_index
-                )
+                self._types_by_offering[offering.zone, offering.capacity_type] |= offering.available << type_index
 
     def excluding_domains(self, domains: frozenset[tuple[str, str]]) -> InstanceTypeTable:
         """Return a view in which nothing with any of these labels is available."""
@@ -171,10 +158,7 @@ class InstanceTypeTable:
         """Return the types that satisfy the requirements and have an available offering that does too."""
         offered_types = reduce(
             or_,
-            (
-                self._types_by_offering[offering_key]
-                for offering_key in self._matching_offering_keys(requirements)
-            ),
+            (self._types_by_offering[offering_key] for offering_key in self._matching_offering_keys(requirements)),
             0,
         )
         return offered_types & self.compatible_types(requirements.items())
@@ -206,16 +190,12 @@ class InstanceTypeTable:
                 return (inf,)
             return offering.price, self.types[type_index].name, offering.zone, offering.capacity_type
 
-        return sorted(
-            ((i, o) for i, t in enumerate(self.types) for o in t.offerings if o.available), key=sort_key
-        )
+        return sorted(((i, o) for i, t in enumerate(self.types) for o in t.offerings if o.available), key=sort_key)
 
     def _matching_offering_keys(self, requirements: Requirements) -> Iterator[tuple[str, str]]:
         offering_label_keys = OFFERING_KEYS[:2] if self._zone_labels is None else OFFERING_KEYS
         offering_requirements = [
-            (label_key, requirements[label_key])
-            for label_key in offering_label_keys
-            if label_key in requirements
+            (label_key, requirements[label_key]) for label_key in offering_label_keys if label_key in requirements
         ]
         for offering_key in self._types_by_offering:
             labels = self.offering_labels(*offering_key)
@@ -237,9 +217,7 @@ class InstanceTypeTable:
     def capacity(self, resource: str) -> AmountColumn:
         """Return the capacity of each type."""
         if resource not in self._capacity_columns:
-            self._capacity_columns[resource] = AmountColumn(
-                enumerate(c.get(resource, 0) for c in self.capacities)
-            )
+            self._capacity_columns[resource] = AmountColumn(enumerate(c.get(resource, 0) for c in self.capacities))
         return self._capacity_columns[resource]
 
     def volume_limit(self, driver: str) -> AmountColumn:

@@ -58,9 +58,7 @@ def launch_claim(claim: PlannedClaim, class_types: NodeClassTypes) -> NewNode:
 def node_from_launched_claim(claim: NodeClaim, class_types: NodeClassTypes) -> NewNode:
     """Return the node of a NodeClaim that was launched before the input was taken."""
     node, zone = node_from_claim(claim), claim.metadata.labels.get(ZONE, "")
-    labels = class_types.cluster.labels_in_zone(
-        class_types.cluster.with_kubelet_labels(claim.metadata.labels), zone
-    )
+    labels = class_types.cluster.labels_in_zone(class_types.cluster.with_kubelet_labels(claim.metadata.labels), zone)
     labels |= {REGISTERED: "true", INITIALIZED: "true"}
     instance_type = class_types.table.by_name.get(labels.get(INSTANCE_TYPE, ""))
     return NewNode(
@@ -81,11 +79,7 @@ def _choose_offering(claim: PlannedClaim) -> tuple[InstanceType, Offering]:
     Unless the NodePool has `minValues`, the provider first drops metal and accelerated types if others remain, and
     spot offerings that cost more than on-demand.
     """
-    type_table, type_options, is_filtered = (
-        claim.template.table,
-        claim.options,
-        not claim.template.min_values_keys,
-    )
+    type_table, type_options, is_filtered = (claim.template.table, claim.options, not claim.template.min_values_keys)
     if is_filtered:
         non_exotic_types = type_options & ~_metal_type_mask(type_table.types)
         for resource in _ACCELERATORS:
@@ -105,9 +99,7 @@ def _choose_offering(claim: PlannedClaim) -> tuple[InstanceType, Offering]:
 
 def _metal_type_mask(instance_types: Sequence[InstanceType]) -> int:
     return sum(
-        1 << type_index
-        for type_index, instance_type in enumerate(instance_types)
-        if ".metal" in instance_type.name
+        1 << type_index for type_index, instance_type in enumerate(instance_types) if ".metal" in instance_type.name
     )
 
 

@@ -9,11 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.karpenter.cluster_view import StateNode
 from kschedctl.autoscaling.karpenter.daemon_set_pods import ExpectedDaemonPod
-from kschedctl.autoscaling.karpenter.instance_type_table import (
-    AmountColumn,
-    InstanceTypeTable,
-    set_bit_indices,
-)
+from kschedctl.autoscaling.karpenter.instance_type_table import AmountColumn, InstanceTypeTable, set_bit_indices
 from kschedctl.autoscaling.karpenter.requirements import (
     ANY_VALUE,
     PossibleLabels,
@@ -97,9 +93,7 @@ class NodePoolTemplate:
             self.types_fitting_daemons &= self.available(resource).at_least(0)
 
         pool_nodes = [node for node in nodes if pool.spec.limits and node.labels.get(NODE_POOL) == pool.name]
-        self.used = sum_amounts(node.capacity for node in pool_nodes) | {
-            NODES: len(pool_nodes) * NANOS_PER_UNIT
-        }
+        self.used = sum_amounts(node.capacity for node in pool_nodes) | {NODES: len(pool_nodes) * NANOS_PER_UNIT}
         self.remaining_limits = {
             name: limit - self.used.get(name, 0) for name, limit in parse_amounts(pool.spec.limits).items()
         }
@@ -116,9 +110,9 @@ class NodePoolTemplate:
             unmet_requirements = self._unmet_cache[labels, type_mask] = {}
             for label_key in self.min_values_keys:
                 allowed_values = labels.requirements[label_key]
-                if (
-                    distinct_count := len(self.table.distinct_values(type_mask, label_key, allowed_values))
-                ) < (allowed_values.min_values or 0):
+                if (distinct_count := len(self.table.distinct_values(type_mask, label_key, allowed_values))) < (
+                    allowed_values.min_values or 0
+                ):
                     unmet_requirements[label_key] = replace(allowed_values, min_values=distinct_count)
         return self._unmet_cache[labels, type_mask]
 
@@ -142,18 +136,14 @@ class NodePoolTemplate:
 
     def min_overhead(self, type_mask: int) -> Amounts:
         """Return the smallest DaemonSet overhead among some instance types, by resource."""
-        overheads = [
-            overhead for member_types, overhead in self._daemon_overheads if member_types & type_mask
-        ]
+        overheads = [overhead for member_types, overhead in self._daemon_overheads if member_types & type_mask]
         return {name: min(overhead.get(name, 0) for overhead in overheads) for name in overheads[0]}
 
     def within_limit(self, resource: str) -> int:
         """Return the instance types that one limit allows."""
         if resource == NODES and self.remaining_limits[NODES] == 0:
             return 0
-        return self.instance_types & ~self.table.capacity(resource).at_least(
-            self.remaining_limits[resource] + 1
-        )
+        return self.instance_types & ~self.table.capacity(resource).at_least(self.remaining_limits[resource] + 1)
 
     def within_limits(self) -> int:
         """Return the instance types that all limits allow."""
@@ -198,9 +188,7 @@ def _group_by_daemon_overhead(
     return [
         (
             type_partition,
-            sum_amounts(
-                daemon.requests for daemon, matched_types in daemons if matched_types & type_partition
-            ),
+            sum_amounts(daemon.requests for daemon, matched_types in daemons if matched_types & type_partition),
         )
         for type_partition in type_partitions
     ]

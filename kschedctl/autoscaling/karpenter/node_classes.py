@@ -73,9 +73,7 @@ class NodeClassTypes:
         self.subnet_zones = tuple(zone_ids)
         aws_settings = _aws_settings(node_class.spec, sorted(zone_ids or {*self.cluster.zones, *pool_zones}))
         if type_file is None:
-            instance_types = instance_types_from_nodes(
-                [*nodes, *map(node_from_claim, api.all(NodeClaim))], csi_nodes
-            )
+            instance_types = instance_types_from_nodes([*nodes, *map(node_from_claim, api.all(NodeClaim))], csi_nodes)
         else:
             instance_types = type_file.resolve(nodes, csi_nodes, aws_settings)
         self.is_partial = instance_types.partial
@@ -107,18 +105,14 @@ class NodeClassTypes:
                 replace(
                     known_type,
                     offerings=tuple(
-                        zone_offering
-                        for zone_offering in known_type.offerings
-                        if zone_offering.zone in zone_ids
+                        zone_offering for zone_offering in known_type.offerings if zone_offering.zone in zone_ids
                     ),
                 )
                 for known_type in class_types
             ]
         class_types.sort(key=self._size_sort_key)
         zones = {offering.zone for known_type in class_types for offering in known_type.offerings}
-        self.table = InstanceTypeTable(
-            class_types, {zone: self._location_labels(zone, zone_ids) for zone in zones}
-        )
+        self.table = InstanceTypeTable(class_types, {zone: self._location_labels(zone, zone_ids) for zone in zones})
         self.lacks_daemon_sets = not api.all(DaemonSet) and any(map(is_daemon_set_pod, api.all(Pod)))
         self.sample_daemon_pods = [
             pod
@@ -133,29 +127,19 @@ class NodeClassTypes:
         kubelet_labels = self.cluster.with_kubelet_labels(instance_type.labels)
         labels = {OS: kubelet_labels[OS], ARCH: kubelet_labels[ARCH]}
         if node_class_ref.is_ec2:
-            labels[f"{aws_labels.PREFIX}cpu"] = str(
-                parse_quantity(instance_type.capacity.get(CPU, 0)).value()
-            )
+            labels[f"{aws_labels.PREFIX}cpu"] = str(parse_quantity(instance_type.capacity.get(CPU, 0)).value())
         sample_node = api.find(Node, instance_type.like)
         like_node = (
-            sample_node.name
-            if sample_node and sample_node.metadata.first_label(_CONTROL_PLANE) is None
-            else ""
+            sample_node.name if sample_node and sample_node.metadata.first_label(_CONTROL_PLANE) is None else ""
         )
         return replace(instance_type, labels=labels | instance_type.labels, like=like_node)
 
     def _with_all_offerings(self, instance_type: InstanceType, aws_settings: AwsNodeClass) -> InstanceType:
         """Offer an observed type in every zone and capacity type, with the pod limit of the node class."""
         observed_zones = {offering.zone for offering in instance_type.offerings}
-        zones = sorted(
-            aws_settings.zones or observed_zones, key=lambda zone: (zone not in observed_zones, zone)
-        )
-        self.unverified_offerings.update(
-            (instance_type.name, zone) for zone in zones if zone not in observed_zones
-        )
-        offerings = tuple(
-            Offering(zone, capacity_type) for zone in zones for capacity_type in (ON_DEMAND, SPOT)
-        )
+        zones = sorted(aws_settings.zones or observed_zones, key=lambda zone: (zone not in observed_zones, zone))
+        self.unverified_offerings.update((instance_type.name, zone) for zone in zones if zone not in observed_zones)
+        offerings = tuple(Offering(zone, capacity_type) for zone in zones for capacity_type in (ON_DEMAND, SPOT))
         capacity = dict(instance_type.capacity)
         if aws_settings.max_pods is not None:
             capacity[PODS] = aws_settings.max_pods
@@ -163,12 +147,7 @@ class NodeClassTypes:
 
     def _size_sort_key(self, instance_type: InstanceType) -> tuple[Quantity, bool, Quantity, str]:
         cpu, memory = (parse_quantity(instance_type.capacity.get(name, 0)) for name in (CPU, MEMORY))
-        return (
-            cpu,
-            instance_type.labels[ARCH] not in self.cluster.architectures[:1],
-            memory,
-            instance_type.name,
-        )
+        return (cpu, instance_type.labels[ARCH] not in self.cluster.architectures[:1], memory, instance_type.name)
 
     def _location_labels(self, zone: str, zone_ids: Mapping[str, str]) -> dict[str, str]:
         labels = self.cluster.labels_in_zone({}, zone)

@@ -111,9 +111,7 @@ class PodAttempt:
                 rejected_hosts.add(host)
                 continue
             labels = host.labels.narrow(self._terms)
-            if isinstance(labels, str) or not (
-                type_options := _remaining_instance_types(host, labels, type_options)
-            ):
+            if isinstance(labels, str) or not (type_options := _remaining_instance_types(host, labels, type_options)):
                 rejected_hosts.add(host)
                 host.rejection_sets.append(rejected_hosts)
                 continue
@@ -126,12 +124,8 @@ class PodAttempt:
                     if isinstance(narrowing, PossibleLabels)
                 ]
             for narrowed_labels in narrowing_cache[labels]:
-                attaching_types = (
-                    host.options_attaching(pod_data.volumes) if pod_data.volumes else type_options
-                )
-                if remaining_types := _remaining_instance_types(
-                    host, narrowed_labels, type_options & attaching_types
-                ):
+                attaching_types = host.options_attaching(pod_data.volumes) if pod_data.volumes else type_options
+                if remaining_types := _remaining_instance_types(host, narrowed_labels, type_options & attaching_types):
                     return host, narrowed_labels, remaining_types
         return None
 

@@ -53,11 +53,7 @@ class PodBatch:
     """
 
     def __init__(
-        self,
-        api: ApiReader,
-        pending_pods: Iterable[Pod],
-        deleting_nodes: list[str],
-        settings: KarpenterSettings,
+        self, api: ApiReader, pending_pods: Iterable[Pod], deleting_nodes: list[str], settings: KarpenterSettings
     ) -> None:
         self._api, self._settings = api, settings
         self._pod_data_cache: dict[Hashable, PodData] = {}
@@ -70,9 +66,7 @@ class PodBatch:
                 self.pods.append((pod, pod_data))
         if deleting_nodes:
             self.pods += [
-                (pod, self._pod_data(pod))
-                for pod in api.pods_on(deleting_nodes)
-                if self._is_reschedulable(pod)
+                (pod, self._pod_data(pod)) for pod in api.pods_on(deleting_nodes) if self._is_reschedulable(pod)
             ]
 
     def in_queue_order(self) -> list[tuple[Pod, PodData]]:
@@ -80,12 +74,7 @@ class PodBatch:
 
         def sort_key(pod_and_data: tuple[Pod, PodData]) -> tuple[int, int, str, str]:
             pod, requests = pod_and_data[0], pod_and_data[1].requests
-            return (
-                -requests.get(CPU, 0),
-                -requests.get(MEMORY, 0),
-                pod.metadata.creation_timestamp or "",
-                pod.uid,
-            )
+            return (-requests.get(CPU, 0), -requests.get(MEMORY, 0), pod.metadata.creation_timestamp or "", pod.uid)
 
         return sorted(self.pods, key=sort_key)
 
@@ -121,9 +110,7 @@ class PodBatch:
                 for requirement in requirements
             ),
         )
-        return tuple(
-            replace(c, label_selector=selector) for c in self._settings.default_spread if requirements
-        )
+        return tuple(replace(c, label_selector=selector) for c in self._settings.default_spread if requirements)
 
     def _is_reschedulable(self, pod: Pod) -> bool:
         """Return whether a pod on a deleting node can be evicted and will need another node."""
@@ -136,8 +123,7 @@ class PodBatch:
         pdbs = [
             pdb.spec
             for pdb in self._api.all(PodDisruptionBudget)
-            if pdb.namespace == pod.namespace
-            and lenient_selector(pdb.spec.selector).matches(pod.metadata.labels)
+            if pdb.namespace == pod.namespace and lenient_selector(pdb.spec.selector).matches(pod.metadata.labels)
         ]
         if not pdbs or not first_untolerated_taint(pod.spec.tolerations, [DISRUPTED_TAINT]):
             return True
@@ -193,8 +179,7 @@ def _selector_problem(constraints: PodConstraints) -> str:
     if any(term.match_fields for term in constraints.node_terms):
         return "node affinity with matchFields is not supported"
     selector_requirements = [
-        NodeSelectorRequirement(label_key, "In", (v,))
-        for label_key, v in (constraints.node_selector or {}).items()
+        NodeSelectorRequirement(label_key, "In", (v,)) for label_key, v in (constraints.node_selector or {}).items()
     ]
     for expression in (
         *selector_requirements,

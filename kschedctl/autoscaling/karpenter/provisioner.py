@@ -68,17 +68,12 @@ class Provisioner:
         )
         daemons = [ExpectedDaemonPod(pod) for pod in daemon_pods]
         self.templates = [
-            NodePoolTemplate(
-                pool, type_table, active_nodes, daemons, relax_min_values=settings.relax_min_values
-            )
-            for pool, type_table in sorted(
-                pools, key=lambda p: (p[0].spec.weight or 0, p[0].name), reverse=True
-            )
+            NodePoolTemplate(pool, type_table, active_nodes, daemons, relax_min_values=settings.relax_min_values)
+            for pool, type_table in sorted(pools, key=lambda p: (p[0].spec.weight or 0, p[0].name), reverse=True)
         ]
         type_table_by_pool = {template.pool.name: template.table for template in self.templates}
         self.existing_nodes = [
-            ExistingHost(node, api, daemons, _volume_limits(node, type_table_by_pool))
-            for node in active_nodes
+            ExistingHost(node, api, daemons, _volume_limits(node, type_table_by_pool)) for node in active_nodes
         ]
         self.new_claims: list[PlannedClaim] = []
         self.errors: dict[str, list[ClaimStep]] = {}
@@ -96,9 +91,7 @@ class Provisioner:
 
     def run(self) -> None:
         """Place the pods, retrying those that failed until a whole round places none."""
-        pod_queue = deque(
-            (pod, pod_data, 0) for pod, pod_data in self.batch.in_queue_order() if self.templates
-        )
+        pod_queue = deque((pod, pod_data, 0) for pod, pod_data in self.batch.in_queue_order() if self.templates)
         failed_steps_by_pod: dict[PodData, list[ClaimStep]] = {}  # valid until the next placement
         while pod_queue and pod_queue[0][2] != len(pod_queue):
             pod, pod_data, _ = pod_queue.popleft()
@@ -119,11 +112,7 @@ class Provisioner:
 
     def _new_attempt(self, pod_data: PodData, constraints: PodConstraints) -> PodAttempt:
         return PodAttempt(
-            pod_data,
-            constraints,
-            self._topology.rules(pod_data, constraints),
-            self._settings,
-            self._rejected_hosts,
+            pod_data, constraints, self._topology.rules(pod_data, constraints), self._settings, self._rejected_hosts
         )
 
     def _relaxations(self, pod_data: PodData) -> Iterator[PodAttempt]:
@@ -189,9 +178,7 @@ class Provisioner:
                 1 << index for index, _ in claim.cheapest_offerings()[:_MAX_INSTANCE_TYPES]
             )
         claim.options = self._truncated_options[truncation_key]
-        if self._settings.relax_min_values or not claim.template.unmet_min_values(
-            claim.labels, claim.options
-        ):
+        if self._settings.relax_min_values or not claim.template.unmet_min_values(claim.labels, claim.options):
             return True
         self.errors |= {pod.full_name: [ClaimStep.MIN_VALUES] for pod in claim.pods}
         return False

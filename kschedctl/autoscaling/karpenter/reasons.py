@@ -50,9 +50,7 @@ class PoolDiagnosis:
         binding_limits = [
             resource_name for resource_name in types_within_limit if not types_within_limit[resource_name]
         ] or [
-            resource_name
-            for resource_name in types_within_limit
-            if types_within_limit[resource_name] != type_options
+            resource_name for resource_name in types_within_limit if types_within_limit[resource_name] != type_options
         ]
         if not binding_limits:
             return self._new_reason("the 600 cheapest instance types do not satisfy minValues")
@@ -100,9 +98,7 @@ class PoolDiagnosis:
                 else self._new_reason(message)
             )
         if failure.step is ClaimStep.VOLUME_LIMIT:
-            return self._reason_with_partial_caveat(
-                "no instance type can attach that many volumes", requirements
-            )
+            return self._reason_with_partial_caveat("no instance type can attach that many volumes", requirements)
         if failure.step is ClaimStep.MIN_VALUES:
             return self._new_reason(f"too few instance types for minValues on {key}")
         return self._explain_no_instance_type(requirements)
@@ -135,9 +131,7 @@ class PoolDiagnosis:
         zones = requirements.get(ZONE, ANY_VALUE)
         if zones == ABSENT:
             return self._new_reason("no zone satisfies all of the pod's volumes and constraints")
-        if self._class_types.subnet_zones and not any(
-            zone in zones for zone in self._class_types.subnet_zones
-        ):
+        if self._class_types.subnet_zones and not any(zone in zones for zone in self._class_types.subnet_zones):
             return self._new_reason(f"the node class has no subnet for zone {_values_text(zones)}")
         if unstated_label := self._unstated_label(requirements):
             message = f"some instance types do not state the label {unstated_label}; {_INSTANCE_TYPES_HINT}"
@@ -145,8 +139,7 @@ class PoolDiagnosis:
         if launchable_types & self._template.instance_types:
             if unlisted_resources := self._pod.requests.keys() & self._class_types.unlisted_resources:
                 message = (
-                    f"the EC2 file does not state {min(unlisted_resources)}; "
-                    "use a catalogue or omit --instance-types"
+                    f"the EC2 file does not state {min(unlisted_resources)}; use a catalogue or omit --instance-types"
                 )
                 return self._new_reason(message, NoScaleUpCode.UNKNOWN)
             return self._reason_with_partial_caveat(
@@ -173,9 +166,7 @@ class PoolDiagnosis:
             possible_types &= matching_types | unlabeled_types_by_key[key]
         for name, amount in self._pod.requests.items():
             possible_types &= type_table.capacity(name).at_least(amount)
-        return next(
-            (key for key, type_mask in unlabeled_types_by_key.items() if type_mask & possible_types), ""
-        )
+        return next((key for key, type_mask in unlabeled_types_by_key.items() if type_mask & possible_types), "")
 
     def _shortage_message(self, type_mask: int) -> str:
         if not type_mask & self._template.with_free_ports(self._pod.ports):
@@ -184,8 +175,7 @@ class PoolDiagnosis:
             largest_free = self._template.available(resource_name).largest(type_mask)
             if amount > largest_free:
                 required_text, free_text = format_distinct_amounts(
-                    resource_name,
-                    (in_scheduler_units(resource_name, a) for a in (amount, max(largest_free, 0))),
+                    resource_name, (in_scheduler_units(resource_name, a) for a in (amount, max(largest_free, 0)))
                 )
                 return f"no instance type has {required_text} {resource_name} free (at most {free_text})"
         return "no instance type fits all requests together with the DaemonSet pods"
@@ -200,15 +190,11 @@ class PoolDiagnosis:
     def _may_have_other_types(self, requirements: Requirements) -> bool:
         allowed_type_names = requirements.get(INSTANCE_TYPE, ANY_VALUE)
         return self._class_types.is_partial and (
-            allowed_type_names.is_complement
-            or not allowed_type_names.values <= self._class_types.table.by_name.keys()
+            allowed_type_names.is_complement or not allowed_type_names.values <= self._class_types.table.by_name.keys()
         )
 
     def _new_reason(
-        self,
-        message: str,
-        code: NoScaleUpCode = NoScaleUpCode.INCOMPATIBLE,
-        limits: tuple[PoolLimit, ...] = (),
+        self, message: str, code: NoScaleUpCode = NoScaleUpCode.INCOMPATIBLE, limits: tuple[PoolLimit, ...] = ()
     ) -> NoScaleUpReason:
         return NoScaleUpReason(AutoscalerName.KARPENTER, self._template.pool.name, code, message, limits)
 

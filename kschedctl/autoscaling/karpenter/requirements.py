@@ -68,9 +68,7 @@ class ValueSet(Struct, frozen=True, cache_hash=True):
         """Return whether one node can satisfy both."""
         intersection = self & other
         return (
-            intersection.is_complement
-            or bool(intersection.values)
-            or (self.allows_absence and other.allows_absence)
+            intersection.is_complement or bool(intersection.values) or (self.allows_absence and other.allows_absence)
         )
 
 
@@ -106,8 +104,7 @@ def build_terms(labels: Mapping[str, str] | None, expressions: Iterable[Expressi
     keyed_value_sets += [(expression.key, value_set(expression)) for expression in expressions]
     return tuple(
         intersect(
-            {},
-            ((NORMALIZED_LABELS.get(label_key, label_key), values) for label_key, values in keyed_value_sets),
+            {}, ((NORMALIZED_LABELS.get(label_key, label_key), values) for label_key, values in keyed_value_sets)
         ).items()
     )
 
@@ -121,9 +118,7 @@ def intersect(requirements: Requirements, terms: Iterable[tuple[str, ValueSet]])
 
 
 def conflicting_key(
-    node_requirements: Requirements,
-    terms: RequirementTerms,
-    allow_undefined: Callable[[str], bool] | None = None,
+    node_requirements: Requirements, terms: RequirementTerms, allow_undefined: Callable[[str], bool] | None = None
 ) -> str | None:
     """Return the first key on which a node cannot satisfy the terms, or None (upstream `Compatible`).
 
@@ -146,9 +141,7 @@ class PossibleLabels:
 
     __slots__ = ("_may_lack", "_narrowed", "requirements")
 
-    def __init__(
-        self, requirements: Requirements, allow_undefined: Callable[[str], bool] | None = None
-    ) -> None:
+    def __init__(self, requirements: Requirements, allow_undefined: Callable[[str], bool] | None = None) -> None:
         self.requirements = requirements
         self._may_lack = allow_undefined
         self._narrowed: dict[RequirementTerms, PossibleLabels | str | None] = {}
@@ -160,10 +153,7 @@ class PossibleLabels:
         if terms not in self._narrowed:
             label_key = conflicting_key(self.requirements, terms, self._may_lack)
             self._narrowed[terms] = label_key
-            if (
-                label_key is None
-                and (merged_requirements := intersect(self.requirements, terms)) != self.requirements
-            ):
+            if label_key is None and (merged_requirements := intersect(self.requirements, terms)) != self.requirements:
                 self._narrowed[terms] = PossibleLabels(merged_requirements, self._may_lack)
         narrowed_labels = self._narrowed[terms]
         return self if narrowed_labels is None else narrowed_labels
@@ -174,9 +164,7 @@ def _within_bounds(value: str, gte: int | None, lte: int | None) -> bool:
         return True
     integer_value = parse_int(value)
     return (
-        integer_value is not None
-        and (gte is None or integer_value >= gte)
-        and (lte is None or integer_value <= lte)
+        integer_value is not None and (gte is None or integer_value >= gte) and (lte is None or integer_value <= lte)
     )
 
 

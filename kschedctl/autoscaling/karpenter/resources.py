@@ -23,9 +23,7 @@ _RESIZE_RULES: Final = ResizeRules(resizes_pod_level=False)
 
 def parse_amounts(resources: ResourceList) -> Amounts:
     """Parse a resource list."""
-    return {
-        resource_name: parse_quantity(raw_quantity).nano for resource_name, raw_quantity in resources.items()
-    }
+    return {resource_name: parse_quantity(raw_quantity).nano for resource_name, raw_quantity in resources.items()}
 
 
 def scheduler_unit(resource: str) -> int:

@@ -30,11 +30,7 @@ class TopologyTracker:
     """
 
     def __init__(
-        self,
-        api: ApiReader,
-        nodes: Sequence[StateNode],
-        templates: Sequence[NodePoolTemplate],
-        batch: PodBatch,
+        self, api: ApiReader, nodes: Sequence[StateNode], templates: Sequence[NodePoolTemplate], batch: PodBatch
     ) -> None:
         self._api, self._nodes, self._templates = api, nodes, templates
         self._excluded_pod_uids = {pod.uid for pod, _ in batch.pods if pod.spec.node_name}
@@ -50,22 +46,16 @@ class TopologyTracker:
 
     def rules(self, pod: PodData, constraints: PodConstraints) -> list[TopologyRule]:
         """Return the rules for a pod. As upstream, a group created now knows nothing of earlier placements."""
-        topology_groups = [
-            self._spread_group(pod, constraints, constraint) for constraint in constraints.spread
-        ]
+        topology_groups = [self._spread_group(pod, constraints, constraint) for constraint in constraints.spread]
         for kind, terms in (
             (TopologyKind.AFFINITY, constraints.affinity + constraints.preferred_affinity),
             (TopologyKind.ANTI_AFFINITY, constraints.anti_affinity + constraints.preferred_anti_affinity),
         ):
             for term in terms:
                 topology_group = self._term_group(kind, term, pod.namespace)
-                topology_groups.append(
-                    self._register(topology_group, term.label_selector, constraints.tolerations)
-                )
+                topology_groups.append(self._register(topology_group, term.label_selector, constraints.tolerations))
         topology_groups += [
-            topology_group
-            for topology_group in self._inverse_group_by_key.values()
-            if topology_group.selects(pod)
+            topology_group for topology_group in self._inverse_group_by_key.values() if topology_group.selects(pod)
         ]
         required_node_terms = dict(constraints.node_term_alternatives()[0])
         return [
@@ -130,9 +120,7 @@ class TopologyTracker:
                 namespaces.add(namespace)
         elif not namespaces:
             namespaces.add(namespace)
-        return TopologyGroup(
-            kind, term.topology_key, frozenset(namespaces), lenient_selector(term.label_selector)
-        )
+        return TopologyGroup(kind, term.topology_key, frozenset(namespaces), lenient_selector(term.label_selector))
 
     def _register(
         self,
@@ -160,9 +148,7 @@ class TopologyTracker:
                 topology_group.counts[domain] = 0
         for namespace in topology_group.namespaces:
             # A missing selector counts every existing pod, although it selects no new one.
-            for pod in self._api.pods_matching(
-                namespace, EVERYTHING if selector is None else topology_group.selector
-            ):
+            for pod in self._api.pods_matching(namespace, EVERYTHING if selector is None else topology_group.selector):
                 if (
                     (node := self._bound_node(pod))
                     and not pod.is_terminating
@@ -175,9 +161,7 @@ class TopologyTracker:
                         topology_group.record(domain)
         return topology_group
 
-    def _add_pool_domains(
-        self, topology_group: TopologyGroup, tolerations: Sequence[Toleration] | None
-    ) -> None:
+    def _add_pool_domains(self, topology_group: TopologyGroup, tolerations: Sequence[Toleration] | None) -> None:
         for template in self._templates:
             if tolerations is None or not first_untolerated_taint(tolerations, template.taints):
                 topology_group.counts.update(dict.fromkeys(template.topology_domains(topology_group.key), 0))
@@ -190,9 +174,7 @@ class TopologyTracker:
     def _bound_node(self, pod: Pod) -> Node | None:
         """Return the node that a pod stays on."""
         node_name = pod.spec.node_name
-        return (
-            self._api.find(Node, node_name) if node_name and pod.uid not in self._excluded_pod_uids else None
-        )
+        return self._api.find(Node, node_name) if node_name and pod.uid not in self._excluded_pod_uids else None
 
     def _inverse_groups(self, namespace: str, constraints: PodConstraints) -> list[TopologyGroup]:
         topology_groups = []
@@ -211,11 +193,7 @@ class TopologyTracker:
         groups_by_affinity: dict[tuple[str, int], list[TopologyGroup]] = {}
         for pod in self._api.all(Pod):
             affinity = pod.spec.affinity
-            if (
-                affinity is None
-                or affinity.pod_anti_affinity is None
-                or not affinity.pod_anti_affinity.required
-            ):
+            if affinity is None or affinity.pod_anti_affinity is None or not affinity.pod_anti_affinity.required:
                 continue
             if pod.is_terminal or (node := self._bound_node(pod)) is None:
                 continue
@@ -237,13 +215,7 @@ def _group_hash_key(topology_group: TopologyGroup, selector: LabelSelector | Non
             for expression in selector.match_expressions
         ),
     )
-    return (
-        topology_group.kind,
-        topology_group.key,
-        topology_group.namespaces,
-        topology_group.max_skew,
-        selector_key,
-    )
+    return (topology_group.kind, topology_group.key, topology_group.namespaces, topology_group.max_skew, selector_key)
 
 
 def _odd_count_items(items: Iterable[Hashable]) -> frozenset[Hashable]:

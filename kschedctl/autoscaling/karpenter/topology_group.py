@@ -97,9 +97,7 @@ class TopologyRule(Struct, frozen=True):
             return self._least_populated(domains)
         domains = [domain for domain in domains if domain in self.pod_domains]
         is_affinity = self.group.kind is TopologyKind.AFFINITY
-        if matching_domains := frozenset(
-            domain for domain in domains if bool(pods_by_domain[domain]) == is_affinity
-        ):
+        if matching_domains := frozenset(domain for domain in domains if bool(pods_by_domain[domain]) == is_affinity):
             return [ValueSet(matching_domains)]
         if is_affinity and self._is_first_affinity_pod():
             return [
@@ -110,12 +108,8 @@ class TopologyRule(Struct, frozen=True):
 
     def _least_populated(self, domains: Sequence[str]) -> list[ValueSet]:
         topology_group, pods_by_domain = self.group, self.group.counts
-        eligible_counts = [
-            pod_count for domain, pod_count in pods_by_domain.items() if domain in self.pod_domains
-        ]
-        global_minimum = (
-            0 if len(eligible_counts) < topology_group.min_domains else min(eligible_counts, default=inf)
-        )
+        eligible_counts = [pod_count for domain, pod_count in pods_by_domain.items() if domain in self.pod_domains]
+        global_minimum = 0 if len(eligible_counts) < topology_group.min_domains else min(eligible_counts, default=inf)
         lowest_count = min(map(pods_by_domain.__getitem__, domains), default=0)
         if lowest_count + self.selects_self - global_minimum > topology_group.max_skew:
             return []

@@ -6,12 +6,7 @@ from collections.abc import Iterator
 from typing import TypeAlias
 
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader
-from kschedctl.autoscaling.karpenter.requirements import (
-    RequirementTerms,
-    build_terms,
-    conflicting_key,
-    intersect,
-)
+from kschedctl.autoscaling.karpenter.requirements import RequirementTerms, build_terms, conflicting_key, intersect
 from kschedctl.objects.meta import NodeSelectorRequirement
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
@@ -45,23 +40,17 @@ def volume_alternatives(pod: Pod, api: ApiReader) -> list[RequirementTerms]:
     """Return the sets of node requirements under which all of a pod's volumes are reachable."""
     combined_terms: list[RequirementTerms] = [()]
     for _, claim, volume_source in _claims_with_sources(pod, api):
-        if volume_source is None and (
-            claim is None or claim.spec.volume_name or claim.spec.storage_class_name
-        ):
+        if volume_source is None and (claim is None or claim.spec.volume_name or claim.spec.storage_class_name):
             return [()]  # upstream gives up on all of the pod's volumes
         if topology_alternatives := _topology_alternatives(volume_source):
             term_pairs = [
-                (dict(earlier_terms), terms)
-                for earlier_terms in combined_terms
-                for terms in topology_alternatives
+                (dict(earlier_terms), terms) for earlier_terms in combined_terms for terms in topology_alternatives
             ]
             compatible_pairs = [
                 term_pair for term_pair in term_pairs if conflicting_key(*term_pair, lambda _: True) is None
             ]
             combined_terms = list(
-                dict.fromkeys(
-                    tuple(intersect(*term_pair).items()) for term_pair in compatible_pairs or term_pairs
-                )
+                dict.fromkeys(tuple(intersect(*term_pair).items()) for term_pair in compatible_pairs or term_pairs)
             )
     return combined_terms
 
@@ -113,11 +102,7 @@ def _topology_alternatives(volume_source: _VolumeSource) -> list[RequirementTerm
     return [
         build_terms(
             None,
-            (
-                expression
-                for expression in term.match_expressions
-                if not (is_local and expression.key == HOSTNAME)
-            ),
+            (expression for expression in term.match_expressions if not (is_local and expression.key == HOSTNAME)),
         )
         for term in volume_source.spec.node_affinity.required.node_selector_terms
         if term.match_expressions

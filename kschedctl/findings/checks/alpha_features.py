@@ -8,11 +8,7 @@ from typing import Final
 from kschedctl.admission.validation.field import Field
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    AppliedObjects,
-    ClusterInput,
-    CreatedPods,
-)
+from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.dra import DeviceClass, ResourceSlice
 from kschedctl.objects.manifest_spec import ManifestPodSpec
@@ -30,9 +26,7 @@ FEATURE_NOT_SIMULATED = register(
     "an alpha feature is not simulated",
 )
 
-_NOT_SIMULATED: Final = frozenset(
-    feature_name for feature_name, gate in NEWEST.gates.items() if not gate.simulated
-)
+_NOT_SIMULATED: Final = frozenset(feature_name for feature_name, gate in NEWEST.gates.items() if not gate.simulated)
 _KINDS: Final = frozenset({Node, ResourceSlice, DeviceClass, CsiNode, Deployment})
 
 _Evidence = Iterator[tuple[str, str]]
@@ -43,8 +37,7 @@ _Evidence = Iterator[tuple[str, str]]
 def features_of_cluster(cluster: ClusterInput) -> list[Finding]:
     """Report the enabled feature gates, and the features that objects use. For existing pods, nodes declare them."""
     enabled_feature_uses = (
-        (feature_name, "its feature gate is enabled")
-        for feature_name in cluster.scheduler.gates.on & _NOT_SIMULATED
+        (feature_name, "its feature gate is enabled") for feature_name in cluster.scheduler.gates.on & _NOT_SIMULATED
     )
     return [*_feature_findings(enabled_feature_uses), *_object_findings(cluster.objects)]
 
@@ -61,9 +54,7 @@ def features_of_pods(created: CreatedPods) -> list[Finding]:
     pods = [*(record.pod.source for record in created.pods), *created.rejected]
     specs = (pod.spec for pod in pods if pod is not None)
     raw_specs = (spec.written.get("spec") for spec in specs if isinstance(spec, ManifestPodSpec))
-    distinct_raw_specs = {
-        id(spec): spec for spec in raw_specs
-    }.values()  # equal parts of documents are shared
+    distinct_raw_specs = {id(spec): spec for spec in raw_specs}.values()  # equal parts of documents are shared
     return _feature_findings(
         feature_use
         for spec in distinct_raw_specs
@@ -107,10 +98,7 @@ def _features_used_by_object(api_object: TopLevel) -> _Evidence:
             ):
                 yield "DRASharedConsumableCapacity", f"the counters of ResourceSlice {api_object.name} use it"
         case DeviceClass() if api_object.spec.extended_resource_request is not None:
-            yield (
-                "DRAExtendedResourceCapacity",
-                f"DeviceClass {api_object.name} sets spec.extendedResourceRequest",
-            )
+            yield ("DRAExtendedResourceCapacity", f"DeviceClass {api_object.name} sets spec.extendedResourceRequest")
         case CsiNode() if api_object.spec.driver_registrations:
             yield "CSIControllerGetNodeInfo", f"CSINode {api_object.name} sets spec.driverRegistrations"
         case Deployment() if api_object.spec.scheduling is not None:
@@ -119,10 +107,7 @@ def _features_used_by_object(api_object: TopLevel) -> _Evidence:
 
 def _features_used_by_pod(spec: Field) -> _Evidence:
     for pod_or_container in (spec, *spec["initContainers"].items, *spec["containers"].items):
-        security_context, limits = (
-            pod_or_container["securityContext"],
-            pod_or_container["resources"]["limits"],
-        )
+        security_context, limits = (pod_or_container["securityContext"], pod_or_container["resources"]["limits"])
         if not (
             security_context.is_set
             or limits.is_set

@@ -7,10 +7,7 @@ from typing import Final
 
 from kschedctl.findings.finding import CheckResult, Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    AppliedObjects,
-    ClusterInput,
-)
+from kschedctl.findings.subjects import AppliedObjects, ClusterInput
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import Stage
@@ -33,10 +30,7 @@ _NOTES: Final = {
     "nodes-listed-again": "Nodes joined during the snapshot, so the nodes were read again.",
 }
 _RECORDED: Final = {
-    **{
-        code: register(code, Stage.SCHEDULE, Weight.UNKNOWN, text, _INCOMPLETE)
-        for code, text in _UNKNOWNS.items()
-    },
+    **{code: register(code, Stage.SCHEDULE, Weight.UNKNOWN, text, _INCOMPLETE) for code, text in _UNKNOWNS.items()},
     **{code: register(code, Stage.SCHEDULE, Weight.NOTE, text) for code, text in _NOTES.items()},
 }
 """The checks whose findings are recorded in a header while the input is read."""
@@ -44,18 +38,13 @@ NO_PODS = register(
     "no-pods", Stage.SCHEDULE, Weight.UNKNOWN, "The input has nodes but no pods.", "the input has no pods"
 )
 PODS_ON_UNKNOWN_NODES = register(
-    "pods-on-unknown-nodes",
-    Stage.SCHEDULE,
-    Weight.NOTE,
-    "Pods bound to nodes that are not in the input were ignored.",
+    "pods-on-unknown-nodes", Stage.SCHEDULE, Weight.NOTE, "Pods bound to nodes that are not in the input were ignored."
 )
 
 
 def note_finding(note: Note) -> Finding:
     """Convert a header's note. A later release may have written one that this release does not know."""
-    return (_RECORDED.get(note.code) or CheckResult(note.code, Stage.SCHEDULE, Weight.NOTE, "")).finding(
-        note.text
-    )
+    return (_RECORDED.get(note.code) or CheckResult(note.code, Stage.SCHEDULE, Weight.NOTE, "")).finding(note.text)
 
 
 @runs_on(ClusterInput)
@@ -79,9 +68,7 @@ def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
     """Report nodes without any pods, and pods without their node, which kube-scheduler ignores too."""
     cluster_state = cluster.session.cluster
     if Pod in cluster.absent and cluster_state.nodes.count:
-        yield NO_PODS.finding(
-            "no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty"
-        )
+        yield NO_PODS.finding("no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty")
     node_row_by_pod = cluster_state.pods.node
     if unknown_node_names := sorted(
         {

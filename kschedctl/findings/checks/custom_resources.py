@@ -7,9 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    AppliedObjects,
-)
+from kschedctl.findings.subjects import AppliedObjects
 from kschedctl.objects.kinds import KINDS, may_create_pods
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
@@ -88,9 +86,7 @@ def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report the fields that affect pods or their rollout, but are ignored."""
     templates, objects = manifests.release.embedded_templates, manifests.cluster.objects
     for owner, unmodeled_fields in _annotated_fields_by_owner(templates, UNMODELED).items():
-        message = (
-            f"{owner} has fields that affect its pods but are not simulated: {format_names(unmodeled_fields)}"
-        )
+        message = f"{owner} has fields that affect its pods but are not simulated: {format_names(unmodeled_fields)}"
         yield CUSTOM_FIELDS_IGNORED.finding(message, [owner])
     update_fields_by_owner = _annotated_fields_by_owner(templates, UNMODELED_UPDATE)
     store, template_names = (
@@ -109,9 +105,7 @@ def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
         yield from _kept_pod_findings({user_facing_key(template) for template in templates}, objects)
 
 
-def _kept_pod_findings(
-    applied_owner_keys: set[WorkloadKey], objects: Sequence[TopLevel]
-) -> Iterator[Finding]:
+def _kept_pod_findings(applied_owner_keys: set[WorkloadKey], objects: Sequence[TopLevel]) -> Iterator[Finding]:
     """Name the applied resources with running pods that the simulation does not replace."""
     owners = {
         owner_key
@@ -129,9 +123,7 @@ def _kept_pod_findings(
         yield CUSTOM_ROLLOUT.finding(message, [owner])
 
 
-def _annotated_fields_by_owner(
-    templates: Iterable[TopLevel], annotation: str
-) -> dict[WorkloadKey, list[str]]:
+def _annotated_fields_by_owner(templates: Iterable[TopLevel], annotation: str) -> dict[WorkloadKey, list[str]]:
     fields_by_owner: dict[WorkloadKey, set[str]] = {}
     for template in templates:
         if unmodeled_fields := template.metadata.annotations.get(annotation):

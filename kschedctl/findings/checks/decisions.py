@@ -6,9 +6,7 @@ from collections.abc import Iterator
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    SinglePod,
-)
+from kschedctl.findings.subjects import SinglePod
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
@@ -17,10 +15,7 @@ from kschedctl.scheduler.framework.configuration import DefaultPreemptionArgs
 from kschedctl.simulation.stages import Stage
 
 ALL_NODES_SCORED = register(
-    "all-nodes-scored",
-    Stage.SCHEDULE,
-    Weight.NOTE,
-    "kube-scheduler would score only a sample of the feasible nodes.",
+    "all-nodes-scored", Stage.SCHEDULE, Weight.NOTE, "kube-scheduler would score only a sample of the feasible nodes."
 )
 ALL_CANDIDATES_COMPARED = register(
     "all-candidates-compared",
@@ -55,9 +50,7 @@ def sampling(single_pod: SinglePod) -> Iterator[Finding]:
         profile_percentage = profile.percentage_of_nodes_to_score
         yield from scored_nodes(
             decision,
-            cluster.scheduler.percentage_of_nodes_to_score
-            if profile_percentage is None
-            else profile_percentage,
+            cluster.scheduler.percentage_of_nodes_to_score if profile_percentage is None else profile_percentage,
         )
     elif decision.preemption:
         preemption_args, candidate_count = (
@@ -94,9 +87,7 @@ def made_up_nodes(single_pod: SinglePod) -> Iterator[Finding]:
     if (decision := single_pod.decision) is None:
         return
     for node, extender_url in decision.unknown_nodes.items():
-        message = (
-            f"extender {extender_url} returned unknown node {node}, which kube-scheduler treats as empty"
-        )
+        message = f"extender {extender_url} returned unknown node {node}, which kube-scheduler treats as empty"
         if node == decision.selected_node:
             yield MADE_UP_NODE.finding(f"{message}; the pod is bound to it and cannot run")
         else:

@@ -7,10 +7,7 @@ from collections.abc import Iterator
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    DrainedNodes,
-    SettledCluster,
-)
+from kschedctl.findings.subjects import DrainedNodes, SettledCluster
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP
@@ -58,9 +55,7 @@ def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
     api_state = settled_cluster.result.api_state
     from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 
-    bypassed_pdbs = (
-        DisruptionBudgets(api_state).by_names(api_state.bypassed_pdbs) if api_state.bypassed_pdbs else []
-    )
+    bypassed_pdbs = DisruptionBudgets(api_state).by_names(api_state.bypassed_pdbs) if api_state.bypassed_pdbs else []
     if blocking_pdbs := [
         pdb_state
         for pdb_state in bypassed_pdbs
@@ -92,11 +87,7 @@ def quota_delays(settled_cluster: SettledCluster) -> Iterator[Finding]:
     simulation_result = settled_cluster.result
     quotas, new_pods_by_namespace = simulation_result.session.quotas, dict[str, list[AdmittedPod]]()
     for tracked_pod in simulation_result.tasks if simulation_result.effects is EffectsModel.IMMEDIATE else ():
-        if (
-            tracked_pod.running_on
-            and tracked_pod.record is not None
-            and quotas.quotas_in(tracked_pod.pod.namespace)
-        ):
+        if tracked_pod.running_on and tracked_pod.record is not None and quotas.quotas_in(tracked_pod.pod.namespace):
             new_pods_by_namespace.setdefault(tracked_pod.pod.namespace, []).append(tracked_pod.record.pod)
     if exhausted_namespaces := sorted(
         namespace for namespace, pods in new_pods_by_namespace.items() if not quotas.max_sets(pods, 1)

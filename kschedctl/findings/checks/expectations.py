@@ -6,9 +6,7 @@ from collections.abc import Iterator
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    CheckedScenario,
-)
+from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.stages import Stage
 

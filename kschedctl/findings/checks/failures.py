@@ -6,9 +6,7 @@ from collections.abc import Iterator
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    Disruptions,
-)
+from kschedctl.findings.subjects import Disruptions
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, tolerates_forever

@@ -8,11 +8,7 @@ from collections.abc import Iterable, Iterator
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    Disruptions,
-    SettledCluster,
-    SinglePod,
-)
+from kschedctl.findings.subjects import Disruptions, SettledCluster, SinglePod
 from kschedctl.objects.apps import Job
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
@@ -41,9 +37,7 @@ def evicted_jobs(settled_cluster: SettledCluster) -> Iterator[Finding]:
     simulation_result = settled_cluster.result
     return _job_failure_findings(
         simulation_result.session.cluster,
-        _count_pods_by_job(
-            tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.running_on
-        ),
+        _count_pods_by_job(tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.running_on),
     )
 
 
@@ -85,17 +79,13 @@ def disrupted_jobs(disruptions: Disruptions) -> Iterator[Finding]:
         yield from _job_failure_findings(
             cluster_state,
             worst_losses_by_job
-            + _count_pods_by_job(
-                tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.running_on
-            ),
+            + _count_pods_by_job(tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.running_on),
         )
 
 
 def _count_pods_by_job(pods: Iterable[Pod | AdmittedPod]) -> _JobCounts:
     return Counter(
-        (owner.name, pod.namespace)
-        for pod in pods
-        if (owner := pod.metadata.controller) and owner.kind == "Job"
+        (owner.name, pod.namespace) for pod in pods if (owner := pod.metadata.controller) and owner.kind == "Job"
     )
 
 

@@ -8,10 +8,7 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.required_kinds import Reading, readings_of
-from kschedctl.findings.subjects import (
-    AppliedObjects,
-    CreatedPods,
-)
+from kschedctl.findings.subjects import AppliedObjects, CreatedPods
 from kschedctl.findings.unread_kinds import Gaps, UnreadKind, unread_versions
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
@@ -20,11 +17,7 @@ from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import CsiNode
-from kschedctl.objects.workload_autoscalers import (
-    HorizontalPodAutoscaler,
-    ScaledObject,
-    VerticalPodAutoscaler,
-)
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WORKLOAD_TYPES, workload_key
 
@@ -76,9 +69,7 @@ _MAX_NAMES: Final = 4
 
 
 def _dependencies(created: CreatedPods, kinds: Collection[type[TopLevel]]) -> list[Reading]:
-    return readings_of(
-        created.pods, created.session.scheduler, created.session.cluster, kinds, created.effects
-    )
+    return readings_of(created.pods, created.session.scheduler, created.session.cluster, kinds, created.effects)
 
 
 def _affects_verdict_by_kind(dependencies: Iterable[Reading]) -> dict[type[TopLevel], bool]:
@@ -166,9 +157,7 @@ def unstored_kinds(created: CreatedPods) -> Iterator[Finding]:
     affects_verdict = _affects_verdict_by_kind(
         [*_dependencies(created, unstored_types), *_blocking_kinds(created), *_autoscaler_kinds(created)]
     )
-    if kind_names := [
-        kind.kind for kind in KINDS if kind.type in unstored_types and affects_verdict.get(kind.type)
-    ]:
+    if kind_names := [kind.kind for kind in KINDS if kind.type in unstored_types and affects_verdict.get(kind.type)]:
         yield KIND_NOT_STORED.finding(
             "the snapshot is from a kschedctl release that did not store "
             f"{format_names(kind_names, len(kind_names))} objects, "

@@ -9,12 +9,7 @@ from typing import Final
 
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    AppliedObjects,
-    AppliedWorkloads,
-    CreatedPods,
-    SettledCluster,
-)
+from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods, SettledCluster
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -108,9 +103,7 @@ def cluster_objects(manifests: AppliedObjects) -> Iterator[Finding]:
         live_object = live_objects.get((type(api_object), api_object.namespace, api_object.name))
         if not isinstance(api_object, _USUAL) and live_object != api_object:
             added_by_kind, replaced_by_kind = kind_counts_by_file.setdefault(file, (Counter(), Counter()))
-            (added_by_kind if live_object is None else replaced_by_kind)[
-                KIND_BY_TYPE[type(api_object)].kind
-            ] += 1
+            (added_by_kind if live_object is None else replaced_by_kind)[KIND_BY_TYPE[type(api_object)].kind] += 1
     for file, (added_by_kind, replaced_by_kind) in kind_counts_by_file.items():
         change_phrases = [f"adds {_kind_counts_text(added_by_kind)} to the cluster"] if added_by_kind else []
         change_phrases += (
@@ -144,12 +137,7 @@ def millibytes(created: CreatedPods) -> Iterator[Finding]:
 def _millibyte_requests(pods: Iterable[PodRecord]) -> dict[tuple[str, str, str, str], PodRecord]:
     """Map each namespace, container name, untagged image and millibyte request to one of its pods."""
     return {
-        (
-            pod_record.namespace,
-            container.name,
-            re.sub("[:@][^/:@]*", "", container.image),
-            request,
-        ): pod_record
+        (pod_record.namespace, container.name, re.sub("[:@][^/:@]*", "", container.image), request): pod_record
         for pod_record in {pod_record.pod_class.index: pod_record for pod_record in pods}.values()
         for container in (*pod_record.pod.spec.init_containers, *pod_record.pod.spec.containers)
         if re.fullmatch("[1-9][0-9]{0,4}m", request := str(container.resources.requests.get("memory")))

@@ -8,10 +8,7 @@ from typing import Final
 
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    ClusterInput,
-    CreatedPods,
-)
+from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.platforms import selector_labels
@@ -128,12 +125,9 @@ def _vpa_updates(session: Session) -> list[Finding]:
                 is_due_by_vpa[vpa.full_name] = is_increase_due or is_due_by_vpa.get(vpa.full_name, False)
     if not is_due_by_vpa:
         return []
-    vpa_names_text = format_names(
-        sorted(is_due_by_vpa, key=lambda vpa_name: (not is_due_by_vpa[vpa_name], vpa_name))
-    )
+    vpa_names_text = format_names(sorted(is_due_by_vpa, key=lambda vpa_name: (not is_due_by_vpa[vpa_name], vpa_name)))
     finding_message = (
-        f"VerticalPodAutoscaler {vpa_names_text} may raise the requests of "
-        "running pods; the increase is not counted"
+        f"VerticalPodAutoscaler {vpa_names_text} may raise the requests of running pods; the increase is not counted"
     )
     return [VPA_UPDATE_PENDING.finding(finding_message, weight=unknown_if(any(is_due_by_vpa.values())))]
 
@@ -152,10 +146,7 @@ def namespace_selectors(created: CreatedPods) -> Iterator[Finding]:
             continue
         for annotation_key, condition in _SELECTORS.items():
             selector = namespace.metadata.annotations.get(annotation_key)
-            if (
-                selector
-                and not selector_labels(selector).items() <= (pod_record.pod.spec.node_selector or {}).items()
-            ):
+            if selector and not selector_labels(selector).items() <= (pod_record.pod.spec.node_selector or {}).items():
                 reported_namespaces.add(pod_record.namespace)
                 yield NAMESPACE_NODE_SELECTOR.finding(
                     f"namespace {pod_record.namespace} has the annotation "

@@ -8,12 +8,7 @@ from typing import Final
 from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    Disruptions,
-    NodeAutoscaling,
-    SettledCluster,
-    SinglePod,
-)
+from kschedctl.findings.subjects import Disruptions, NodeAutoscaling, SettledCluster, SinglePod
 from kschedctl.findings.unread_kinds import Gaps
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL

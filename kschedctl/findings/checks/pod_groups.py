@@ -9,11 +9,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.inferred_gates import infer_gates
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    AppliedObjects,
-    ClusterInput,
-    CreatedPods,
-)
+from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
@@ -29,10 +25,7 @@ _GANGS: Final = "GangScheduling"
 _LISTED: Final = 3
 
 GATE_SHOWN = register(
-    "gate-shown",
-    Stage.SCHEDULE,
-    Weight.NOTE,
-    "A feature gate is assumed to be on, because objects use its fields.",
+    "gate-shown", Stage.SCHEDULE, Weight.NOTE, "A feature gate is assumed to be on, because objects use its fields."
 )
 GATE_NOT_SEEN = register(
     "gate-not-seen",
@@ -85,8 +78,7 @@ def inferred_gates(cluster: ClusterInput) -> Iterator[Finding]:
     evidence_by_gate, gates = cluster.inferred_gates, cluster.scheduler.gates
     for gate_name, evidence in evidence_by_gate.items():
         finding_message = (
-            f"feature gate {gate_name} is assumed to be enabled: {evidence}, "
-            "which the API server drops without it"
+            f"feature gate {gate_name} is assumed to be enabled: {evidence}, which the API server drops without it"
         )
         yield GATE_SHOWN.finding(finding_message)
     if _GROUPS in evidence_by_gate and _GANGS in gates and not gates[_GANGS]:
@@ -132,17 +124,11 @@ def applied_groups(manifests: AppliedObjects) -> list[Finding]:
             )
             findings.append(GROUP_FIELD_DROPPED.finding(finding_message))
     pod_group_keys = {
-        (api_object.namespace, api_object.name)
-        for api_object in release_objects
-        if isinstance(api_object, PodGroup)
+        (api_object.namespace, api_object.name) for api_object in release_objects if isinstance(api_object, PodGroup)
     }
     empty_group_keys = (
         pod_group_keys
-        - {
-            group_key
-            for api_object in (*release_objects, *objects)
-            for group_key in groups_named_by(api_object)
-        }
+        - {group_key for api_object in (*release_objects, *objects) for group_key in groups_named_by(api_object)}
         if pod_group_keys
         else pod_group_keys
     )
@@ -176,8 +162,7 @@ def ignored_group(pods: Iterable[Pod | AdmittedPod], gates: FeatureGates) -> Fin
         unknown_field, known_field = known_field, unknown_field
     if all(_group_field_name(pod) == unknown_field for pod in pods_in_groups):
         finding_message = (
-            f"{groups_title} is ignored: Kubernetes {gates.version} uses "
-            f"spec.{known_field}, not spec.{unknown_field}"
+            f"{groups_title} is ignored: Kubernetes {gates.version} uses spec.{known_field}, not spec.{unknown_field}"
         )
         return GROUPS_UNKNOWN.finding(finding_message)
     if not gates[_GROUPS]:

@@ -14,9 +14,7 @@ from kschedctl.admission.quota import (
 )
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    SinglePod,
-)
+from kschedctl.findings.subjects import SinglePod
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -38,9 +36,7 @@ QUOTA_EXCEEDED = register(
 def quota_of_pod(single_pod: SinglePod) -> Iterable[Finding]:
     """Check a pod that the scheduler evaluated."""
     return (
-        ()
-        if single_pod.decision is None
-        else exceeded_quotas([single_pod.decision.pod], single_pod.decision.cluster)
+        () if single_pod.decision is None else exceeded_quotas([single_pod.decision.pod], single_pod.decision.cluster)
     )
 
 

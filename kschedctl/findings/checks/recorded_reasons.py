@@ -7,16 +7,9 @@ from typing import Final
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    ClusterInput,
-    CreatedPods,
-)
+from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.framework.configuration import (
-    NodeAffinityArgs,
-    PodTopologySpreadArgs,
-    Profile,
-)
+from kschedctl.scheduler.framework.configuration import NodeAffinityArgs, PodTopologySpreadArgs, Profile
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.framework.recorded_message import filter_reasons, recorded_scheduler_message
 from kschedctl.scheduler.plugins.node_affinity import REASON_ENFORCED
@@ -105,13 +98,9 @@ def _mismatch_by_scheduler(cluster: ClusterInput) -> dict[str, Finding]:
 
 def _can_produce_reason(profile: Profile, pod: Pod, reason: str, *, has_extenders: bool) -> bool:
     filter_plugins = profile.plugins(ExtensionPoint.FILTER)
-    plugin = next(
-        (plugin_name for plugin_name, prefixes in _PREFIXES.items() if reason.startswith(prefixes)), None
-    )
+    plugin = next((plugin_name for plugin_name, prefixes in _PREFIXES.items() if reason.startswith(prefixes)), None)
     if plugin is None:
-        has_custom_filters = has_extenders or any(
-            plugin_name not in IN_TREE for plugin_name in filter_plugins
-        )
+        has_custom_filters = has_extenders or any(plugin_name not in IN_TREE for plugin_name in filter_plugins)
         return has_custom_filters or any(keyword in reason.lower() for keyword in _FREE_FORM)
     if plugin not in filter_plugins:
         return False

@@ -18,11 +18,7 @@ from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, security_v
 from kschedctl.admission.update_validation import strategy_problem, update_problem
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    AppliedObjects,
-    AppliedWorkloads,
-    CreatedPods,
-)
+from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import LimitRange, Namespace, ResourceQuota, RuntimeClass
 from kschedctl.objects.kinds import object_key
@@ -86,16 +82,12 @@ def rejected_objects(manifests: AppliedObjects) -> Iterator[Finding]:
         object_titles = [
             f"{api_object.kind} {'/'.join(filter(None, object_key(api_object)))}" for api_object in objects
         ]
-        object_keys = [
-            WorkloadKey(workload_key(api_object).kind, *object_key(api_object)) for api_object in objects
-        ]
+        object_keys = [WorkloadKey(workload_key(api_object).kind, *object_key(api_object)) for api_object in objects]
         yield APPLY_REJECTED.finding(
             f"the API server would reject {format_names(object_titles)}: {reason}",
             object_keys,
             place=manifests.release.locate_field(workload_key(objects[0])),
-            blocks=[
-                workload_key(api_object) for api_object in objects if isinstance(api_object, WORKLOAD_TYPES)
-            ],
+            blocks=[workload_key(api_object) for api_object in objects if isinstance(api_object, WORKLOAD_TYPES)],
         )
 
 
@@ -104,14 +96,9 @@ def missing_namespaces(applied_workloads: AppliedWorkloads) -> Iterator[Finding]
     """Report the namespaces that neither the cluster nor the manifests have."""
     if not applied_workloads.workloads:
         return
-    manifests, validation = (
-        applied_workloads.manifests,
-        applied_workloads.manifests.cached(_ManifestValidator),
-    )
+    manifests, validation = (applied_workloads.manifests, applied_workloads.manifests.cached(_ManifestValidator))
     owners = validation.without_ignored_hooks(applied_workloads.workloads)
-    for namespace_name in filter(
-        validation.is_missing, sorted({api_object.namespace for api_object in owners})
-    ):
+    for namespace_name in filter(validation.is_missing, sorted({api_object.namespace for api_object in owners})):
         workload_keys = [
             user_facing_key(api_object) for api_object in owners if api_object.namespace == namespace_name
         ]
@@ -148,8 +135,7 @@ def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
         has_pods = isinstance(api_object, Pod) or replica_count(api_object) != 0
         if has_pods and (violations := security_violations(spec.written, enforced_level)):
             reason = (
-                f'namespace {api_object.namespace} enforces "{enforced_level}", '
-                f"which requires {', '.join(violations)}"
+                f'namespace {api_object.namespace} enforces "{enforced_level}", which requires {", ".join(violations)}'
             )
             workloads_by_reason.setdefault(reason, []).append(workload_key(api_object))
     for reason, workload_keys in workloads_by_reason.items():
@@ -207,9 +193,7 @@ class _ManifestValidator:
             [api_object for api_object in manifests if id(api_object) not in ignored_hook_ids],
             objects,
         )
-        claims = [
-            api_object for api_object in generated_objects if isinstance(api_object, PersistentVolumeClaim)
-        ]
+        claims = [api_object for api_object in generated_objects if isinstance(api_object, PersistentVolumeClaim)]
         self._manifest_namespaces = {api_object.namespace for api_object in (*manifests, *claims)}
         self._live_store = ObjectStore(api_object for api_object in objects if type(api_object) is not Pod)
         self._applied_store = self._live_store.updated(
@@ -218,9 +202,7 @@ class _ManifestValidator:
         self._manifests += [
             generated_claim
             for generated_claim in claims
-            if not self._applied_store.find(
-                type(generated_claim), generated_claim.name, generated_claim.namespace
-            )
+            if not self._applied_store.find(type(generated_claim), generated_claim.name, generated_claim.namespace)
         ]
 
     def without_ignored_hooks(self, workloads: Iterable[Pod | Workload]) -> list[Pod | Workload]:
@@ -252,8 +234,7 @@ class _ManifestValidator:
             problem := update_problem(live_object, api_object) or _job_update_problem(live_object, api_object)
         ):
             return (
-                f"{problem}; "
-                f"{'give the Job a new name' if isinstance(api_object, Job) else 'restore the live value'}"
+                f"{problem}; {'give the Job a new name' if isinstance(api_object, Job) else 'restore the live value'}"
             )
         if problem := strategy_problem(live_object, api_object):
             return problem
@@ -307,9 +288,7 @@ class _ManifestValidator:
     def level(self, namespace_name: str) -> str:
         """Return the enforced level. Applying a Namespace keeps the labels that others have set."""
         for store in (self._applied_store, self._live_store):
-            if (
-                namespace := store.find(Namespace, namespace_name)
-            ) and ENFORCE_LABEL in namespace.metadata.labels:
+            if (namespace := store.find(Namespace, namespace_name)) and ENFORCE_LABEL in namespace.metadata.labels:
                 return namespace.metadata.labels[ENFORCE_LABEL]
         return ""
 

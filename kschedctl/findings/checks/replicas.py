@@ -7,10 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    CreatedPods,
-    SettledCluster,
-)
+from kschedctl.findings.subjects import CreatedPods, SettledCluster
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
@@ -79,12 +76,7 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
     It counts if the additional pods would be pending in the simulation. Without one, the verdict is about a single
     pod or the free capacity, and does not depend on the replica count.
     """
-    cluster, pods, manifests, simulator = (
-        created.session.cluster,
-        created.pods,
-        created.manifests,
-        created.simulator,
-    )
+    cluster, pods, manifests, simulator = (created.session.cluster, created.pods, created.manifests, created.simulator)
     namespaces = {
         scaled_object.namespace
         for scaled_object in cluster.objects.all(ScaledObject).values()
@@ -99,9 +91,7 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
         )
     elif namespaces := namespaces & {pod_record.namespace for pod_record in pods}:
         stored_objects = (
-            api_object
-            for kind in (ScaledObject, *WORKLOAD_TYPES)
-            for api_object in cluster.objects.all(kind).values()
+            api_object for kind in (ScaledObject, *WORKLOAD_TYPES) for api_object in cluster.objects.all(kind).values()
         )
         api_state = ApiState(
             list(
@@ -113,26 +103,19 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
             )
         )
         owners = {
-            api_state.ownership.root_owner(pod_record.pod.source)
-            for pod_record in pods
-            if pod_record.pod.source
+            api_state.ownership.root_owner(pod_record.pod.source) for pod_record in pods if pod_record.pod.source
         }
     else:
         return
     if not (fallback_counts := list(_fallback_counts(api_state, owners.union(map(workload_key, manifests))))):
         return
     targets_text = format_names(
-        [
-            f"{user_facing_key(workload)} to {fallback_replicas}"
-            for workload, fallback_replicas in fallback_counts
-        ]
+        [f"{user_facing_key(workload)} to {fallback_replicas}" for workload, fallback_replicas in fallback_counts]
     )
     fallback_fits = None if simulator is None else _fallback_fits(simulator, fallback_counts)
-    fit_outlook = {
-        True: "fits",
-        False: "may not fit",
-        None: "was not checked (use kschedctl simulate --scale)",
-    }[fallback_fits]
+    fit_outlook = {True: "fits", False: "may not fit", None: "was not checked (use kschedctl simulate --scale)"}[
+        fallback_fits
+    ]
     finding_message = f"if triggers fail, KEDA's fallback scales {targets_text}, which {fit_outlook}"
     yield KEDA_FALLBACK.finding(
         finding_message,
@@ -153,18 +136,11 @@ def _fallback_fits(simulator: Simulator, fallback_counts: Sequence[tuple[Workloa
         return not forked_simulator.newly_unscheduled
 
 
-def _fallback_counts(
-    api_state: ApiState, simulated_workloads: set[WorkloadKey]
-) -> Iterator[tuple[Workload, int]]:
-    from kschedctl.simulation.controllers.horizontal_autoscaler import (
-        replica_bounds_by_workload,
-        scale_target,
-    )
+def _fallback_counts(api_state: ApiState, simulated_workloads: set[WorkloadKey]) -> Iterator[tuple[Workload, int]]:
+    from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload, scale_target
 
     for target_key, replica_bounds in replica_bounds_by_workload(api_state).items():
-        fallback = (
-            replica_bounds.source.spec.fallback if isinstance(replica_bounds.source, ScaledObject) else None
-        )
+        fallback = replica_bounds.source.spec.fallback if isinstance(replica_bounds.source, ScaledObject) else None
         if fallback is None or not fallback.can_scale_up or replica_bounds.paused:
             continue
         workload = (

@@ -6,10 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    ClusterInput,
-    CreatedPods,
-)
+from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.stages import Stage
 
@@ -42,9 +39,7 @@ def ignored_resizes(created: CreatedPods) -> Iterator[Finding]:
 def _preempting_pods(cluster: ClusterInput) -> list[str]:
     session, cluster_state = cluster.session, cluster.session.cluster
     with cluster_state.fork():
-        bound_resizing_pods = (
-            pod for pod in session.deferred_resizes if cluster_state.pods.node[pod.id] >= 0
-        )
+        bound_resizing_pods = (pod for pod in session.deferred_resizes if cluster_state.pods.node[pod.id] >= 0)
         return [
             pod.full_name
             for pod in bound_resizing_pods

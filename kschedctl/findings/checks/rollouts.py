@@ -9,9 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    SettledCluster,
-)
+from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.phrases import format_names
@@ -51,9 +49,7 @@ def unfinished_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
         return
     applied_workloads = {workload_key(api_object) for api_object in result.spec.manifests}
     rolling_workloads = set(_workloads_in_rollout(result, applied_workloads))
-    if not (
-        unfinished_keys := rolling_workloads | (set(_workloads_short_of_pods(result)) - applied_workloads)
-    ):
+    if not (unfinished_keys := rolling_workloads | (set(_workloads_short_of_pods(result)) - applied_workloads)):
         return
     with result.simulator.fork() as forked_simulator:
         forked_simulator.api_state.deployed.update(
@@ -74,9 +70,7 @@ def unfinished_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
         yield WORKLOAD_UNFINISHED.finding(finding_message, sorted(stuck_workloads))
 
 
-def _workloads_in_rollout(
-    result: SimulationResult, applied_workloads: set[WorkloadKey]
-) -> Iterator[WorkloadKey]:
+def _workloads_in_rollout(result: SimulationResult, applied_workloads: set[WorkloadKey]) -> Iterator[WorkloadKey]:
     api_state = result.api_state
     for owner_key in {
         tracked_pod.workload
@@ -84,9 +78,7 @@ def _workloads_in_rollout(
         if tracked_pod.placed and tracked_pod.origin is not PodOrigin.DAEMON
     } - applied_workloads:
         workload = api_state.ownership.workload(owner_key)
-        if workload is not None and outdated_pods(
-            workload, api_state.replica_sets_of(workload), api_state.pods_of
-        ):
+        if workload is not None and outdated_pods(workload, api_state.replica_sets_of(workload), api_state.pods_of):
             yield owner_key
 
 
@@ -101,9 +93,7 @@ def _workloads_short_of_pods(result: SimulationResult) -> Iterator[WorkloadKey]:
     }
     workloads: list[Deployment | StatefulSet] = [*api_state.all(Deployment), *api_state.all(StatefulSet)]
     for workload in workloads:
-        if workload.namespace in namespaces and len(api_state.pods_of(workload)) < (
-            replica_count(workload) or 0
-        ):
+        if workload.namespace in namespaces and len(api_state.pods_of(workload)) < (replica_count(workload) or 0):
             yield workload_key(workload)
 
 
@@ -122,9 +112,7 @@ def possible_rollouts(settled_cluster: SettledCluster) -> Iterator[Finding]:
     from kschedctl.whatif.simulate import simulate
 
     rollout_simulation = simulate(
-        settled_cluster.cluster.session,
-        result.session.scheduler.options,
-        replace(result.spec, manifests=manifests),
+        settled_cluster.cluster.session, result.session.scheduler.options, replace(result.spec, manifests=manifests)
     )
     if not (
         stuck_workloads := [
@@ -141,12 +129,9 @@ def possible_rollouts(settled_cluster: SettledCluster) -> Iterator[Finding]:
         if workload_key(api_object) in stuck_workloads
     )
     if sum(
-        api_object.spec.template.kschedctl_digest not in ("", UNKNOWN_DIGEST)
-        for api_object in live_deployments
+        api_object.spec.template.kschedctl_digest not in ("", UNKNOWN_DIGEST) for api_object in live_deployments
     ) == len(stuck_workloads):
-        uncertainty_clause = (
-            "exactly matches the earlier revision; if it does, this is a rollback that keeps its pods"
-        )
+        uncertainty_clause = "exactly matches the earlier revision; if it does, this is a rollback that keeps its pods"
     else:
         uncertainty_clause = "changed; take a new snapshot without --redact"
     yield ROLLOUT_MAY_BE_STUCK.finding(

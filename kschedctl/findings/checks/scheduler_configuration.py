@@ -10,10 +10,7 @@ from msgspec.structs import replace
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    ClusterInput,
-    CreatedPods,
-)
+from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -93,9 +90,7 @@ def dropped_annotations(cluster: ClusterInput) -> Iterator[Finding]:
     for plugin_spec in _custom_plugins(cluster.scheduler):
         if plugin_spec.annotations is None and is_dropped(ALL_ANNOTATIONS):
             yield _dropped_annotation_finding(
-                f"plugin {plugin_spec.name} may read",
-                [ALL_ANNOTATIONS],
-                ", or declare PluginSpec.annotations",
+                f"plugin {plugin_spec.name} may read", [ALL_ANNOTATIONS], ", or declare PluginSpec.annotations"
             )
         elif annotation_keys := list(filter(is_dropped, plugin_spec.annotations or ())):
             yield _dropped_annotation_finding(f"plugin {plugin_spec.name} reads", annotation_keys)
@@ -111,12 +106,8 @@ def _custom_plugins(configuration: SchedulerConfiguration) -> Iterator[PluginSpe
             yield plugin.spec
 
 
-def _dropped_annotation_finding(
-    reader_phrase: str, annotation_keys: Sequence[str], alternative: str = ""
-) -> Finding:
-    keep_flags = " ".join(
-        f"--keep-annotation {shlex.quote(annotation_key)}" for annotation_key in annotation_keys
-    )
+def _dropped_annotation_finding(reader_phrase: str, annotation_keys: Sequence[str], alternative: str = "") -> Finding:
+    keep_flags = " ".join(f"--keep-annotation {shlex.quote(annotation_key)}" for annotation_key in annotation_keys)
     return ANNOTATIONS_DROPPED.finding(
         f"{reader_phrase} annotations that the snapshot dropped; create it with {keep_flags}{alternative}"
     )
@@ -156,13 +147,9 @@ def _default_scheduler_verdict(pod_record: PodRecord, session: Session) -> str:
         trial_pod = cluster.add_pod(
             replace(pod_record.pod, spec=replace(pod_record.pod.spec, scheduler_name=DEFAULT_SCHEDULER))
         )
-        decision = Scheduler(default_configuration, SchedulingOptions(preemption=False)).decide(
-            trial_pod, cluster
-        )
+        decision = Scheduler(default_configuration, SchedulingOptions(preemption=False)).decide(trial_pod, cluster)
         if decision.feasible is None or not len(decision.feasible):
             return f"would be unschedulable ({(decision.event or decision.message).rstrip('. ')})"
-        return (
-            f"would fit on {format_names([cluster.nodes.names[row] for row in decision.feasible.tolist()])}"
-        )
+        return f"would fit on {format_names([cluster.nodes.names[row] for row in decision.feasible.tolist()])}"
     finally:
         cluster.undo_to(undo_mark)

@@ -7,9 +7,7 @@ from typing import TYPE_CHECKING
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    UpgradedPools,
-)
+from kschedctl.findings.subjects import UpgradedPools
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import format_names
@@ -52,9 +50,7 @@ def upgrade_assumptions(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     for step_number, step in enumerate(upgrade_simulation.steps, 1):
         timeout = step.pool.strategy.drain_timeout
         if step.terminating_pods:
-            message = (
-                f"step {step_number} would wait for {format_names(step.terminating_pods)}, stuck terminating"
-            )
+            message = f"step {step_number} would wait for {format_names(step.terminating_pods)}, stuck terminating"
         elif timeout is not None and step.seconds > timeout:
             message = (
                 f"step {step_number} takes {step.seconds:g}s if pods use their whole grace periods, which exceeds the "

@@ -7,9 +7,7 @@ from typing import Final
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    ClusterInput,
-)
+from kschedctl.findings.subjects import ClusterInput
 from kschedctl.scheduler.framework.versions import DEFAULT, is_version, parse_version
 from kschedctl.simulation.stages import Stage
 
@@ -45,12 +43,8 @@ def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
         if is_version(cluster_version) and not scheduler_version.matches_cluster_version(
             parse_version(cluster_version)
         ):
-            yield OTHER_VERSION.finding(
-                f"the cluster runs {cluster_version}; this result is for {scheduler_version}"
-            )
-    unsupported_clause = (
-        f"is not supported; this result is for {scheduler_version}, the nearest supported version"
-    )
+            yield OTHER_VERSION.finding(f"the cluster runs {cluster_version}; this result is for {scheduler_version}")
+    unsupported_clause = f"is not supported; this result is for {scheduler_version}, the nearest supported version"
     if scheduler_version.asked and kubelet_version:
         yield VERSION_ASSUMED.finding(f"the nodes run kubelet {kubelet_version}, which {unsupported_clause}")
     elif scheduler_version.asked:

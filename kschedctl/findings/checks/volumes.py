@@ -6,12 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import (
-    CreatedPods,
-    Disruptions,
-    PlannedNodes,
-    SinglePod,
-)
+from kschedctl.findings.subjects import CreatedPods, Disruptions, PlannedNodes, SinglePod
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import CsiNode
@@ -52,10 +47,7 @@ def shared_volumes(created: CreatedPods) -> Iterator[Finding]:
         for pod_record in created.pods
         if pod_record.pod.spec.volumes and cluster_state.pods.node[pod_record.id] >= 0
     ]
-    claim_users, reported_claims = (
-        ClaimUsers(cluster_state) if pods_with_volumes else None,
-        set[tuple[str, str]](),
-    )
+    claim_users, reported_claims = (ClaimUsers(cluster_state) if pods_with_volumes else None, set[tuple[str, str]]())
     for pod_record in pods_with_volumes:
         node_row = int(cluster_state.pods.node[pod_record.id])
         attach_conflict = claim_users.attached_elsewhere(pod_record, node_row) if claim_users else None
@@ -69,12 +61,7 @@ def shared_volumes(created: CreatedPods) -> Iterator[Finding]:
                 cluster_state.pods.node[other_pod.id] == attached_node_row for other_pod in pods_with_volumes
             )
             yield multi_attach(
-                pod_record,
-                node_row,
-                cluster_state,
-                *attach_conflict,
-                may_resolve=some_pods_start,
-                workloads=workloads,
+                pod_record, node_row, cluster_state, *attach_conflict, may_resolve=some_pods_start, workloads=workloads
             )
 
 
@@ -91,9 +78,7 @@ def shared_volume_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
     )
     if has_claims and (attach_conflict := ClaimUsers(cluster_state).attached_elsewhere(pod_record, node_row)):
         # The pod of a manifest may replace the other one, and kube-scheduler may take another of the tied nodes.
-        may_resolve = (
-            single_pod.may_replace_pods or cluster_state.pods.node[attach_conflict[1].id] in decision.ties
-        )
+        may_resolve = single_pod.may_replace_pods or cluster_state.pods.node[attach_conflict[1].id] in decision.ties
         yield multi_attach(pod_record, node_row, cluster_state, *attach_conflict, may_resolve=may_resolve)
 
 

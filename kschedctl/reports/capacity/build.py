@@ -31,9 +31,7 @@ def capacity_report(
     `group` names the PodGroup that each set copies, if any.
     """
     fill_result = capacity_result.fill_result
-    blocking_source = (
-        None if fill_result.blocking_supply is None else request.wanted[fill_result.blocking_supply]
-    )
+    blocking_source = None if fill_result.blocking_supply is None else request.wanted[fill_result.blocking_supply]
     node_capacities = node_capacities_before_after(
         capacity_result.utilization_before, capacity_result.utilization_after, capacity_result.session.cluster
     )
@@ -61,18 +59,13 @@ def capacity_report(
         nodes=_node_capacities(request, capacity_result),
         daemons=[
             DaemonsFirst(workload=str(daemon_set_key), placed=placed_pod_count, wanted=wanted_pod_count)
-            for daemon_set_key, (
-                placed_pod_count,
-                wanted_pod_count,
-            ) in capacity_result.daemon_set_pod_counts.items()
+            for daemon_set_key, (placed_pod_count, wanted_pod_count) in capacity_result.daemon_set_pod_counts.items()
         ],
         left_out=capacity_result.pending,
         target=target,
         group=group,
         load=utilization_changes(capacity_result.utilization_before, capacity_result.utilization_after),
-        not_counted=unschedulable_node_reports(
-            capacity_result.utilization_before, capacity_result.utilization_after
-        ),
+        not_counted=unschedulable_node_reports(capacity_result.utilization_before, capacity_result.utilization_after),
         rooms=node_capacities,
         fragmentation=measure_fragmentation(node_capacities, capacity_result.session.cluster),
     )

@@ -61,9 +61,7 @@ def document(report: Capacity, context: DocumentContext) -> ReportDocument:
         key_figures=capacity_key_figures(report),
         blocks=list(_blocks(report)),
     )
-    return with_findings(
-        with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats
-    )
+    return with_findings(with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats)
 
 
 def _blocks(report: Capacity) -> Iterator[Block]:
@@ -73,19 +71,13 @@ def _blocks(report: Capacity) -> Iterator[Block]:
         quota_note = ", counting the pods that fit" if report.sets and report.blocked_by_quota else ""
         yield FactList.from_pairs([("next pod", report.message + quota_note)])
     if report.target and report.target.reasons:
-        yield ReasonsTable.single_group(
-            f"with {plural(report.target.tried, 'more node')}", report.target.reasons
-        )
+        yield ReasonsTable.single_group(f"with {plural(report.target.tried, 'more node')}", report.target.reasons)
     yield FactList.from_pairs(sentences.notes(report))
     if len(report.pods) > sentences.MAX_WORKLOAD_COLUMNS:
         yield _workloads_table(report)
     if report.nodes:
         # If nothing fits, the table only repeats the reasons.
-        yield (
-            _nodes_table(report)
-            if report.sets
-            else MediaSpecificBlock(FULL_MEDIA, lambda: _nodes_table(report))
-        )
+        yield (_nodes_table(report) if report.sets else MediaSpecificBlock(FULL_MEDIA, lambda: _nodes_table(report)))
     yield from utilization_blocks(report)
 
 
@@ -132,9 +124,7 @@ def _nodes_table(report: Capacity) -> Table:
     has_column_per_workload = len(report.pods) > 1 and not has_many_workloads
     if has_column_per_workload:
         count_columns = [
-            Column(
-                pod.source.rpartition("/")[2], CellKind.NUMBER, long_title=pod.source, keep_title_case=True
-            )
+            Column(pod.source.rpartition("/")[2], CellKind.NUMBER, long_title=pod.source, keep_title_case=True)
             for pod in report.pods
         ]
     else:

@@ -42,9 +42,7 @@ class NodeCapacity(ReportObject, frozen=True):
 
     name: Annotated[str, doc("Name of the node.")]
     fits: Annotated[list[int], doc("Additional pods per workload, in the order of the report's pods.")]
-    limits: Annotated[
-        list[str], doc("Why the next pod does not fit. Empty if a limit or quota ended the count.")
-    ]
+    limits: Annotated[list[str], doc("Why the next pod does not fit. Empty if a limit or quota ended the count.")]
 
     @property
     def total(self) -> int:
@@ -59,8 +57,7 @@ class Target(ReportObject, frozen=True):
     missing: Annotated[int, doc("How many of them do not fit now.")]
     shapes: Annotated[list[str], doc("The node types to add, in rotation.")]
     nodes: Annotated[
-        int | None,
-        doc("The fewest nodes to add. Null if no node type was given or no number is enough."),
+        int | None, doc("The fewest nodes to add. Null if no node type was given or no number is enough.")
     ]
     tried: Annotated[int, doc("The largest number of added nodes that was simulated.")]
     reasons: Annotated[list[ReasonGroup], doc("Why adding nodes is not enough.")]
@@ -80,9 +77,7 @@ class AutoscalerReach(ReportObject, frozen=True, kw_only=True):
     workload: Annotated[str, doc("The workload.")]
     autoscaler: Annotated[str, doc("Its HorizontalPodAutoscaler or ScaledObject.")]
     running: Annotated[int, doc("Its pods that already have a node.")]
-    reachable: Annotated[
-        int, doc("Those pods plus the ones that fit. A lower bound if a limit ended the count.")
-    ]
+    reachable: Annotated[int, doc("Those pods plus the ones that fit. A lower bound if a limit ended the count.")]
     maximum: Annotated[int, doc("The autoscaler's maximum.")]
     default_maximum: Annotated[bool, doc("Whether the maximum is only KEDA's default.")]
 
@@ -101,33 +96,24 @@ class Capacity(Report, frozen=True, kw_only=True):
     pods: Annotated[list[AskedPod], doc("The workloads that make up a set.")]
     sets: Annotated[int, doc("Number of complete sets that fit. For a set of one pod, the number of pods.")]
     limit: Annotated[int | None, doc("The limit that ended the count. Null if it was not reached.")]
-    blocking: Annotated[
-        str | None, doc("The first workload that no longer fits. Null if the limit was reached.")
-    ]
+    blocking: Annotated[str | None, doc("The first workload that no longer fits. Null if the limit was reached.")]
     message: Annotated[str, doc("Why the next pod is not scheduled or created.")]
     blocked_by_quota: Annotated[bool, doc("Whether a ResourceQuota ended the count.")] = False
     blocked_by: Annotated[
-        BlockedBy | None,
-        doc("The quota, LimitRange or controller that keeps the next pod from the scheduler."),
+        BlockedBy | None, doc("The quota, LimitRange or controller that keeps the next pod from the scheduler.")
     ] = None
     quota_increases: Annotated[
-        list[QuotaIncrease],
-        doc("The ResourceQuota limits that are too low for the target, or else for one set."),
+        list[QuotaIncrease], doc("The ResourceQuota limits that are too low for the target, or else for one set.")
     ] = []
     reasons: Annotated[list[ReasonGroup], doc("Why nodes reject the next pod, most common first.")]
     nodes: Annotated[list[NodeCapacity], doc("Every node, sorted by how many pods fit, descending.")]
-    daemons: Annotated[
-        list[DaemonsFirst], doc("DaemonSets from the manifests, which were scheduled first.")
-    ] = []
+    daemons: Annotated[list[DaemonsFirst], doc("DaemonSets from the manifests, which were scheduled first.")] = []
     autoscalers: Annotated[list[AutoscalerReach], doc("The autoscalers of the counted workloads.")] = []
     left_out: Annotated[int, doc("Number of pending pods in the cluster that were ignored.")]
     target: Annotated[Target | None, doc("The result for --target, if given.")]
     group: Annotated[
         str | None,
-        doc(
-            "namespace/name of the PodGroup that each set copies, if any. Such a set is scheduled all or "
-            "nothing."
-        ),
+        doc("namespace/name of the PodGroup that each set copies, if any. Such a set is scheduled all or nothing."),
     ] = None
     load: Annotated[list[ResourceLoad], doc("Utilization by resource, before and after adding the pods.")]
     not_counted: Annotated[list[ClosedNode], doc("Nodes excluded from load, sorted by name.")]
@@ -147,6 +133,4 @@ class Capacity(Report, frozen=True, kw_only=True):
         workloads = filter(None, [self.blocking])
         if self.blocked_by is not None:
             return [self.blocked_by.failure(workloads)]
-        return [
-            failure("unschedulable", self.message or "too few replicas fit", "schedule", workloads=workloads)
-        ]
+        return [failure("unschedulable", self.message or "too few replicas fit", "schedule", workloads=workloads)]

@@ -18,9 +18,7 @@ MAX_WORKLOAD_COLUMNS: Final = 4
 def verdict(report: Capacity) -> str:
     """Summarize the result in one sentence."""
     fitting_node_count = sum(node.total > 0 for node in report.nodes)
-    location_text = (
-        f"on {f'{fitting_node_count} of ' if report.sets else ''}{plural(len(report.nodes), 'node')}"
-    )
+    location_text = f"on {f'{fitting_node_count} of ' if report.sets else ''}{plural(len(report.nodes), 'node')}"
     unit_text, location_text = (
         counted_unit_text(report),
         "within the ResourceQuota" if report.blocked_by_quota else location_text,
@@ -30,9 +28,7 @@ def verdict(report: Capacity) -> str:
     elif report.limit is not None:
         verdict_text = f"At least {report.sets} more {unit_text} fit {location_text}"
     else:
-        verdict_text = (
-            f"{report.sets} more {unit_text} {'fits' if report.sets == 1 else 'fit'} {location_text}"
-        )
+        verdict_text = f"{report.sets} more {unit_text} {'fits' if report.sets == 1 else 'fit'} {location_text}"
     return f"{verdict_text}; {target_text(report.target)}" if report.target else verdict_text
 
 
@@ -48,8 +44,7 @@ def counted_unit_text(report: Capacity) -> str:
         pod_count_text = plural(sum(pod.share for pod in report.pods), "pod")
         is_plural = report.sets != 1
         return (
-            f"pod group{'s' if is_plural else ''} like {report.group} "
-            f"({pod_count_text}{' each' if is_plural else ''})"
+            f"pod group{'s' if is_plural else ''} like {report.group} ({pod_count_text}{' each' if is_plural else ''})"
         )
     if len(report.pods) == 1 and first_workload.share == 1:
         return f"{'pod' if report.sets == 1 else 'pods'} of {first_workload.source}"
@@ -103,9 +98,7 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
         note_rows.append(("headroom", f"{', '.join(report.headroom)} kept free on every node"))
     if report.left_out:
         ignored_pods_text = plural(report.left_out, "pending pod")
-        note_rows.append(
-            ("note", f"Ignored {ignored_pods_text}; use --pending to schedule pending pods first")
-        )
+        note_rows.append(("note", f"Ignored {ignored_pods_text}; use --pending to schedule pending pods first"))
     return [*note_rows, *cluster_facts(report.cluster)]
 
 

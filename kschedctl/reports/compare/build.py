@@ -78,15 +78,13 @@ def comparison_report(
 def moved_pods(first_side: ComparedSide, second_side: ComparedSide) -> Iterator[MovedPod]:
     """Yield the pods whose results differ, in order of arrival."""
     tracked_pods = [
-        {tracked_pod.name: tracked_pod for tracked_pod in side.result.tasks}
-        for side in (first_side, second_side)
+        {tracked_pod.name: tracked_pod for tracked_pod in side.result.tasks} for side in (first_side, second_side)
     ]
     victims = {eviction.victim for side in (first_side, second_side) for eviction in side.result.evictions}
     for pod_name in dict.fromkeys((*tracked_pods[0], *tracked_pods[1])):
         tracked_pod_pair = [tracked_pods_by_name.get(pod_name) for tracked_pods_by_name in tracked_pods]
         outcome_node_pairs = [
-            (_outcome_name(tracked_pod), tracked_pod.node if tracked_pod else None)
-            for tracked_pod in tracked_pod_pair
+            (_outcome_name(tracked_pod), tracked_pod.node if tracked_pod else None) for tracked_pod in tracked_pod_pair
         ]
         for side_index, side in enumerate((first_side, second_side)):
             if (
@@ -117,20 +115,14 @@ def _current_node(side: ComparedSide, full_pod_name: str) -> str | None:
     namespace, _, pod_name = full_pod_name.partition("/")
     pod_record = session.find(namespace, pod_name)
     return (
-        pod_record.pod.node_name
-        if pod_record is not None and session.cluster.pods.node[pod_record.id] >= 0
-        else None
+        pod_record.pod.node_name if pod_record is not None and session.cluster.pods.node[pod_record.id] >= 0 else None
     )
 
 
 def _outcome_name(tracked_pod: TrackedPod | None) -> str:
     if tracked_pod is None:
         return ABSENT
-    return (
-        "Scheduled"
-        if tracked_pod.placed
-        else (tracked_pod.outcome.value if tracked_pod.outcome else "NotCreated")
-    )
+    return "Scheduled" if tracked_pod.placed else (tracked_pod.outcome.value if tracked_pod.outcome else "NotCreated")
 
 
 def _placement_reasons(tracked_pod_pair: Sequence[TrackedPod | None]) -> Iterator[WhyThere]:
@@ -212,9 +204,7 @@ def _resource_balance(final_utilization: Utilization) -> list[Balance]:
             Balance(
                 resource=resource_name,
                 used=round(cluster_usage[resource_name].requested_fraction, 4),
-                deviation=round(
-                    float(np.std(requested_amounts[has_resource] / allocatable[has_resource])), 4
-                ),
+                deviation=round(float(np.std(requested_amounts[has_resource] / allocatable[has_resource])), 4),
                 zones=_min_and_max(
                     {
                         zone: usage[resource_name].requested_fraction

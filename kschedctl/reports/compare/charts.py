@@ -33,8 +33,7 @@ def build_charts(report: SideBySide) -> list[Chart]:
             True,
             {
                 node_name: (
-                    f"{_gains_text(gained_pods_by_node[node_name])}; "
-                    f"{_losses_text(lost_pods_by_node[node_name])}"
+                    f"{_gains_text(gained_pods_by_node[node_name])}; {_losses_text(lost_pods_by_node[node_name])}"
                 )
                 for node_name in gain_and_lose
             },

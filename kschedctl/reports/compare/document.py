@@ -48,17 +48,14 @@ def names(reports: Iterable[SideBySide]) -> Iterator[str]:
 
 def document(report: SideBySide, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
-    has_regression = any(
-        moved_pod.nodes[0] is not None and moved_pod.nodes[1] is None for moved_pod in report.moved
-    )
+    has_regression = any(moved_pod.nodes[0] is not None and moved_pod.nodes[1] is None for moved_pod in report.moved)
     tone = Tone.YES if report.same else Tone.NO if has_regression else Tone.MIXED
     report_document = ReportDocument(
         Headline(tone, _verdict_text(report)),
         header_line=_header_line(report),
         changes=report.changes,
         nodes=[
-            NamedNode(node_name)
-            for node_name in sorted({node for pod in report.moved for node in pod.nodes if node})
+            NamedNode(node_name) for node_name in sorted({node for pod in report.moved for node in pod.nodes if node})
         ],
         build_charts=lambda: build_charts(report),
         key_figures=compare_key_figures(report),
@@ -143,11 +140,7 @@ def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
     yield _totals_table(report)
     yield FactList.from_pairs(
         [
-            *(
-                [("note", "Running pods were rescheduled on both sides, in order of age")]
-                if report.anew
-                else []
-            ),
+            *([("note", "Running pods were rescheduled on both sides, in order of age")] if report.anew else []),
             *cluster_facts(report.cluster),
         ]
     )
@@ -206,12 +199,8 @@ def _totals_table(report: SideBySide) -> Table:
     for balance_pair in paired_balances(report.sides):
         rows_by_side = [_balance_rows(side_entry) for side_entry in balance_pair]
         row_titles = dict.fromkeys(title for side_entry in rows_by_side for title in side_entry)
-        rows += [
-            Row([title, *(side_entry.get(title, "") for side_entry in rows_by_side)]) for title in row_titles
-        ]
-    return Table(
-        [Column(""), *(Column(side.label, keep_title_case=True) for side in report.sides)], rows, limits={}
-    )
+        rows += [Row([title, *(side_entry.get(title, "") for side_entry in rows_by_side)]) for title in row_titles]
+    return Table([Column(""), *(Column(side.label, keep_title_case=True) for side in report.sides)], rows, limits={})
 
 
 def _balance_rows(balance: Balance | None) -> dict[str, str]:

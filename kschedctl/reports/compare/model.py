@@ -26,9 +26,7 @@ class Balance(ReportObject, frozen=True):
     deviation: Annotated[float, doc("Standard deviation of node utilization.")]
     zones: Annotated[list[float], doc("The lowest and highest zone utilization. Empty without zones.")]
     pools: Annotated[list[float], doc("The lowest and highest pool utilization. Empty without pools.")]
-    largest_free: Annotated[
-        int, doc("The most that is free on one node, in millicores, bytes or as a count.")
-    ]
+    largest_free: Annotated[int, doc("The most that is free on one node, in millicores, bytes or as a count.")]
     largest_free_text: Annotated[str, doc("largestFree as a quantity.")]
 
 
@@ -41,9 +39,7 @@ class Side(ReportObject, frozen=True, kw_only=True):
     wanted: Annotated[int, doc("Number of pods to schedule.")]
     placed: Annotated[int, doc("Number of scheduled pods.")]
     evicted: Annotated[int, doc("How many pods were preempted.")]
-    scale_up: Annotated[
-        ScaleUpReport | None, doc("What the node autoscalers do. Null without --autoscale.")
-    ] = None
+    scale_up: Annotated[ScaleUpReport | None, doc("What the node autoscalers do. Null without --autoscale.")] = None
     nodes: Annotated[int, doc("Number of nodes.")]
     nodes_used: Annotated[int, doc("Number of nodes that run more than DaemonSet pods.")]
     balance: Annotated[list[Balance], doc("Balance of each requested resource.")]
@@ -76,9 +72,7 @@ class SideBySide(Report, frozen=True, kw_only=True):
     kind: Annotated[Literal["SideBySide"], doc("The report kind.")] = "SideBySide"
     verdict: Verdict = "unknown"
     findings: Findings = []
-    cluster: Annotated[
-        ClusterSummary, doc("The first cluster, with the caveats and already pending pods of both.")
-    ]
+    cluster: Annotated[ClusterSummary, doc("The first cluster, with the caveats and already pending pods of both.")]
     changes: Annotated[list[str], doc("Changes applied to the second side, in order.")]
     anew: Annotated[bool, doc("Whether running pods were rescheduled on both sides.")]
     sides: Annotated[list[Side], doc("The two sides.")]

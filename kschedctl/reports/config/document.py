@@ -19,9 +19,7 @@ def _document(report: ConfigurationVerdict) -> ReportDocument:
     scheduler_title = f"kube-scheduler {report.version}"
     if report.valid:
         warnings = [f"warning: {warning_text}" for warning_text in report.warnings]
-        return ReportDocument(
-            Headline(Tone.YES, f"{scheduler_title} accepts {config_name}"), lead_lines=warnings
-        )
+        return ReportDocument(Headline(Tone.YES, f"{scheduler_title} accepts {config_name}"), lead_lines=warnings)
     line_text = f", line {report.line}" if report.line else ""
     hints = [f"hint: {report.hint}"] if report.hint else []
     headline = Headline(Tone.NO, f"{scheduler_title} rejects {config_name}{line_text}")

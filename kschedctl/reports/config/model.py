@@ -39,9 +39,7 @@ def accepted_config_report(configuration: SchedulerConfiguration) -> Configurati
     )
 
 
-def rejected_config_report(
-    configuration: str | None, version: str, error: ConfigurationError
-) -> ConfigurationVerdict:
+def rejected_config_report(configuration: str | None, version: str, error: ConfigurationError) -> ConfigurationVerdict:
     """Report a configuration that kube-scheduler rejects."""
     return ConfigurationVerdict(
         configuration=configuration,

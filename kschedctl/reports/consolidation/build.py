@@ -18,11 +18,7 @@ from kschedctl.reports.lower_bound import round_lower_bound
 from kschedctl.reports.simulate.build import not_created_groups, pending_groups
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.whatif.changes.utilization import PODS, POOL_KEYS, ZONE_KEYS
-from kschedctl.whatif.node_planning.consolidation import (
-    ConsolidationRequirements,
-    ConsolidationResult,
-    NodeRemoval,
-)
+from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult, NodeRemoval
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason
 
 
@@ -37,9 +33,7 @@ def consolidation_report(
 ) -> Consolidation:
     """Build the report. `catalog_path` is the catalog file, if any, and `has_prices` says whether it has prices."""
     simulation, final_utilization = consolidation.simulation, consolidation.utilization_after
-    moved_pod_names = [
-        entry.pod.full_name for removal in consolidation.removals for entry in removal.evicted_pods
-    ]
+    moved_pod_names = [entry.pod.full_name for removal in consolidation.removals for entry in removal.evicted_pods]
     cumulative_savings = accumulate(removal.price for removal in consolidation.removals)
     node_capacities = node_capacities_before_after(
         consolidation.utilization_before, final_utilization, consolidation.session.cluster
@@ -74,9 +68,7 @@ def consolidation_report(
         lacking=pending_groups(consolidation.unscheduled_pods),
         not_created=not_created_groups(consolidation.unscheduled_pods),
         pending=pending_groups(
-            tracked_pod
-            for tracked_pod in simulation.tasks
-            if tracked_pod not in consolidation.unscheduled_pods
+            tracked_pod for tracked_pod in simulation.tasks if tracked_pod not in consolidation.unscheduled_pods
         ),
         load=utilization_changes(consolidation.utilization_before, final_utilization),
         not_counted=unschedulable_node_reports(consolidation.utilization_before, final_utilization),
@@ -104,9 +96,7 @@ def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> Rem
         saved=round(cumulative_savings, 6),
         pods=len(evicted_pods),
         waves=len({drained_pod.wave for drained_pod in evicted_pods}),
-        waited_for=list(
-            dict.fromkeys(pdb.name for drained_pod in evicted_pods for pdb in drained_pod.blocking_pdbs)
-        ),
+        waited_for=list(dict.fromkeys(pdb.name for drained_pod in evicted_pods for pdb in drained_pod.blocking_pdbs)),
         destinations=dict(
             sorted(
                 pod_count_by_destination.items(),
@@ -121,9 +111,9 @@ def _kept_node_groups(consolidation: ConsolidationResult) -> list[StayingNodes]:
     for node_name, entry in sorted(
         consolidation.keep_reasons.items(), key=lambda node_and_reason: natural_key(node_and_reason[0])
     ):
-        reasons_by_code_and_text.setdefault(
-            (entry.code.value, _keep_reason_text(entry, node_name)), []
-        ).append((node_name, entry))
+        reasons_by_code_and_text.setdefault((entry.code.value, _keep_reason_text(entry, node_name)), []).append(
+            (node_name, entry)
+        )
     kept_groups = [
         StayingNodes(
             hold=entry[0][1].code.value,
@@ -150,8 +140,7 @@ def _filter_reasons(node: NodeReport) -> Iterator[str]:
     """Yield a node's filter reasons without amounts, so that they can be counted."""
     for failure in node.all_failures:
         yield from (
-            f"Insufficient {detail.subject}" if detail.needs is not None else detail.text
-            for detail in failure.details
+            f"Insufficient {detail.subject}" if detail.needs is not None else detail.text for detail in failure.details
         )
         if not failure.details:
             yield from failure.reasons
@@ -167,8 +156,4 @@ def _freed_resources(consolidation: ConsolidationResult) -> dict[str, int]:
                     if resource_name == "cpu"
                     else parse_quantity(raw_quantity).value()
                 )
-    return {
-        resource_name: freed_amount
-        for resource_name, freed_amount in freed_by_resource.items()
-        if freed_amount
-    }
+    return {resource_name: freed_amount for resource_name, freed_amount in freed_by_resource.items() if freed_amount}

@@ -95,8 +95,7 @@ def _verdict_text(report: Consolidation) -> str:
     verdict_text = f"{len(report.nodes)} of {plural(report.total, 'node')} can be removed"
     if report.priced:
         verdict_text += (
-            f", saving {format_price(report.cost - report.cost_after)} "
-            f"of {format_price(report.cost)} per hour"
+            f", saving {format_price(report.cost - report.cost_after)} of {format_price(report.cost)} per hour"
         )
     verdict_text += f"; {plural(report.moved, 'pod')} move{'s' * (report.moved == 1)}"
     if report.moves > report.moved:
@@ -107,9 +106,7 @@ def _verdict_text(report: Consolidation) -> str:
 def _lower_bound_lines(report: Consolidation) -> Iterator[str]:
     if report.bound is None or not report.total:
         return
-    gap_text = gap_to_lower_bound_text(
-        report.cost_after, report.bound, report.survives, has_prices=report.priced
-    )
+    gap_text = gap_to_lower_bound_text(report.cost_after, report.bound, report.survives, has_prices=report.priced)
     if gap_text is None:
         bound_text = lower_bound_text(report.bound, has_prices=report.priced)
         yield f"Remaining: {bound_text}, which matches the lower bound"
@@ -177,19 +174,14 @@ def _removals_table(report: Consolidation, *, is_wide: bool) -> Table:
         return Row(cells)
 
     return Table(
-        columns,
-        [removal_row(step_number, node) for step_number, node in enumerate(report.nodes, 1)],
-        row_noun="node",
+        columns, [removal_row(step_number, node) for step_number, node in enumerate(report.nodes, 1)], row_noun="node"
     )
 
 
 def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
     if report.nodes:
         nodes_text = "all nodes to be removed" if report.rounds == 1 else "all nodes of a round"
-        yield (
-            "next step",
-            f"Cordon {nodes_text}, then drain them one at a time in the order shown",
-        )
+        yield ("next step", f"Cordon {nodes_text}, then drain them one at a time in the order shown")
         freed_amount_texts = (
             f"{format_resource_amount(resource_name, amount)} {resource_name}"
             for resource_name, amount in report.given_back.items()
@@ -218,7 +210,4 @@ def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
         yield "note", f"Ignored {plural(pending_count, 'pod')} that cannot be scheduled even with all nodes"
     if report.trials:
         limit_note = "" if report.all_tried else "; raise --trials to search further"
-        yield (
-            "search",
-            f"{plural(report.trials, 'removal order')} simulated{limit_note}",
-        )
+        yield ("search", f"{plural(report.trials, 'removal order')} simulated{limit_note}")

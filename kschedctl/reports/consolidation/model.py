@@ -49,8 +49,7 @@ class RemovedNode(ReportObject, frozen=True):
     zone: Annotated[str | None, doc("Its zone, if labeled.")]
     pool: Annotated[str | None, doc("Its node pool or instance type, if labeled.")]
     round: Annotated[
-        int,
-        doc("Its round, from 1. The nodes of a round are cordoned together, after earlier rounds finish."),
+        int, doc("Its round, from 1. The nodes of a round are cordoned together, after earlier rounds finish.")
     ]
     price_per_hour: Annotated[float, doc("Its price. 1 if there are no prices.")]
     saved: Annotated[float, doc("Cumulative hourly savings, including this node.")]
@@ -97,37 +96,26 @@ class Consolidation(Report, frozen=True, kw_only=True):
     cost: Annotated[float, doc("Hourly cost of all nodes.")]
     cost_after: Annotated[float, doc("Hourly cost of the remaining nodes.")]
     bound: Annotated[float | None, doc("A lower bound on the remaining cost. Null if unknown.")]
-    nodes: Annotated[
-        list[RemovedNode],
-        doc("The nodes to remove, in drain order."),
-    ]
+    nodes: Annotated[list[RemovedNode], doc("The nodes to remove, in drain order.")]
     stays: Annotated[list[StayingNodes], doc("Why the other nodes are kept, most common reason first.")]
     given_back: Annotated[
-        dict[str, int],
-        doc("Total allocatable of the removed nodes: cpu in millicores, memory in bytes."),
+        dict[str, int], doc("Total allocatable of the removed nodes: cpu in millicores, memory in bytes.")
     ]
     rounds: Annotated[int, doc("Number of rounds.")]
     moved: Annotated[int, doc("How many pods have to move.")]
-    moves: Annotated[
-        int, doc("Number of evictions. A pod that lands on a node of a later round is evicted again.")
-    ]
+    moves: Annotated[int, doc("Number of evictions. A pod that lands on a node of a later round is evicted again.")]
     waves: Annotated[int, doc("How many waves of evictions it takes.")]
     seconds: Annotated[float, doc("Simulated duration of the drains, including grace periods.")]
-    blocker: Annotated[
-        str, doc("A failure that could not be simulated, or a stuck rollout. Empty if none.")
-    ] = ""
+    blocker: Annotated[str, doc("A failure that could not be simulated, or a stuck rollout. Empty if none.")] = ""
     fail_mode: Annotated[Literal["gone", "unreachable"], doc("What happens to failed nodes.")] = "gone"
     failed: Annotated[
-        list[str],
-        doc("Nodes or zones whose loss the full cluster cannot survive. If set, no node is removed."),
+        list[str], doc("Nodes or zones whose loss the full cluster cannot survive. If set, no node is removed.")
     ]
     lacking: Annotated[
         list[PendingGroup],
         doc("Pods from manifests and changes that do not fit the full cluster. If set, no node is removed."),
     ]
-    not_created: Annotated[
-        list[NotCreatedGroup], doc("Pods that cannot be created. If set, no node is removed.")
-    ] = []
+    not_created: Annotated[list[NotCreatedGroup], doc("Pods that cannot be created. If set, no node is removed.")] = []
     pending: Annotated[
         list[PendingGroup], doc("Already pending pods that do not fit the full cluster. They are ignored.")
     ]

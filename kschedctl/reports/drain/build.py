@@ -61,9 +61,7 @@ def drain_report(
             _blocking_pdb_report(blocking_pdb, [blocked_pods[pod_name] for pod_name in blocking_pdb.pods])
             for blocking_pdb in drain_result.blocking_pdbs
         ],
-        groups=pod_group_reports(
-            drain_result.tasks, drain_result.session.cluster, drain_result.group_messages
-        ),
+        groups=pod_group_reports(drain_result.tasks, drain_result.session.cluster, drain_result.group_messages),
         pending=pending_groups(drain_result.unscheduled),
         waits_for_removal=[
             WaitsForRemoval(
@@ -80,13 +78,9 @@ def drain_report(
         returning=[tracked_pod.name for tracked_pod in drain_result.returning_pods],
         evictions=[victim_report(eviction) for eviction in drain_result.evictions],
         load=utilization_changes(drain_result.utilization_before, drain_result.utilization_after),
-        not_counted=unschedulable_node_reports(
-            drain_result.utilization_before, drain_result.utilization_after
-        ),
+        not_counted=unschedulable_node_reports(drain_result.utilization_before, drain_result.utilization_after),
         rooms=node_capacities,
-        fragmentation=measure_fragmentation(
-            node_capacities, drain_result.session.cluster, drain_result.tasks
-        ),
+        fragmentation=measure_fragmentation(node_capacities, drain_result.session.cluster, drain_result.tasks),
         seconds=drain_result.seconds,
         timeline=[timeline_event(event) for event in drain_result.event_log] if timeline else None,
     )
@@ -95,11 +89,7 @@ def drain_report(
 def _tasks(drain_result: DrainSimulation) -> list[TrackedPod]:
     """Return the pods that count for the verdict."""
     unscheduled_pods = set(drain_result.unscheduled)
-    return [
-        tracked_pod
-        for tracked_pod in drain_result.tasks
-        if tracked_pod.placed or tracked_pod in unscheduled_pods
-    ]
+    return [tracked_pod for tracked_pod in drain_result.tasks if tracked_pod.placed or tracked_pod in unscheduled_pods]
 
 
 def _other_reasons(drain_result: DrainSimulation) -> dict[WorkloadKey, BlockReason]:
@@ -161,13 +151,9 @@ def _blocking_pdb_report(blocking_pdb: BlockingPdb, blocked_pods: Sequence[PodOn
         blocked_pods[0].pod.metadata.controller,
     )
     if pdb_state.needs_scale and not pdb_state.expected_pods:
-        owner_clause = (
-            f"their owner, {owner.kind} {owner.name}, reports none" if owner else "they have no owner"
-        )
+        owner_clause = f"their owner, {owner.kind} {owner.name}, reports none" if owner else "they have no owner"
         block_text += f". That rule needs the pods' replica count (scale subresource), but {owner_clause}"
-    if unready_pod_names := [
-        drained_pod.pod.name for drained_pod in blocked_pods if not is_ready(drained_pod.pod)
-    ]:
+    if unready_pod_names := [drained_pod.pod.name for drained_pod in blocked_pods if not is_ready(drained_pod.pod)]:
         block_text += (
             f". {format_names(unready_pod_names)} {'are' if unready_pod_names[1:] else 'is'} "
             "not ready, but still protected"
@@ -195,9 +181,7 @@ def _pdb_next_step(blocking_pdb: BlockingPdb, covering_pdbs: Sequence[PdbState])
     if pdb_spec.min_available is None and pdb_spec.max_unavailable is None:
         return f"Ask the owner of {pdb_title} to set minAvailable or maxUnavailable"
     if not pdb_state.expected_pods:
-        return (
-            f"Ask the owner of {pdb_title} to check its events, and to set minAvailable to a number of pods"
-        )
+        return f"Ask the owner of {pdb_title} to check its events, and to set minAvailable to a number of pods"
     if pdb_state.healthy > pdb_state.desired_healthy:
         return f"Check the status of {pdb_title} for recent evictions, then try again"
     if pdb_state.healthy < pdb_state.expected_pods:

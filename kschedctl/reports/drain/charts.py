@@ -26,10 +26,7 @@ _MAX_TREE_PODS: Final = 500
 def build_charts(report: Drain) -> list[Chart]:
     """Build the charts. Nodes are labeled as drained only if the whole drain succeeds."""
     if report.upgrade:
-        return [
-            *upgrade_charts(report, report.upgrade),
-            *timeline_charts(report.timeline or [], report.seconds),
-        ]
+        return [*upgrade_charts(report, report.upgrade), *timeline_charts(report.timeline or [], report.seconds)]
     arriving_pods_by_node = _pods_by_node((pod.placed_on, pod.full_name) for pod in report.evicted)
     nodes_by_problem = _problem_nodes(report)
     evicted_pods_by_node = _pods_by_node((pod.node, pod.full_name) for pod in report.evicted)
@@ -39,10 +36,7 @@ def build_charts(report: Drain) -> list[Chart]:
         *nodes_by_problem.items(),
         (
             "drained" if report.possible else "no blocker on this node",
-            {
-                node_name: f"evicts {_pod_names_text(evicted_pods_by_node, node_name)}"
-                for node_name in unblocked_nodes
-            },
+            {node_name: f"evicts {_pod_names_text(evicted_pods_by_node, node_name)}" for node_name in unblocked_nodes},
         ),
         (
             "receives pods",
@@ -94,8 +88,7 @@ def _problem_nodes(report: Drain) -> dict[str, dict[str, str]]:
             (pod.node, pod.full_name) for pod in pods if pod.node not in grouped_nodes
         )
         nodes_by_problem[problem_label] = {
-            node: f"{problem_label}: {_pod_names_text(problem_pods_by_node, node)}"
-            for node in problem_pods_by_node
+            node: f"{problem_label}: {_pod_names_text(problem_pods_by_node, node)}" for node in problem_pods_by_node
         }
         grouped_nodes.update(problem_pods_by_node)
     return nodes_by_problem
@@ -123,8 +116,7 @@ def _waves_chart(report: Drain) -> StackedBars:
     )
     others_label = plural(len(evictions_by_workload) - len(named_workloads), "other workload")
     count_by_wave_workload = Counter(
-        (pod.wave, pod.workload if pod.workload in named_workloads else others_label)
-        for pod in report.evicted
+        (pod.wave, pod.workload if pod.workload in named_workloads else others_label) for pod in report.evicted
     )
     workload_labels = [
         *(workload for workload in evictions_by_workload if workload in named_workloads),

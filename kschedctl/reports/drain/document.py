@@ -10,14 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.reports.document import (
-    Block,
-    DocumentContext,
-    FactList,
-    Headline,
-    MediaSpecificBlock,
-    ReportDocument,
-)
+from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, MediaSpecificBlock, ReportDocument
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.charts import build_charts
 from kschedctl.reports.drain.model import Drain, DrainedPod
@@ -74,9 +67,7 @@ def _blocks(report: Drain) -> Iterator[Block]:
     yield MediaSpecificBlock(
         BRIEF_MEDIA, lambda: FactList.from_pairs([*upgrade_rows, *sentences.blocker_rows(report, brief=True)])
     )
-    yield MediaSpecificBlock(
-        FULL_MEDIA, lambda: FactList.from_pairs([*upgrade_rows, *sentences.blocker_rows(report)])
-    )
+    yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs([*upgrade_rows, *sentences.blocker_rows(report)]))
     yield from group_blocks(report.groups)
     yield from pending_reasons(report.pending, {waiting_pod.pod for waiting_pod in report.waits_for_removal})
     yield FactList.from_pairs([*upgrade_outlook(report.upgrade), *drain_fixes(report)])
@@ -163,22 +154,12 @@ def _pods_table(report: Drain) -> Table:
     pods: Sequence[DrainedPod] = sorted(report.evicted, key=lambda pod: pod.wave or 0)
     other_scheduler_pod_names = frozenset(other_scheduler_pods(report.pending))
     return Table(
-        columns,
-        LazyRows(pods, partial(_pod_row, other_scheduler_pod_names)),
-        row_noun="pod",
-        limits=_ROW_LIMITS,
+        columns, LazyRows(pods, partial(_pod_row, other_scheduler_pod_names)), row_noun="pod", limits=_ROW_LIMITS
     )
 
 
 def _pod_row(other_scheduler_pod_names: frozenset[str], pod: DrainedPod) -> Row:
-    pdbs_text, destination = (
-        ", ".join(pod.waited_for),
-        sentences.destination_text(pod, other_scheduler_pod_names),
-    )
+    pdbs_text, destination = (", ".join(pod.waited_for), sentences.destination_text(pod, other_scheduler_pod_names))
     delay_text = f", delayed by PDB {pdbs_text}" if pdbs_text else ""
-    narrow_lines = [
-        f"{pod.full_name} in wave {pod.wave}{delay_text}",
-        f"  from {pod.node}",
-        f"  to   {destination}",
-    ]
+    narrow_lines = [f"{pod.full_name} in wave {pod.wave}{delay_text}", f"  from {pod.node}", f"  to   {destination}"]
     return Row([pod.wave or 0, pod.full_name, pod.node, destination, pdbs_text], told=narrow_lines)

@@ -60,12 +60,8 @@ class DrainedPod(ReportObject, frozen=True, kw_only=True):
     wave: Annotated[int | None, doc("The wave in which it is evicted, from 1. Null if it is not evicted.")]
     waited_for: Annotated[list[str], doc("PDBs that delayed or block its eviction.")]
     placed_on: Annotated[str | None, doc("The replacement pod's node, if any.")]
-    not_created: Annotated[
-        bool, doc("Whether a ResourceQuota or another pod blocks the replacement's creation.")
-    ]
-    refused: Annotated[
-        bool, doc("Whether the replacement sets spec.nodeName and the kubelet rejects it.")
-    ] = False
+    not_created: Annotated[bool, doc("Whether a ResourceQuota or another pod blocks the replacement's creation.")]
+    refused: Annotated[bool, doc("Whether the replacement sets spec.nodeName and the kubelet rejects it.")] = False
 
     @property
     def full_name(self) -> str:
@@ -83,9 +79,7 @@ class HeldByBudget(ReportObject, frozen=True):
     pods: Annotated[list[str], doc("The pods that cannot be evicted.")]
     why: Annotated[str, doc("Why the PDB blocks them.")]
     waits_for: Annotated[list[str], doc("Unscheduled pods that the PDB needs to become healthy.")]
-    overlapping: Annotated[bool, doc("Whether the pods are blocked because several PDBs select them.")] = (
-        False
-    )
+    overlapping: Annotated[bool, doc("Whether the pods are blocked because several PDBs select them.")] = False
     next_step: Annotated[str, doc("What to do if no fix unblocks this PDB. Not verified by simulation.")] = ""
 
 
@@ -97,9 +91,7 @@ class WaitsForRemoval(ReportObject, frozen=True, kw_only=True):
     topology_keys: Annotated[
         list[str], doc("Keys of the topology spread constraints that still count the drained nodes.")
     ]
-    avoided_by_honor: Annotated[
-        bool, doc("Whether nodeTaintsPolicy: Honor avoids the wait, verified by simulation.")
-    ]
+    avoided_by_honor: Annotated[bool, doc("Whether nodeTaintsPolicy: Honor avoids the wait, verified by simulation.")]
 
 
 class Drain(Report, frozen=True, kw_only=True):
@@ -118,16 +110,12 @@ class Drain(Report, frozen=True, kw_only=True):
     ]
     effects: Annotated[
         Literal["in-flight", "immediate"],
-        doc(
-            "in-flight: victims hold their resources until they terminate. immediate: they are removed at "
-            "once."
-        ),
+        doc("in-flight: victims hold their resources until they terminate. immediate: they are removed at once."),
     ] = "immediate"
     waves: Annotated[int, doc("How many waves of evictions it takes.")]
     pods: Annotated[list[DrainedPod], doc("Every pod on the nodes, by node, namespace and name.")]
     workloads: Annotated[
-        list[WorkloadPlacement],
-        doc("The workloads that get new pods, then those with pods that cannot be evicted."),
+        list[WorkloadPlacement], doc("The workloads that get new pods, then those with pods that cannot be evicted.")
     ] = []
     deadlocks: Annotated[list[HeldByBudget], doc("PDBs that block evictions indefinitely.")]
     groups: Annotated[
@@ -141,12 +129,10 @@ class Drain(Report, frozen=True, kw_only=True):
         list[NotCreatedGroup], doc("Replacement pods that cannot be created, and what blocks them.")
     ]
     not_judged: Annotated[
-        list[str],
-        doc("Pending pods that were not evaluated because objects they depend on could not be read."),
+        list[str], doc("Pending pods that were not evaluated because objects they depend on could not be read.")
     ] = []
     returning: Annotated[
-        list[str],
-        doc("Pods that return to a drained node because they tolerate the cordon or set spec.nodeName."),
+        list[str], doc("Pods that return to a drained node because they tolerate the cordon or set spec.nodeName.")
     ]
     refused: Annotated[list[RefusedGroup], doc("Pods with spec.nodeName that the kubelet rejects.")] = []
     evictions: Annotated[list[EvictedVictim], doc("Preempted pods, in order.")]
@@ -154,9 +140,7 @@ class Drain(Report, frozen=True, kw_only=True):
     not_counted: Annotated[list[ClosedNode], doc("Nodes excluded from load, sorted by name.")]
     rooms: NodeCapacitiesField = field(default_factory=list)
     fragmentation: FragmentationField = None
-    seconds: Annotated[float, doc("Simulated time until the cluster converges, including grace periods.")] = (
-        0.0
-    )
+    seconds: Annotated[float, doc("Simulated time until the cluster converges, including grace periods.")] = 0.0
     timeline: Annotated[list[TimelineEvent] | None, doc("Events in order. Null without --timeline.")] = None
     suggestions: Annotated[list[SuggestionReport], doc("Fixes for blocking PDBs, at most one for each.")] = []
     upgrade: Annotated[
@@ -164,16 +148,13 @@ class Drain(Report, frozen=True, kw_only=True):
         doc("Null without --replace. With it, pods lists a pod once for each step that drains its node."),
     ] = None
     scale_down: Annotated[
-        list[ScaleDownReport],
-        doc("What keeps the autoscaler, if any, from removing each of the first 20 nodes."),
+        list[ScaleDownReport], doc("What keeps the autoscaler, if any, from removing each of the first 20 nodes.")
     ] = []
 
     @property
     def undecided(self) -> bool:
         """Whether the verdict depends only on pods that could not be evaluated."""
-        has_blocker = (
-            self.deadlocks or self.not_created or self.refused or self.returning or self.treated("refuse")
-        )
+        has_blocker = self.deadlocks or self.not_created or self.refused or self.returning or self.treated("refuse")
         return bool(self.not_judged) and not has_blocker and self.without_node == len(self.not_judged)
 
     @property

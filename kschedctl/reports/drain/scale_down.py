@@ -94,9 +94,7 @@ def scale_down_facts(reports: Sequence[ScaleDownReport], drained_count: int) -> 
 def _scale_down_rows(reports: Sequence[ScaleDownReport], drained_count: int) -> Iterator[tuple[str, str]]:
     nodes_by_blockers: dict[tuple[str, ...], list[str]] = {}
     for report in reports:
-        nodes_by_blockers.setdefault((report.autoscaler, *map(_blocker_line, report.blockers)), []).append(
-            report.node
-        )
+        nodes_by_blockers.setdefault((report.autoscaler, *map(_blocker_line, report.blockers)), []).append(report.node)
     for (autoscaler, *blocker_lines), node_names in nodes_by_blockers.items():
         nodes_text = format_names(node_names, _MAX_NAMES)
         if blocker_lines:
@@ -104,10 +102,7 @@ def _scale_down_rows(reports: Sequence[ScaleDownReport], drained_count: int) -> 
             yield from (("", blocker_line) for blocker_line in blocker_lines)
         else:
             separately_note = ", each considered alone" if len(node_names) > 1 else ""
-            yield (
-                "Scale-down",
-                f"Found nothing that keeps {autoscaler} from removing {nodes_text}{separately_note}",
-            )
+            yield ("Scale-down", f"Found nothing that keeps {autoscaler} from removing {nodes_text}{separately_note}")
     blocker_codes = {blocker.code for report in reports for blocker in report.blockers}
     yield from (("hint", hint) for code, hint in _HINTS.items() if code in blocker_codes)
     for assumption in dict.fromkeys(assumption for report in reports for assumption in report.assumptions):

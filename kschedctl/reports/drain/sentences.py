@@ -34,9 +34,7 @@ def verdict(report: Drain) -> str:
     deleted_pods = [pod for pod in report.evicted if pod.treatment == "delete"]
     if not deleted_pods:
         return verdict_text
-    return (
-        f"{verdict_text}; --force permanently deletes {plural(len(deleted_pods), 'pod')} without a controller"
-    )
+    return f"{verdict_text}; --force permanently deletes {plural(len(deleted_pods), 'pod')} without a controller"
 
 
 def _drain_verdict(report: Drain) -> str:
@@ -54,10 +52,7 @@ def _drain_verdict(report: Drain) -> str:
     if report.undecided:
         pod_count_text = plural(len(report.not_judged), "pod")
         return f"Cannot determine whether {nodes_text} can be drained: {pod_count_text} not evaluated"
-    waiting_count, other_scheduler_count = (
-        len(report.waits_for_removal),
-        len(other_scheduler_pods(report.pending)),
-    )
+    waiting_count, other_scheduler_count = (len(report.waits_for_removal), len(other_scheduler_pods(report.pending)))
     pending_count = report.without_node - len(report.not_judged) - other_scheduler_count
     if not (problem_phrases or report.not_created or report.returning or report.refused or report.not_judged):
         outcome_clauses = []
@@ -148,18 +143,14 @@ def blocker_rows(report: Drain, *, brief: bool = False) -> Iterator[tuple[str, s
     # PDBs that wait for pending pods are a consequence, so a brief report sums them up after the causes.
     should_merge = brief and sum(map(_only_waits_for_pending_pods, report.deadlocks)) > 1
     pdb_block_texts = list(
-        _blocking_pdbs(
-            pdb for pdb in report.deadlocks if not (should_merge and _only_waits_for_pending_pods(pdb))
-        )
+        _blocking_pdbs(pdb for pdb in report.deadlocks if not (should_merge and _only_waits_for_pending_pods(pdb)))
     )
     if brief and len(pdb_block_texts) > _MAX_PDBS + 1:
         pdb_block_texts[_MAX_PDBS:] = [f"{len(pdb_block_texts) - _MAX_PDBS} more PDBs, see -o wide"]
     yield from (("blocked", row_text) for row_text in pdb_block_texts)
     if waiting_pods := report.waits_for_removal:
         topology_keys_text = " and ".join(
-            dict.fromkeys(
-                topology_key for waiting_pod in waiting_pods for topology_key in waiting_pod.topology_keys
-            )
+            dict.fromkeys(topology_key for waiting_pod in waiting_pods for topology_key in waiting_pod.topology_keys)
         )
         node_noun, be_verb = ("node", "is") if len(report.nodes) == 1 else ("nodes", "are")
         until_clause, deletion_warning = f" until the drained {node_noun} {be_verb} deleted or uncordoned", ""
@@ -178,13 +169,8 @@ def blocker_rows(report: Drain, *, brief: bool = False) -> Iterator[tuple[str, s
     yield from not_created_rows(report.not_created)
     yield from kubelet_rejection_rows(report.refused)
     if should_merge:
-        pdb_names_text = join_names(
-            [pdb.budget for pdb in report.deadlocks if _only_waits_for_pending_pods(pdb)]
-        )
-        yield (
-            "blocked",
-            f"PDBs {pdb_names_text} allow no further evictions while some of their pods are pending.",
-        )
+        pdb_names_text = join_names([pdb.budget for pdb in report.deadlocks if _only_waits_for_pending_pods(pdb)])
+        yield ("blocked", f"PDBs {pdb_names_text} allow no further evictions while some of their pods are pending.")
 
 
 def _only_waits_for_pending_pods(pdb: HeldByBudget) -> bool:
@@ -208,9 +194,7 @@ def _blocking_pdbs(deadlocks: Iterable[HeldByBudget]) -> Iterator[str]:
 def next_steps(report: Drain) -> Iterator[str]:
     """Yield what to do about the blockers that have no verified fix."""
     pdbs_with_fixes = {fix.unblocks for fix in report.suggestions}
-    pdb_next_steps = (
-        pdb.next_step for pdb in report.deadlocks if pdb.next_step and pdb.budget not in pdbs_with_fixes
-    )
+    pdb_next_steps = (pdb.next_step for pdb in report.deadlocks if pdb.next_step and pdb.budget not in pdbs_with_fixes)
     yield from list(dict.fromkeys(pdb_next_steps))[:_MAX_PDBS]
     if any(group.blocked_by_quota for group in report.not_created):
         yield (
@@ -239,8 +223,7 @@ def _nodes_to_keep(report: Drain) -> Iterator[str]:
     volume_bound_workloads = {
         group.workload
         for group in report.pending
-        if not group.suggestions
-        and any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in group.reasons)
+        if not group.suggestions and any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in group.reasons)
     }
     nodes = sorted(
         {pod.node for pod in report.pods if pod.workload in volume_bound_workloads and pod.placed_on is None}
@@ -255,10 +238,7 @@ def _nodes_to_keep(report: Drain) -> Iterator[str]:
 def notes(report: Drain) -> list[tuple[str, str]]:
     """Return the rows below the fixes: nodes that the verdict only counts, pods that do not move, and caveats."""
     if report.upgrade:  # the step table names the nodes
-        return [
-            *(row for row in not_rescheduled_rows(report) if row[0] != "ignored"),
-            *cluster_facts(report.cluster),
-        ]
+        return [*(row for row in not_rescheduled_rows(report) if row[0] != "ignored"), *cluster_facts(report.cluster)]
     is_count_only = nodes_phrase(report.nodes) == plural(len(report.nodes), "node")
     node_rows = [("nodes", join_names(report.nodes, 6))] if is_count_only and report.nodes else []
     return [*node_rows, *not_rescheduled_rows(report), *cluster_facts(report.cluster)]
@@ -280,7 +260,4 @@ def destination_text(pod: DrainedPod, other_scheduler_pod_names: Collection[str]
 
 def _with_counts(nodes: Iterable[str]) -> list[tuple[str, str]]:
     """Pair each node with its count, omitting a count of 1."""
-    return [
-        (node, "" if pod_count == 1 else f":{pod_count}")
-        for node, pod_count in sorted(Counter(nodes).items())
-    ]
+    return [(node, "" if pod_count == 1 else f":{pod_count}") for node, pod_count in sorted(Counter(nodes).items())]

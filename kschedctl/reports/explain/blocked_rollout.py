@@ -16,9 +16,7 @@ if TYPE_CHECKING:
 
 def rollout_notes(predecessors: Predecessors) -> Iterator[str]:
     """Yield the cause, and what the workload's update strategy does about it."""
-    predecessor_noun, be_verb = (
-        ("predecessor", "is") if len(predecessors.pods) == 1 else ("predecessors", "are")
-    )
+    predecessor_noun, be_verb = ("predecessor", "is") if len(predecessors.pods) == 1 else ("predecessors", "are")
     yield (
         f"This {'new' if predecessors.max_surge == 0 else 'surge'} pod is blocked by its own {predecessor_noun}: "
         f"it fits on {predecessors.node} once {join_names(predecessors.pods, 2)} {be_verb} gone."

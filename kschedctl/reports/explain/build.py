@@ -21,11 +21,7 @@ from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.preemption import preemption_report
 from kschedctl.reports.explain.rejection_reasons import group_reasons, natural_key
 from kschedctl.reports.explain.request_breakdown import request_breakdowns
-from kschedctl.reports.explain.resource_consumers import (
-    device_consumers,
-    resource_consumers,
-    unrequested_devices,
-)
+from kschedctl.reports.explain.resource_consumers import device_consumers, resource_consumers, unrequested_devices
 from kschedctl.reports.explain.resource_shortage import resource_shortages
 from kschedctl.reports.model import ClusterSummary, PodSummary, SchedulerSummary
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
@@ -78,9 +74,7 @@ def compare_with_runner_up(decision: Decision) -> Comparison | None:
             score_gaps.append(ScoreGap(plugin=score_column.plugin, points=score_gap, why=gap_reason))
     score_gaps.sort(key=lambda gap: -gap.points)
     return Comparison(
-        selected=node_names[selected_row],
-        runner_up=node_names[feasible_rows[runner_up_position]],
-        gaps=score_gaps,
+        selected=node_names[selected_row], runner_up=node_names[feasible_rows[runner_up_position]], gaps=score_gaps
     )
 
 

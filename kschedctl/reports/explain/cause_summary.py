@@ -50,9 +50,7 @@ def cause_text(reasons: Sequence[ReasonGroup], *, with_cordons: bool = True) -> 
     """Say what stops the pod on the eligible nodes, or else on all. Empty if a reason has no known code."""
     nodes_by_hardest_reason = hardest_reasons(reasons)
     eligible_node_reasons = [
-        (reason, nodes)
-        for reason, nodes in nodes_by_hardest_reason
-        if reason.cause.code not in NODE_EXCLUDING_CAUSES
+        (reason, nodes) for reason, nodes in nodes_by_hardest_reason if reason.cause.code not in NODE_EXCLUDING_CAUSES
     ]
     node_counts = [
         sum(len(nodes) for _, nodes in reason_node_pairs)
@@ -65,9 +63,7 @@ def cause_text(reasons: Sequence[ReasonGroup], *, with_cordons: bool = True) -> 
         if hardest_reason.too_large and hardest_reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
             clause_template = _TOO_LARGE_CLAUSE
         uses_key = any(placeholder in clause_template for placeholder in ("{key}", "{domain}", "{together}"))
-        nodes_by_clause.setdefault(
-            (clause_template, hardest_reason.cause.key if uses_key else ""), []
-        ).extend(nodes)
+        nodes_by_clause.setdefault((clause_template, hardest_reason.cause.key if uses_key else ""), []).extend(nodes)
     cause_clauses = []
     if with_cordons and eligible_node_reasons and (cordoned_nodes := _nodes_rejected_only_by_cordon(reasons)):
         cause_clauses.append(f"only a cordon keeps it off {nodes_phrase(cordoned_nodes)}")
@@ -75,11 +71,7 @@ def cause_text(reasons: Sequence[ReasonGroup], *, with_cordons: bool = True) -> 
         all_nodes_text, any_node_text = _node_phrases(nodes, *node_counts)
         if clause_template == _CLAUSES[CauseCode.INSUFFICIENT_RESOURCE]:
             cause_key = " and ".join(
-                sorted(
-                    reason_group.cause.key
-                    for reason_group in reasons
-                    if _is_short_on_all(reason_group, nodes)
-                )
+                sorted(reason_group.cause.key for reason_group in reasons if _is_short_on_all(reason_group, nodes))
             )
         cause_clauses.append(
             clause_template.format(
@@ -98,9 +90,7 @@ def cause_text(reasons: Sequence[ReasonGroup], *, with_cordons: bool = True) -> 
 
 
 def _nodes_rejected_only_by_cordon(reasons: Sequence[ReasonGroup]) -> list[str]:
-    cordoned_nodes = [
-        node for reason in reasons if reason.cause.code == CauseCode.CORDONED for node in reason.nodes
-    ]
+    cordoned_nodes = [node for reason in reasons if reason.cause.code == CauseCode.CORDONED for node in reason.nodes]
     otherwise_rejected = set[str]().union(
         *(reason.nodes for reason in reasons if reason.cause.code != CauseCode.CORDONED)
     )

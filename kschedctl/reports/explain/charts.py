@@ -9,16 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.charts import (
-    Bar,
-    BarChart,
-    Chart,
-    Curve,
-    CurveChart,
-    NodeColoring,
-    NodeGroup,
-    StackedBars,
-)
+from kschedctl.reports.charts import Bar, BarChart, Chart, Curve, CurveChart, NodeColoring, NodeGroup, StackedBars
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.pod_group_charts import group_panels
 from kschedctl.reports.explain.pod_group_report import GroupReport
@@ -39,29 +30,16 @@ def build_charts(report: Explanation, registry: Registry, group: GroupReport | N
     """Build the charts. Pass `group` only if the pod's group is shown with this report."""
     charts: list[Chart] = [*_free_capacity_curves(report)]
     if report.nodes:
-        node_grid = capacity_grid(
-            "Nodes by filter result", list(_node_groups(report)), "main reason", report.rooms
-        )
-        charts.append(
-            replace(node_grid, colorings=[_color_by_verdict(report), _color_by_first_reason(report)])
-        )
+        node_grid = capacity_grid("Nodes by filter result", list(_node_groups(report)), "main reason", report.rooms)
+        charts.append(replace(node_grid, colorings=[_color_by_verdict(report), _color_by_first_reason(report)]))
     if report.scored:
         top_scored_nodes = ranked_nodes(report)[:_MAX_SCORED_NODES]
         plugins = list(top_scored_nodes[0].scores)
-        bars = [
-            (node.name, [node.scores[plugin].weighted for plugin in plugins]) for node in top_scored_nodes
-        ]
-        charts.append(
-            StackedBars("Score by plugin", [registry.score_title(plugin) for plugin in plugins], bars)
-        )
+        bars = [(node.name, [node.scores[plugin].weighted for plugin in plugins]) for node in top_scored_nodes]
+        charts.append(StackedBars("Score by plugin", [registry.score_title(plugin) for plugin in plugins], bars))
     if (comparison := report.comparison) is not None and comparison.gaps:
         score_gap_bars = [
-            Bar(
-                registry.score_title(gap.plugin),
-                gap.points,
-                gap.why,
-                Tone.YES if gap.points > 0 else Tone.NO,
-            )
+            Bar(registry.score_title(gap.plugin), gap.points, gap.why, Tone.YES if gap.points > 0 else Tone.NO)
             for gap in comparison.gaps
         ]
         charts.append(
@@ -73,12 +51,8 @@ def build_charts(report: Explanation, registry: Registry, group: GroupReport | N
 
 def _free_capacity_curves(report: Explanation) -> Iterator[CurveChart]:
     """Chart each scarce resource's free amount against the request, on the nodes that the pod could use."""
-    eligible_node_names = eligible_nodes(report.reasons) | {
-        node.name for node in report.nodes if node.feasible
-    }
-    node_capacities = [
-        node_capacity for node_capacity in report.rooms if node_capacity.name in eligible_node_names
-    ]
+    eligible_node_names = eligible_nodes(report.reasons) | {node.name for node in report.nodes if node.feasible}
+    node_capacities = [node_capacity for node_capacity in report.rooms if node_capacity.name in eligible_node_names]
     for shortage in report.room:
         free_amounts = sorted(
             (node_capacity.free(shortage.resource) for node_capacity in node_capacities), reverse=True
@@ -92,17 +66,13 @@ def _free_capacity_curves(report: Explanation) -> Iterator[CurveChart]:
         ]
         curves = [Curve("free", curve_points), Curve("pod request", [(0.0, float(shortage.needs))])]
         title = f"Free {shortage.resource} on the {len(free_amounts)} otherwise eligible nodes"
-        yield CurveChart(
-            title, "nodes, most free first", len(free_amounts), curves, resource=shortage.resource
-        )
+        yield CurveChart(title, "nodes, most free first", len(free_amounts), curves, resource=shortage.resource)
 
 
 def _spread_domain_charts(report: Explanation) -> Iterator[BarChart]:
     """Chart the pods per domain of each topology spread constraint."""
     for background_table in report.background:
-        if background_table.asked != "Filter" or not {"pods", "fits", "skew"} <= set(
-            background_table.columns
-        ):
+        if background_table.asked != "Filter" or not {"pods", "fits", "skew"} <= set(background_table.columns):
             continue
         bars = [
             Bar(
@@ -130,9 +100,7 @@ def _color_by_verdict(report: Explanation) -> NodeColoring:
             return 0 if node.name == report.selected_node else 1
         return 2 if node.examined else 3
 
-    return NodeColoring(
-        "verdict", color_categories, {node.name: category_index(node) for node in report.nodes}
-    )
+    return NodeColoring("verdict", color_categories, {node.name: category_index(node) for node in report.nodes})
 
 
 def _color_by_first_reason(report: Explanation) -> NodeColoring:
@@ -174,9 +142,7 @@ def _node_groups(report: Explanation) -> Iterator[NodeGroup]:
                 [(node.name, _failures_text(node)) for node in nodes],
             )
     if ungrouped_nodes:
-        yield NodeGroup(
-            "not evaluated", False, [(node_name, "") for node_name in ungrouped_nodes], is_neutral=True
-        )
+        yield NodeGroup("not evaluated", False, [(node_name, "") for node_name in ungrouped_nodes], is_neutral=True)
 
 
 def _score_text(node: NodeReport) -> str:

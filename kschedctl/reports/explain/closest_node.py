@@ -35,18 +35,11 @@ def _distance_from_fitting(failures: Sequence[Failure]) -> tuple[int, int, float
     A cordon and its taint count as one failure.
     """
     details_by_failure = [
-        [
-            failure_detail
-            for failure_detail in filter_failure.details
-            if not is_cordon_taint(failure_detail, failures)
-        ]
+        [failure_detail for failure_detail in filter_failure.details if not is_cordon_taint(failure_detail, failures)]
         for filter_failure in failures
     ]
     shortages = [
-        detail
-        for failure_details in details_by_failure
-        for detail in failure_details
-        if _is_resource_shortage(detail)
+        detail for failure_details in details_by_failure for detail in failure_details if _is_resource_shortage(detail)
     ]
     constraint_failures = sum(
         (len(failure_details) if failure.details else 1) - sum(map(_is_resource_shortage, failure_details))
@@ -105,9 +98,7 @@ def _shortage_text(detail: FailureDetail) -> str:
             f"{exact_amount_texts[0]}, {exact_amount_texts[1]} {availability_word})"
         )
     if allocatable_amount is None:
-        shortfall_text, free_text = format_distinct_amounts(
-            resource, (requested_amount - free_amount, free_amount)
-        )
+        shortfall_text, free_text = format_distinct_amounts(resource, (requested_amount - free_amount, free_amount))
         return f"needs {shortfall_text} more {resource} ({free_text} free)"
     if detail.cause.code == CauseCode.TOO_MANY_PODS:
         return f"is at its limit of {plural(allocatable_amount, 'pod')}"

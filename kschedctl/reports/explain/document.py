@@ -82,12 +82,9 @@ def documents(reports: Iterable[Explanation], context: DocumentContext) -> Itera
     if report_count > 1:
         simulate_command = follow_up_command(" -f ".join(["simulate", *map(quote, manifest_files)]), cluster)
         evaluated_alone_note = (
-            f"Each pod{' or pod group' if printed_groups else ''} was "
-            "evaluated alone. To schedule them together:"
+            f"Each pod{' or pod group' if printed_groups else ''} was evaluated alone. To schedule them together:"
         )
-        preemption_text = (
-            f" without preemption, and {preempting_pod_count} with it" if preempting_pod_count else ""
-        )
+        preemption_text = f" without preemption, and {preempting_pod_count} with it" if preempting_pod_count else ""
         yield ReportDocument(
             Headline(Tone.PLAIN, schedulable_count_text(scheduled_pod_count, pod_count) + preemption_text),
             lead_lines=[evaluated_alone_note, simulate_command],
@@ -132,9 +129,7 @@ def document(
     registry, cause = context.registry or IN_TREE, sentences.cause_sentence(report)
     report_document = ReportDocument(
         Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
-        lead_lines=[sentences.score_summary(report)]
-        if report.scheduled
-        else [f"Cause: {cause}"] * bool(cause),
+        lead_lines=[sentences.score_summary(report)] if report.scheduled else [f"Cause: {cause}"] * bool(cause),
         header_line=header_line(report, context.now),
         changes=report.cluster.changes,
         nodes=report.nodes,
@@ -142,15 +137,11 @@ def document(
         key_figures=explain_key_figures(report),
         blocks=list(_blocks(report, group, registry)),
     )
-    return with_findings(
-        with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats
-    )
+    return with_findings(with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats)
 
 
 def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) -> Iterator[Block]:
-    if problem_lines := report.problems or [report.message] * bool(
-        report.message and report.outcome != "NoProfile"
-    ):
+    if problem_lines := report.problems or [report.message] * bool(report.message and report.outcome != "NoProfile"):
         location_text = f"{report.pod.source}:" if report.problems and report.pod.source else ""
         yield TextLines(problem_lines, heading=location_text)
     if group is not None:
@@ -184,9 +175,7 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
         )
     yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: FactList.from_pairs(event_notes(report)))
     if not report.scheduled or report.written is not None:
-        yield MediaSpecificBlock(
-            DEFAULT_MEDIA, lambda: FactList.from_pairs(event_notes(report, show_all=False))
-        )
+        yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: FactList.from_pairs(event_notes(report, show_all=False)))
 
 
 def _scores_table(report: Explanation, registry: Registry) -> Table:
@@ -206,9 +195,7 @@ def _scores_table(report: Explanation, registry: Registry) -> Table:
 
     def score_row(node: NodeReport) -> Row:
         weighted_scores = [node.scores[plugin].weighted for plugin in scores]
-        return Row(
-            [node.name, node.total or 0, *weighted_scores], is_highlighted=node.name == report.selected_node
-        )
+        return Row([node.name, node.total or 0, *weighted_scores], is_highlighted=node.name == report.selected_node)
 
     return Table(
         [Column("node", CellKind.NAME_CUT), Column("total", CellKind.NUMBER), *columns],
@@ -225,9 +212,7 @@ def _failures_table(report: Explanation) -> Table:
     rows = []
     for node in sorted(rejected_nodes, key=lambda node: natural_key(node.name)):
         for failure in node.all_failures:
-            rows += [
-                Row([node.name, failure.plugin, failure_text]) for failure_text in _failure_texts(failure)
-            ]
+            rows += [Row([node.name, failure.plugin, failure_text]) for failure_text in _failure_texts(failure)]
         if not node.all_failures:
             rows.append(Row([node.name, "", "not evaluated"]))
     columns = [
@@ -252,15 +237,11 @@ def _background_section(background: BackgroundReport) -> Section:
         ]
         columns = [
             Column(
-                "score" if column_name == "points" else column_name,
-                CellKind.NUMBER if is_numeric else CellKind.TEXT,
+                "score" if column_name == "points" else column_name, CellKind.NUMBER if is_numeric else CellKind.TEXT
             )
             for column_name, is_numeric in zip(background.columns, numeric_flags, strict=True)
         ]
-        rows = [
-            Row([cell_text(row[column_name]) for column_name in background.columns])
-            for row in background.rows
-        ]
+        rows = [Row([cell_text(row[column_name]) for column_name in background.columns]) for row in background.rows]
         blocks.append(Table(columns, rows, row_noun=background.columns[0], limits=_DOMAIN_ROW_LIMITS))
     if background.notes:
         blocks.append(TextLines(background.notes, dim=True))
@@ -308,11 +289,7 @@ def _candidates_table(candidates: Sequence[PreemptionCandidate], nominated: str 
         selection_label = "chosen" if candidate.node == nominated else "tied"
         verdict = f"loses on {candidate.lost_by}" if candidate.lost_by else selection_label
         rows.append(Row([candidate.node, victims_text, verdict]))
-    columns = [
-        Column("preempt on", CellKind.NAME_CUT),
-        Column("victims"),
-        Column("verdict", omit_title_in_list=True),
-    ]
+    columns = [Column("preempt on", CellKind.NAME_CUT), Column("victims"), Column("verdict", omit_title_in_list=True)]
     return Table(columns, rows, row_noun="node", limits=UNLIMITED)
 
 

@@ -18,11 +18,7 @@ def scheduler_event(decision: Decision) -> Event | None:
         case Outcome.SCHEDULED:
             event_message = f"Successfully assigned {decision.pod.full_name} to {decision.selected_node}"
             return Event(
-                type="Normal",
-                reason="Scheduled",
-                source=scheduler_name,
-                note=event_message,
-                message=event_message,
+                type="Normal", reason="Scheduled", source=scheduler_name, note=event_message, message=event_message
             )
         case Outcome.UNSCHEDULABLE | Outcome.ERROR:
             event_message = decision.event or decision.message

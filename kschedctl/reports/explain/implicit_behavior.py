@@ -58,11 +58,7 @@ def _missing_template_notes(decision: Decision) -> Iterator[str]:
 
 def _cordon_notes(decision: Decision) -> Iterator[str]:
     cluster, node_row = decision.cluster, decision.selected
-    if (
-        node_row is not None
-        and node_row < cluster.nodes.count
-        and bool(cluster.nodes.unschedulable[node_row])
-    ):
+    if node_row is not None and node_row < cluster.nodes.count and bool(cluster.nodes.unschedulable[node_row]):
         yield f"{decision.selected_node} is cordoned, but the pod tolerates the cordon"
 
 
@@ -87,9 +83,7 @@ def _spread_notes(decision: Decision) -> Iterator[str]:
     default_constraints = getattr(plugin_args, "default_constraints", ())
     if not constraints and default_constraints and framework.has_plugin(plugin_name):
         topology_keys_text = format_names(
-            list(
-                dict.fromkeys(default_constraint.topology_key for default_constraint in default_constraints)
-            ),
+            list(dict.fromkeys(default_constraint.topology_key for default_constraint in default_constraints)),
             _MAX_NAMES,
         )
         yield (
@@ -114,9 +108,7 @@ def _attach_limit_notes(decision: Decision) -> Iterator[str]:
         for claim_use in claim_uses(pod_record.pod)
     }
     attach_limits = (driver.allocatable.count for driver in csi_node.spec.drivers if driver.allocatable)
-    if any(
-        attach_limit is not None and len(pod_name_by_claim) >= attach_limit for attach_limit in attach_limits
-    ):
+    if any(attach_limit is not None and len(pod_name_by_claim) >= attach_limit for attach_limit in attach_limits):
         for claim in sorted(claims & pod_name_by_claim.keys())[:1]:
             yield (
                 f"{node} needs no new attachment for PVC {claim.name}, because "
@@ -156,22 +148,14 @@ def _unadvertised_resource_notes(decision: Decision) -> Iterator[str]:
     offered_resources = [
         resource_name
         for resource_column, resource_name in enumerate(cluster.resources.names)
-        if is_extended_resource(resource_name)
-        and nodes.count
-        and bool(nodes.allocatable[:, resource_column].any())
+        if is_extended_resource(resource_name) and nodes.count and bool(nodes.allocatable[:, resource_column].any())
     ]
     for resource_name, requested_amount in decision.pod.pod_class.requests.items():
-        if (
-            requested_amount <= 0
-            or not is_extended_resource(resource_name)
-            or resource_name in offered_resources
-        ):
+        if requested_amount <= 0 or not is_extended_resource(resource_name) or resource_name in offered_resources:
             continue
         if any(resource_name in node.status.capacity for node in nodes.objects):
             continue
-        offered_text = (
-            f"; nodes offer {format_names(offered_resources, _MAX_NAMES)}" if offered_resources else ""
-        )
+        offered_text = f"; nodes offer {format_names(offered_resources, _MAX_NAMES)}" if offered_resources else ""
         yield f"No node has {resource_name}: its device plugin is not running, or the name is wrong{offered_text}"
 
 
@@ -204,6 +188,4 @@ def _closest_match(word: str, candidates: Iterable[str]) -> str:
     case_insensitive_matches = [
         candidate for candidate in sorted_candidates if candidate.casefold() == word.casefold()
     ]
-    return next(
-        iter([*case_insensitive_matches, *get_close_matches(word, sorted_candidates, 1, _MIN_SIMILARITY)]), ""
-    )
+    return next(iter([*case_insensitive_matches, *get_close_matches(word, sorted_candidates, 1, _MIN_SIMILARITY)]), "")

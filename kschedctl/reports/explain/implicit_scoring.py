@@ -115,25 +115,16 @@ def _assumed_request_notes(decision: Decision) -> Iterator[str]:
         return
     selected_position = int(np.flatnonzero(score_phase.feasible == decision.selected)[0])
     runner_up_position = int(
-        next(
-            position
-            for position in np.argsort(-score_phase.totals, kind="stable")
-            if position != selected_position
-        )
+        next(position for position in np.argsort(-score_phase.totals, kind="stable") if position != selected_position)
     )
     compared_node_rows = score_phase.feasible[[selected_position, runner_up_position]]
     usage, allocatable = decision.cluster.usage, decision.cluster.nodes.allocatable
-    assumed_requests = np.maximum(usage.non_zero - usage.requested[:, _DEFAULTED_RESOURCES], 0)[
-        compared_node_rows
-    ]
+    assumed_requests = np.maximum(usage.non_zero - usage.requested[:, _DEFAULTED_RESOURCES], 0)[compared_node_rows]
     assumed_fractions = (
         assumed_requests / np.maximum(allocatable[compared_node_rows][:, _DEFAULTED_RESOURCES], 1)
     ).mean(axis=1)
     score_effect = (
-        strategy_sign
-        * float(assumed_fractions[1] - assumed_fractions[0])
-        * MAX_NODE_SCORE
-        * score_column.weight
+        strategy_sign * float(assumed_fractions[1] - assumed_fractions[0]) * MAX_NODE_SCORE * score_column.weight
     )
     score_lead = int(score_phase.totals[selected_position] - score_phase.totals[runner_up_position])
     if 0 < score_lead < score_effect + score_column.weight:  # scores are cut to whole numbers
@@ -173,12 +164,8 @@ def _image_locality_notes(decision: Decision) -> Iterator[str]:
         return
     node_images = decision.cluster.nodes.images
     spec = decision.pod.pod.spec
-    image_names = {
-        container.image for container in (*spec.init_containers, *spec.containers) if container.image
-    }
-    cached_images = sorted(
-        image_name for image_name in image_names if _with_default_tag(image_name) in node_images
-    )
+    image_names = {container.image for container in (*spec.init_containers, *spec.containers) if container.image}
+    cached_images = sorted(image_name for image_name in image_names if _with_default_tag(image_name) in node_images)
     if cached_images:
         yield (
             f"Image {format_names(cached_images, _MAX_NAMES)} is cached but "
@@ -200,8 +187,6 @@ def _unscored_resource_notes(decision: Decision) -> Iterator[str]:
     if not isinstance(plugin_args, NodeResourcesFitArgs):
         return
     scored_resources = [resource.name for resource in plugin_args.scoring_strategy.resources]
-    if scored_resources and not any(
-        resource in decision.pod.pod_class.requests for resource in scored_resources
-    ):
+    if scored_resources and not any(resource in decision.pod.pod_class.requests for resource in scored_resources):
         resources_text = format_names(scored_resources, _MAX_NAMES)
         yield f"{plugin_name} scores all nodes 0: the pod requests none of the scored resources ({resources_text})"

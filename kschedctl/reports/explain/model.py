@@ -80,9 +80,7 @@ class NodeReport(ReportObject, frozen=True, kw_only=True):
     name: Annotated[str, doc("Name of the node.")]
     feasible: Annotated[bool, doc("Whether the node passes every filter.")]
     examined: Annotated[bool, doc("Whether filters ran on the node. Sampling or PreFilter may skip it.")]
-    status: Annotated[
-        NodeVerdict | None, doc("The first rejection, which is the only one that the event counts.")
-    ]
+    status: Annotated[NodeVerdict | None, doc("The first rejection, which is the only one that the event counts.")]
     all_failures: Annotated[list[Failure], doc("Every plugin's rejection of the node.")]
     scores: Annotated[
         dict[str, PluginScore], doc("Scores by plugin, in profile order. Empty if the node was not scored.")
@@ -107,12 +105,11 @@ class ReasonGroup(ReportObject, frozen=True, kw_only=True):
     min_free: Annotated[int | None, doc("For quantities: the least that is free on these nodes.")] = None
     max_free: Annotated[int | None, doc("For quantities: the most that is free on these nodes.")] = None
     eligible_text: Annotated[
-        str,
-        doc("`text` without the nodes that taints, cordons or node selection exclude. Empty if the same."),
+        str, doc("`text` without the nodes that taints, cordons or node selection exclude. Empty if the same.")
     ] = ""
-    too_large: Annotated[
-        bool, doc("For quantities: whether those remaining nodes are too small even when empty.")
-    ] = False
+    too_large: Annotated[bool, doc("For quantities: whether those remaining nodes are too small even when empty.")] = (
+        False
+    )
 
 
 class ScoreGap(ReportObject, frozen=True, kw_only=True):
@@ -326,9 +323,7 @@ class Predecessors(ReportObject, frozen=True, kw_only=True):
     terminating: Annotated[bool, doc("Whether all of them are already terminating.")]
     replicas: Annotated[int | None, doc("The Deployment's replicas. Null if unknown.")]
     max_surge: Annotated[int | None, doc("Its maxSurge in pods (0 for Recreate). Null if unknown.")]
-    max_unavailable: Annotated[
-        int | None, doc("Its maxUnavailable in pods (all for Recreate). Null if unknown.")
-    ]
+    max_unavailable: Annotated[int | None, doc("Its maxUnavailable in pods (all for Recreate). Null if unknown.")]
 
 
 class Explanation(Report, frozen=True, kw_only=True):
@@ -343,79 +338,52 @@ class Explanation(Report, frozen=True, kw_only=True):
     pod: PodSummary
     outcome: Annotated[OutcomeName, doc("The scheduling outcome.")]
     message: Annotated[str, doc("Why the pod was gated or rejected, or the error. Otherwise empty.")]
-    fault: Annotated[
-        FaultReport | None,
-        doc("The known kube-scheduler bug that determined the outcome, if any."),
-    ] = None
+    fault: Annotated[FaultReport | None, doc("The known kube-scheduler bug that determined the outcome, if any.")] = (
+        None
+    )
     group: Annotated[GroupReport | None, doc("The pod's group, if any.")] = None
     problems: Annotated[list[str], doc("For outcome Invalid: the API server's validation errors.")]
     selected_node: Annotated[str | None, doc("The selected node.")]
     ties: Annotated[Ties | None, doc("Several nodes with the highest total.")]
     comparison: Annotated[Comparison | None, doc("Comparison with the best lower-scoring node, if any.")]
     feasible: Annotated[int, doc("Number of feasible nodes.")]
-    scored: Annotated[
-        bool, doc("Whether nodes were scored. kube-scheduler skips scoring if only one is feasible.")
-    ]
-    nodes: Annotated[
-        list[NodeReport],
-        doc("Every node, in kube-scheduler's evaluation order. Empty with -q."),
-    ]
+    scored: Annotated[bool, doc("Whether nodes were scored. kube-scheduler skips scoring if only one is feasible.")]
+    nodes: Annotated[list[NodeReport], doc("Every node, in kube-scheduler's evaluation order. Empty with -q.")]
     reasons: Annotated[list[ReasonGroup], doc("Why nodes are rejected, most nodes first; from allFailures.")]
     background: Annotated[list[BackgroundReport], doc("Cluster-wide facts behind the plugins' results.")]
     requests: Annotated[
-        list[str],
-        doc("Breakdowns of unmet requests that include overhead, init containers or defaults."),
+        list[str], doc("Breakdowns of unmet requests that include overhead, init containers or defaults.")
     ]
-    closest: Annotated[
-        Closest | None, doc("For an unschedulable pod: the node that comes closest to fitting.")
-    ]
+    closest: Annotated[Closest | None, doc("For an unschedulable pod: the node that comes closest to fitting.")]
     holders: Annotated[
-        list[Holder],
-        doc("Pods that use the scarce resources on the closest nodes, largest first."),
+        list[Holder], doc("Pods that use the scarce resources on the closest nodes, largest first.")
     ] = []
-    surprises: Annotated[
-        list[str], doc("Notes on implicit behavior, and on settings that have no effect.")
-    ] = []
+    surprises: Annotated[list[str], doc("Notes on implicit behavior, and on settings that have no effect.")] = []
     room: Annotated[list[Room], doc("Capacity for each insufficient resource.")] = []
-    advice: Annotated[
-        str | None,
-        doc("A hint for a pod that is rejected before any node is evaluated."),
-    ]
+    advice: Annotated[str | None, doc("A hint for a pod that is rejected before any node is evaluated.")]
     event: Annotated[Event | None, doc("The event. Null if kube-scheduler emits none.")]
     written: Annotated[
-        EventComparison | None,
-        doc("Comparison with kube-scheduler's recorded message, if there is one."),
+        EventComparison | None, doc("Comparison with kube-scheduler's recorded message, if there is one.")
     ] = None
-    preemption: Annotated[
-        PreemptionReport | None, doc("The preemption result. Null if preemption did not run.")
-    ]
-    queue: Annotated[
-        QueueState | None,
-        doc("The scheduling queue state of a pending pod in the cluster."),
-    ] = None
-    suggestions: Annotated[
-        list[SuggestionReport],
-        doc("Fixes that make the pod fit, cheapest first."),
-    ] = []
+    preemption: Annotated[PreemptionReport | None, doc("The preemption result. Null if preemption did not run.")]
+    queue: Annotated[QueueState | None, doc("The scheduling queue state of a pending pod in the cluster.")] = None
+    suggestions: Annotated[list[SuggestionReport], doc("Fixes that make the pod fit, cheapest first.")] = []
     searched: Annotated[
         Literal["briefly", "fully"] | None, doc("The extent of the search for fixes. Null if none ran.")
     ] = None
 
     stories: Annotated[list[NodeStory], doc("Details for the nodes named with --node or --versus.")] = []
     rooms: Annotated[
-        list[NodeRoom],
-        doc("Every node's capacity. Empty with -q or when all pending pods are evaluated."),
+        list[NodeRoom], doc("Every node's capacity. Empty with -q or when all pending pods are evaluated.")
     ] = field(default_factory=list)
     not_started: Annotated[
-        NotStarted | None,
-        doc("Set if the pod is already bound but still Pending. No node is evaluated then."),
+        NotStarted | None, doc("Set if the pod is already bound but still Pending. No node is evaluated then.")
     ] = None
     predecessors: Annotated[
         Predecessors | None, doc("Set if the pod fits once old pods of its own workload are gone.")
     ] = None
     device_holders: Annotated[
-        list[DeviceHolder],
-        doc("ResourceClaims that block the pod, on the closest eligible node that has any."),
+        list[DeviceHolder], doc("ResourceClaims that block the pod, on the closest eligible node that has any.")
     ] = []
     unrequested_devices: Annotated[
         list[str], doc("Extended resources that the pod does not request, and that nodes are tainted for.")
@@ -448,9 +416,6 @@ class Explanation(Report, frozen=True, kw_only=True):
         """See `Report.failures`."""
         return [
             pod_failure(
-                self.outcome,
-                self.message or (self.event.message if self.event else ""),
-                self.pod,
-                self.blocked_by,
+                self.outcome, self.message or (self.event.message if self.event else ""), self.pod, self.blocked_by
             )
         ]

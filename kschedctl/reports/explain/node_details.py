@@ -31,13 +31,10 @@ class NodeStory(ReportObject, frozen=True, kw_only=True):
     reasons: Annotated[list[str], doc("Every reason the node is rejected.")]
     rank: Annotated[int | None, doc("Its rank among the scored nodes, from 1. Null if it was not scored.")]
     total: Annotated[int | None, doc("Total score.")]
-    beside: Annotated[
-        str | None, doc("The node it is compared with: the selected node, or the one from --versus.")
-    ]
+    beside: Annotated[str | None, doc("The node it is compared with: the selected node, or the one from --versus.")]
     points: Annotated[list[PluginPoints], doc("Scores by plugin, largest difference first.")]
     helps: Annotated[
-        list[SuggestionReport],
-        doc("Verified fixes that make the node feasible or, if it already is, make it win."),
+        list[SuggestionReport], doc("Verified fixes that make the node feasible or, if it already is, make it win.")
     ]
 
 
@@ -75,9 +72,7 @@ def _plugin_scores(decision: Decision, node_row: int, compared_node: str | None)
     feasible_rows = score_phase.feasible.tolist()
     feasible_position = feasible_rows.index(node_row)
     other_row = decision.cluster.nodes.row_of.get(compared_node or "", -1)
-    other_position = (
-        feasible_rows.index(other_row) if other_row in feasible_rows and other_row != node_row else None
-    )
+    other_position = feasible_rows.index(other_row) if other_row in feasible_rows and other_row != node_row else None
     plugin_scores = []
     for score_column in score_phase.columns:
         own_score = int(score_column.weighted[feasible_position])
@@ -85,19 +80,14 @@ def _plugin_scores(decision: Decision, node_row: int, compared_node: str | None)
         gap_reason = ""
         if other_score is not None and other_score != own_score and framework.has_plugin(score_column.plugin):
             plugin = framework.plugin(score_column.plugin)
-            gap_reason = plugin.score_gap(
-                decision.pod, decision.cluster, score_phase.feasible, node_row, other_row
-            )
+            gap_reason = plugin.score_gap(decision.pod, decision.cluster, score_phase.feasible, node_row, other_row)
         plugin_scores.append(
             PluginPoints(plugin=score_column.plugin, points=own_score, other=other_score, why=gap_reason)
         )
     return sorted(
         plugin_scores,
         key=lambda plugin_score: (
-            -abs(
-                plugin_score.points
-                - (plugin_score.points if plugin_score.other is None else plugin_score.other)
-            )
+            -abs(plugin_score.points - (plugin_score.points if plugin_score.other is None else plugin_score.other))
         ),
     )
 
@@ -108,11 +98,7 @@ def _node_verdict_text(
     if not feasible:
         node_row = decision.cluster.nodes.row_of[node_name]
         was_examined = decision.examined is not None and bool(decision.examined[node_row])
-        if (
-            not was_examined
-            and decision.pre_filter_phase is not None
-            and decision.pre_filter_phase.narrowed_by
-        ):
+        if not was_examined and decision.pre_filter_phase is not None and decision.pre_filter_phase.narrowed_by:
             plugins_text = " and ".join(sorted(decision.pre_filter_phase.narrowed_by))
             return f"{node_name} is excluded by {plugins_text} before filtering"
         if not was_examined:
@@ -150,9 +136,7 @@ def node_detail_blocks(node_details: Sequence[NodeStory]) -> Iterator[Block]:
             blocks.append(_plugin_scores_table(details))
         if details.helps:
             label = "next step" if details.reasons else "to win"
-            blocks.append(
-                FactList.from_pairs(fix_rows(details.helps, label, show_node=bool(details.reasons)))
-            )
+            blocks.append(FactList.from_pairs(fix_rows(details.helps, label, show_node=bool(details.reasons))))
         elif details.reasons:
             blocks.append(FactList.from_pairs([("note", "no low-risk fix was found")]))
         yield Section(details.verdict, blocks)

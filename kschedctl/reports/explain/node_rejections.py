@@ -33,14 +33,8 @@ def group_node_rejections(decision: Decision) -> list[RejectedNode]:
         return []
     feasible_rows = set() if decision.feasible is None else set(decision.feasible.tolist())
     details_by_plugin: _Details = {}
-    if (
-        decision.filters is not None
-        and decision.pre_filter_phase is not None
-        and decision.examined is not None
-    ):
-        details_by_plugin = decision.filters.details_by_plugin(
-            decision.examined, decision.pre_filter_phase.states
-        )
+    if decision.filters is not None and decision.pre_filter_phase is not None and decision.examined is not None:
+        details_by_plugin = decision.filters.details_by_plugin(decision.examined, decision.pre_filter_phase.states)
     result_keys, rows_by_key = (
         _filter_result_keys(decision, details_by_plugin),
         defaultdict[Hashable, list[int]](list),
@@ -50,8 +44,7 @@ def group_node_rejections(decision: Decision) -> list[RejectedNode]:
             extender_rejection = decision.extender_result and decision.extender_rejection(node_row)
             rows_by_key[extender_rejection or result_key].append(node_row)
     return [
-        RejectedNode(*_rejection_for_row(decision, details_by_plugin, rows[0]), rows)
-        for rows in rows_by_key.values()
+        RejectedNode(*_rejection_for_row(decision, details_by_plugin, rows[0]), rows) for rows in rows_by_key.values()
     ]
 
 
@@ -91,9 +84,7 @@ def _rejection_for_row(
         failures = _failures_without_filtering(decision, node_row)
     else:
         row_details = [
-            detail
-            for details_by_row in details_by_plugin.values()
-            for detail in details_by_row.get(node_row, ())
+            detail for details_by_row in details_by_plugin.values() for detail in details_by_row.get(node_row, ())
         ]
         if not any(node_row in details_by_row for details_by_row in details_by_plugin.values()):
             row_details = list(decision.row_details(node_row))  # rejected only because of nominated pods
@@ -116,10 +107,7 @@ def _failures_without_filtering(decision: Decision, node_row: int) -> list[Failu
                 ],
             )
         ]
-    return [
-        _failure_report(failure, decision.row_details(node_row))
-        for failure in decision.row_failures(node_row)
-    ]
+    return [_failure_report(failure, decision.row_details(node_row)) for failure in decision.row_failures(node_row)]
 
 
 def _pre_filter_cause(decision: Decision, plugin: str) -> Cause:
@@ -150,17 +138,12 @@ def _pre_filter_exclusion(decision: Decision, status: Status) -> Failure:
         node_name if node_name in row_of else f"{node_name}, which is not in the cluster"
         for node_name in sorted(pre_filter_phase.nodes or ())
     ]
-    narrowing_phrases = [
-        _narrowing_phrase(decision, plugin) for plugin in sorted(pre_filter_phase.narrowed_by)
-    ]
+    narrowing_phrases = [_narrowing_phrase(decision, plugin) for plugin in sorted(pre_filter_phase.narrowed_by)]
     reason_text = f"{' and '.join(narrowing_phrases)} {join_names(allowed_nodes)}"
     cause = _pre_filter_cause(decision, min(pre_filter_phase.narrowed_by, default=""))
     detail = failure_detail(Detail(status.plugin, status.message, reason_text, reason_text, cause=cause))
     return Failure(
-        plugin=status.plugin,
-        code=rejection_code(status.code),
-        reasons=list(status.reasons),
-        details=[detail],
+        plugin=status.plugin, code=rejection_code(status.code), reasons=list(status.reasons), details=[detail]
     )
 
 

@@ -32,9 +32,7 @@ def node_reports(decision: Decision) -> list[NodeReport]:
     }
     reports = []
     pool_zone_by_node = _pool_and_zone_by_node(decision.cluster.nodes)
-    for row, (node_name, was_examined) in enumerate(
-        zip(decision.node_names, examined_rows(decision), strict=True)
-    ):
+    for row, (node_name, was_examined) in enumerate(zip(decision.node_names, examined_rows(decision), strict=True)):
         status, failures = verdict_by_row.get(row, (None, no_failures))
         scores_by_plugin, total_score = scores_by_row.get(row, ({}, None))
         pool, zone = pool_zone_by_node.get(node_name, (None, None))
@@ -73,10 +71,7 @@ def _scores_by_row(score_phase: ScorePhase | None) -> dict[int, tuple[dict[str, 
         row: (
             {
                 plugin: PluginScore(
-                    raw=raw_scores[i],
-                    normalized=normalized_scores[i],
-                    weight=weight,
-                    weighted=weighted_scores[i],
+                    raw=raw_scores[i], normalized=normalized_scores[i], weight=weight, weighted=weighted_scores[i]
                 )
                 for plugin, weight, raw_scores, normalized_scores, weighted_scores in plugin_score_lists
             },

@@ -45,10 +45,7 @@ def not_started_report(pod_record: PodRecord, cluster: ClusterState, claim_users
     status, node_row = pod_record.pod.status, int(cluster.pods.node[pod_record.id])
     waiting_containers = [
         WaitingContainer(name=container.name, reason=container.waiting_reason, init=is_init)
-        for is_init, containers in (
-            (True, status.init_container_statuses),
-            (False, status.container_statuses),
-        )
+        for is_init, containers in ((True, status.init_container_statuses), (False, status.container_statuses))
         for container in containers
         if container.waiting_reason
     ]

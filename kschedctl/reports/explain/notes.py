@@ -12,12 +12,7 @@ from kschedctl.reports.explain.resource_consumers import blocked_by_rows, device
 from kschedctl.reports.explain.resource_shortage import request_with_decimal_suffix, shortage_texts
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.sentences import join_names, pod_notes
-from kschedctl.reports.suggest.general_advice import (
-    ADVICE_BY_OUTCOME,
-    fallback_clause,
-    is_alternative,
-    next_steps,
-)
+from kschedctl.reports.suggest.general_advice import ADVICE_BY_OUTCOME, fallback_clause, is_alternative, next_steps
 from kschedctl.reports.suggest.sentences import fix_rows, with_leading_clause
 from kschedctl.reports.verdicts import caveat_facts
 
@@ -35,8 +30,7 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     note_rows: list[tuple[str, str]] = []
     if report.predecessors is not None:
         note_rows += [
-            ("" if i else "rollout", note_text)
-            for i, note_text in enumerate(rollout_notes(report.predecessors))
+            ("" if i else "rollout", note_text) for i, note_text in enumerate(rollout_notes(report.predecessors))
         ]
     note_rows += _comparison_rows(report)
     if (tie_text := sentences.tie_break_text(report)) is not None:
@@ -50,10 +44,7 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
         note_rows.append(("hint", report.advice))
     if report.preemption is not None and (show_all or _preemption_matters(report.preemption)):
         note_rows.append(("preemption", sentences.preemption_text(report.preemption)))
-        preemption_remarks = [
-            *sentences.preemption_remarks(report.preemption),
-            *sentences.victim_order_notes(report),
-        ]
+        preemption_remarks = [*sentences.preemption_remarks(report.preemption), *sentences.victim_order_notes(report)]
         note_rows += [("", note_text) for note_text in preemption_remarks]
         note_rows += [
             ("" if i else "effect", note_text)
@@ -84,9 +75,7 @@ def _action_rows(report: Explanation) -> list[tuple[str, str]]:
         ]
         timing_text = "the pod is created" if report.queue is None else "kube-scheduler next tries the pod"
         leading_clause = f"Decide whether that eviction is acceptable. If not, before {timing_text}"
-        if note_rows := list(
-            with_leading_clause(fix_rows(fixes_without_eviction[:_MAX_SUGGESTIONS]), leading_clause)
-        ):
+        if note_rows := list(with_leading_clause(fix_rows(fixes_without_eviction[:_MAX_SUGGESTIONS]), leading_clause)):
             return note_rows
     fixes, next_step_rows = (
         report.suggestions[:_MAX_SUGGESTIONS],
@@ -96,9 +85,7 @@ def _action_rows(report: Explanation) -> list[tuple[str, str]]:
         *next_step_rows,
         *with_leading_clause(
             fix_rows(fixes),
-            fallback_clause(report.reasons)
-            if next_step_rows and is_alternative(report.reasons, fixes)
-            else "",
+            fallback_clause(report.reasons) if next_step_rows and is_alternative(report.reasons, fixes) else "",
         ),
     ]
 
@@ -128,11 +115,7 @@ def _next_steps(report: Explanation) -> list[str]:
     return (
         list(
             next_steps(
-                report.reasons,
-                report.suggestions,
-                report.device_holders,
-                report.holders,
-                report.unrequested_devices,
+                report.reasons, report.suggestions, report.device_holders, report.holders, report.unrequested_devices
             )
         )
         if is_rejected_everywhere
@@ -161,20 +144,13 @@ def _recorded_event_rows(report: Explanation) -> list[tuple[str, str]]:
         other_rows.append(("", f"It reported a different message for {join_names(event_comparison.others)}."))
     if event_comparison.same:
         pods_text = (
-            report.pod.name
-            if event_comparison.others
-            else "these pods"
-            if report.pod.equal_pods
-            else "this pod"
+            report.pod.name if event_comparison.others else "these pods" if report.pod.equal_pods else "this pod"
         )
         return [(RECORDED_LABEL, f"kube-scheduler reported the same message for {pods_text}."), *other_rows]
     note_rows = [(RECORDED_LABEL, f"kube-scheduler reported a different message: {event_comparison.written}")]
     if event_comparison.nodes is not None:
         note_rows.append(
-            (
-                "",
-                f"It saw {event_comparison.nodes.written} nodes; the input has {event_comparison.nodes.ours}.",
-            )
+            ("", f"It saw {event_comparison.nodes.written} nodes; the input has {event_comparison.nodes.ours}.")
         )
     note_rows += [
         ("", f"{reason_difference.reason}: {reason_difference.written} then, {reason_difference.ours} now")
@@ -193,9 +169,7 @@ def _comparison_rows(report: Explanation) -> list[tuple[str, str]]:
 
 def _obstacle_rows(report: Explanation, *, show_all: bool) -> list[tuple[str, str]]:
     """Describe the closest node, the pods that occupy it, and the remaining capacity."""
-    note_rows = (
-        [] if show_all else [("context", note) for note in _constraint_notes(report)[:_MAX_CONTEXT_NOTES]]
-    )
+    note_rows = [] if show_all else [("context", note) for note in _constraint_notes(report)[:_MAX_CONTEXT_NOTES]]
     if show_all or not _fix_uses_another_node(report):
         if report.closest is not None and (show_all or _closest_adds_detail(report, report.closest.node)):
             note_rows.append(("closest", f"{report.closest.node} {report.closest.text}"))

@@ -52,9 +52,7 @@ class MainReason(Struct, frozen=True):
     def pods_text(self) -> str:
         """The first pod and the count of others."""
         first_outcome = self.pod_outcomes[0]
-        return PodOutcome(
-            first_outcome.pod, self.pods, first_outcome.outcome, first_outcome.main_reason
-        ).pods_text
+        return PodOutcome(first_outcome.pod, self.pods, first_outcome.outcome, first_outcome.main_reason).pods_text
 
 
 class PendingOverview(Struct, frozen=True):
@@ -79,8 +77,7 @@ class PendingOverview(Struct, frozen=True):
             if pod_outcome.main_reason:
                 outcomes_by_reason.setdefault(pod_outcome.main_reason, []).append(pod_outcome)
         reasons = [
-            MainReason(reason_text, tuple(pod_outcomes))
-            for reason_text, pod_outcomes in outcomes_by_reason.items()
+            MainReason(reason_text, tuple(pod_outcomes)) for reason_text, pod_outcomes in outcomes_by_reason.items()
         ]
         return sorted(reasons, key=lambda reason: -reason.pods)
 
@@ -110,9 +107,7 @@ def overview_document(overview: PendingOverview, headline: str, cluster: Cluster
 def explain_headline(overview: PendingOverview) -> str:
     """Return the headline for `explain`."""
     return (
-        _schedulable_text(overview)
-        if overview.count("Unschedulable") == overview.pods
-        else preempt_headline(overview)
+        _schedulable_text(overview) if overview.count("Unschedulable") == overview.pods else preempt_headline(overview)
     )
 
 

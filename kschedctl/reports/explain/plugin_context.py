@@ -15,9 +15,7 @@ class BackgroundReport(ReportObject, frozen=True, kw_only=True):
     asked: Annotated[Literal["Filter", "Score"], doc("The extension point that the facts explain.")]
     title: Annotated[str, doc("What the facts are about.")]
     columns: Annotated[list[str], doc("Row keys in display order.")]
-    rows: Annotated[
-        list[dict[str, str | int | float | bool | None]], doc("One row per domain, most relevant first.")
-    ]
+    rows: Annotated[list[dict[str, str | int | float | bool | None]], doc("One row per domain, most relevant first.")]
     notes: Annotated[list[str], doc("Additional remarks.")]
 
 

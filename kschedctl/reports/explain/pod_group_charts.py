@@ -19,25 +19,16 @@ def group_panels(pod_group: GroupReport) -> list[PanelChart]:
     unscheduled_members = [member for member in pod_group.members if member.node is None]
     group_fits = pod_group.outcome in ("Scheduled", "WaitingForPreemption")
     if pod_group.topology_key is not None and pod_group.placements:
-        panels = [
-            _placement_panel(placement, pod_group, members_by_node) for placement in pod_group.placements
-        ]
+        panels = [_placement_panel(placement, pod_group, members_by_node) for placement in pod_group.placements]
     else:
         description = (
-            f"{plural(len(pod_group.members) - len(unscheduled_members), 'member')} "
-            f"of {len(pod_group.members)} fit"
+            f"{plural(len(pod_group.members) - len(unscheduled_members), 'member')} of {len(pod_group.members)} fit"
         )
-        panels = [
-            Panel(
-                "on nodes", description, Tone.YES if group_fits else Tone.MIXED, members_by_node, group_fits
-            )
-        ]
+        panels = [Panel("on nodes", description, Tone.YES if group_fits else Tone.MIXED, members_by_node, group_fits)]
     if unscheduled_members:
         members_by_reason: dict[str, list[str]] = {}
         for member in unscheduled_members:
-            members_by_reason.setdefault(unscheduled_reason(member, pod_group), []).append(
-                short_name(member.pod)
-            )
+            members_by_reason.setdefault(unscheduled_reason(member, pod_group), []).append(short_name(member.pod))
         panels.append(Panel("unschedulable", "", Tone.NO, list(members_by_reason.items())))
     return [PanelChart(group_headline(pod_group), panels)]
 

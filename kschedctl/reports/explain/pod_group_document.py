@@ -68,8 +68,6 @@ def _members_table(pod_group: GroupReport) -> Table:
             group_member.node or "",
         ]
         rows.append(
-            Row(
-                [*member_cells, unscheduled_reason(group_member, pod_group)] if has_failures else member_cells
-            )
+            Row([*member_cells, unscheduled_reason(group_member, pod_group)] if has_failures else member_cells)
         )
     return Table(columns, rows, row_noun="member", limits=_MEMBER_ROW_LIMITS)

@@ -16,14 +16,9 @@ class GroupMember(ReportObject, frozen=True, kw_only=True):
 
     pod: Annotated[str, doc("The pod, with its namespace.")]
     group: Annotated[str, doc("The PodGroup that it is in, with its namespace.")]
-    node: Annotated[
-        str | None,
-        doc("The node chosen for it, even if the group failed. Null if there is none."),
-    ]
+    node: Annotated[str | None, doc("The node chosen for it, even if the group failed. Null if there is none.")]
     placed: Annotated[bool, doc("Whether it is scheduled.")]
-    tried: Annotated[
-        bool, doc("Whether it was evaluated. Evaluation stops once the group cannot reach its minimum.")
-    ]
+    tried: Annotated[bool, doc("Whether it was evaluated. Evaluation stops once the group cannot reach its minimum.")]
     message: Annotated[str, doc("kube-scheduler's message if it is not scheduled.")]
 
 
@@ -42,16 +37,11 @@ class GroupReport(ReportObject, frozen=True, kw_only=True):
     kind: Annotated[GroupKindName, doc("The group's kind. Workload denotes a Kubernetes 1.35 gang.")]
     name: Annotated[str, doc("Namespace and name. A 1.35 gang adds its group and replica key.")]
     exists: Annotated[bool, doc("Whether the group object exists.")]
-    minimum: Annotated[
-        int | None,
-        doc("The gang's minCount or the composite group's minGroupCount, if set."),
-    ]
+    minimum: Annotated[int | None, doc("The gang's minCount or the composite group's minGroupCount, if set.")]
     topology_key: Annotated[str | None, doc("The label whose value all members' nodes must share.")]
     known: Annotated[int, doc("Number of existing members, including running ones.")]
     running: Annotated[int, doc("Number of members already bound to a node.")]
-    outcome: Annotated[
-        GroupOutcomeName, doc("The outcome of the group's cycle. Gated means it is not queued yet.")
-    ]
+    outcome: Annotated[GroupOutcomeName, doc("The outcome of the group's cycle. Gated means it is not queued yet.")]
     message: Annotated[str, doc("The status message, or why the group is gated.")]
     placement: Annotated[str | None, doc("The chosen topology label value.")]
     placements: Annotated[list[GroupPlacement], doc("The placements that were tried.")]

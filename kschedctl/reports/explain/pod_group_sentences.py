@@ -26,9 +26,7 @@ def group_headline(pod_group: GroupReport) -> str:
             return f"{_group_title(pod_group)} fits after preempting {_victims_text(pod_group)}"
         case "Scheduled":
             placed_member_count = sum(member.placed for member in pod_group.members)
-            topology_text = (
-                f", all with {pod_group.topology_key}={pod_group.placement}" if pod_group.placement else ""
-            )
+            topology_text = f", all with {pod_group.topology_key}={pod_group.placement}" if pod_group.placement else ""
             minimum_text = f" ({_minimum_text(pod_group)})" if pod_group.minimum is not None else ""
             return (
                 f"{_group_title(pod_group)}: {placed_member_count} of {plural(len(pod_group.members), 'pod')} "
@@ -86,9 +84,7 @@ def _unschedulable_text(pod_group: GroupReport) -> str:
         return "none of its pods fits"
     tried_members = [member for member in pod_group.members if member.tried]
     fitting_count = sum(member.node is not None for member in tried_members)
-    fit_summary = (
-        f"{_minimum_text(pod_group)}, but {fitting_count} of {plural(len(pod_group.members), 'pod')} fit"
-    )
+    fit_summary = f"{_minimum_text(pod_group)}, but {fitting_count} of {plural(len(pod_group.members), 'pod')} fit"
     if len(tried_members) < len(pod_group.members) and tried_members:
         return f"{fit_summary}; stopped at {short_name(tried_members[-1].pod)}"
     return fit_summary
@@ -105,7 +101,5 @@ def _gated_text(pod_group: GroupReport) -> str:
         return f"{_group_title(pod_group)} not found: its pods stay pending until it is created"
     if pod_group.kind == "PodGroup" and pod_group.minimum is not None and pod_group.known < pod_group.minimum:
         created_text = f"{pod_group.known} created"
-        return (
-            f"{_group_title(pod_group)} is waiting for more pods: {_minimum_text(pod_group)}, {created_text}"
-        )
+        return f"{_group_title(pod_group)} is waiting for more pods: {_minimum_text(pod_group)}, {created_text}"
     return f"{_group_title(pod_group)} is not queued yet: {pod_group.message}"

@@ -39,9 +39,7 @@ _FIXED_FIELDS: Final[Mapping[str, FieldPath]] = MappingProxyType(
 
 def with_field_paths(reasons: Iterable[ReasonGroup], pod: AdmittedPod) -> list[ReasonGroup]:
     """Return the reasons with their field paths in the pod as it was written, before admission."""
-    reason_path_pairs = (
-        (reason, responsible_spec_field(reason.cause, pod.source or pod)) for reason in reasons
-    )
+    reason_path_pairs = ((reason, responsible_spec_field(reason.cause, pod.source or pod)) for reason in reasons)
     return [
         replace(reason, field_path=["spec", *field_path]) if field_path else reason
         for reason, field_path in reason_path_pairs
@@ -67,12 +65,8 @@ def _matching_fields(cause: Cause, pod: Pod | AdmittedPod) -> Iterator[FieldPath
         case CauseCode.HOST_PORT:
             yield from _host_port_paths(spec, cause.key)
         case _ if cause.kind == "PersistentVolumeClaim":
-            volume_names = {
-                claim_use.volume for claim_use in claim_uses(pod) if claim_use.key.name == cause.name
-            }
-            yield from (
-                ("volumes", i) for i, volume in enumerate(spec.volumes) if volume.name in volume_names
-            )
+            volume_names = {claim_use.volume for claim_use in claim_uses(pod) if claim_use.key.name == cause.name}
+            yield from (("volumes", i) for i, volume in enumerate(spec.volumes) if volume.name in volume_names)
 
 
 def _containers_with_paths(spec: PodSpec) -> Iterator[tuple[FieldPath, Container]]:
@@ -90,9 +84,9 @@ def _largest_request_path(spec: PodSpec, resource: str) -> FieldPath:
         requests, limits = container.resources.requests, container.resources.limits
         field_name, raw_quantities = ("requests", requests) if resource in requests else ("limits", limits)
         if resource in raw_quantities:
-            amount_by_path[(*field_path, "resources", field_name, resource)] = parse_quantities(
-                raw_quantities
-            )[resource]
+            amount_by_path[(*field_path, "resources", field_name, resource)] = parse_quantities(raw_quantities)[
+                resource
+            ]
     return max(amount_by_path, key=amount_by_path.__getitem__) if amount_by_path else ()
 
 

@@ -5,13 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import islice
 
-from kschedctl.reports.explain.model import (
-    PreemptionCandidate,
-    PreemptionFailure,
-    PreemptionReport,
-    SparedPod,
-    Victim,
-)
+from kschedctl.reports.explain.model import PreemptionCandidate, PreemptionFailure, PreemptionReport, SparedPod, Victim
 from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.model import rejection_code
 from kschedctl.scheduler.cycle.decision import Decision
@@ -76,23 +70,15 @@ def _victim_reports(candidate: Candidate, decision: Decision) -> list[Victim]:
 def _pdb_protected_pods(preemption_result: PreemptionResult, decision: Decision) -> Iterator[SparedPod]:
     """Yield PDB-protected pods that rank below a victim, starting on the nominated node."""
     nominated_candidate = (
-        None
-        if preemption_result.nominated is None
-        else preemption_result.candidates.get(preemption_result.nominated)
+        None if preemption_result.nominated is None else preemption_result.candidates.get(preemption_result.nominated)
     )
-    if (
-        nominated_candidate is None
-        or not nominated_candidate.victims
-        or nominated_candidate.num_pdb_violations
-    ):
+    if nominated_candidate is None or not nominated_candidate.victims or nominated_candidate.num_pdb_violations:
         return
     cluster = decision.cluster
     pdb_index, pods = PdbIndex.for_cluster(cluster), cluster.pods
     highest_victim_priority = max(pods.records[pod].priority for pod in nominated_candidate.victims)
     pdb_violating_pods = [
-        pod
-        for candidate in preemption_result.candidates.values()
-        for pod in sorted(candidate.violating_victims)
+        pod for candidate in preemption_result.candidates.values() for pod in sorted(candidate.violating_victims)
     ]
     for pod in (*cluster.usage.pods[nominated_candidate.row], *pdb_violating_pods):
         pod_record, node = pods.records[pod], cluster.nodes.names[pods.node[pod]]
@@ -101,10 +87,6 @@ def _pdb_protected_pods(preemption_result: PreemptionResult, decision: Decision)
             for pdb_position in pdb_index.matching_pdbs(pods.classes.group[pods.pod_class[pod]])
             if pdb_index.disruptions_allowed[pdb_position] <= 0
         ]
-        if (
-            exhausted_pdbs
-            and pod_record.priority < highest_victim_priority
-            and pod not in nominated_candidate.victims
-        ):
+        if exhausted_pdbs and pod_record.priority < highest_victim_priority and pod not in nominated_candidate.victims:
             pdb = pdb_index.pdbs[exhausted_pdbs[0]].full_name
             yield SparedPod(pod=pod_record.full_name, node=node, priority=pod_record.priority, pdb=pdb)

@@ -57,17 +57,11 @@ def queue_state(decision: Decision) -> QueueState | None:
     )
     if condition is None or condition.status != "False":
         return QueueState(
-            queue="Active",
-            certain=True,
-            text="Active; its conditions show no scheduling attempt yet",
-            wakes=[],
+            queue="Active", certain=True, text="Active; its conditions show no scheduling attempt yet", wakes=[]
         )
     if condition.reason == "SchedulerError":
         return QueueState(
-            queue="Backoff",
-            certain=True,
-            text=f"The last attempt ended in an error; {retry_clause([])}",
-            wakes=[],
+            queue="Backoff", certain=True, text=f"The last attempt ended in an error; {retry_clause([])}", wakes=[]
         )
     return _state_after_failure(decision, condition)
 
@@ -76,9 +70,7 @@ def under_other_configuration(queue_state_report: QueueState | None) -> QueueSta
     """Drop the promise of a successful retry, for a cluster whose scheduler is not configured as assumed."""
     if queue_state_report is None or queue_state_report.queue != "Unschedulable":
         return queue_state_report
-    return replace(
-        queue_state_report, text="Rejected by the cluster's scheduler; a retry may fail the same way"
-    )
+    return replace(queue_state_report, text="Rejected by the cluster's scheduler; a retry may fail the same way")
 
 
 def _state_after_failure(decision: Decision, condition: Condition) -> QueueState | None:
@@ -93,8 +85,6 @@ def _state_after_failure(decision: Decision, condition: Condition) -> QueueState
         state_text = "Failed earlier but fits now; retried on the next relevant event, or within 6 min"
         return QueueState(queue="Unschedulable", certain=False, text=state_text, wakes=[])
     state_text = (
-        f"Unschedulable; {retry_clause(requeue_events)}, or within 6 min"
-        if requeue_events
-        else "Unschedulable"
+        f"Unschedulable; {retry_clause(requeue_events)}, or within 6 min" if requeue_events else "Unschedulable"
     )
     return QueueState(queue="Unschedulable", certain=False, text=state_text, wakes=requeue_events)

@@ -43,9 +43,7 @@ def _messages_match(recorded_message: str, simulated_message: str) -> bool:
     return recorded_message == simulated_message
 
 
-def _node_count_difference(
-    parsed_recorded: ParsedMessage, parsed_simulated: ParsedMessage
-) -> ReasonDifference | None:
+def _node_count_difference(parsed_recorded: ParsedMessage, parsed_simulated: ParsedMessage) -> ReasonDifference | None:
     if (
         parsed_recorded.nodes == parsed_simulated.nodes or not parsed_simulated.nodes
     ):  # a scheduled pod has no message to count nodes in
@@ -53,14 +51,10 @@ def _node_count_difference(
     return ReasonDifference(reason="nodes", written=parsed_recorded.nodes, ours=parsed_simulated.nodes)
 
 
-def _reason_differences(
-    parsed_recorded: ParsedMessage, parsed_simulated: ParsedMessage
-) -> list[ReasonDifference]:
+def _reason_differences(parsed_recorded: ParsedMessage, parsed_simulated: ParsedMessage) -> list[ReasonDifference]:
     return [
         ReasonDifference(
-            reason=reason,
-            written=parsed_recorded.reasons.get(reason, 0),
-            ours=parsed_simulated.reasons.get(reason, 0),
+            reason=reason, written=parsed_recorded.reasons.get(reason, 0), ours=parsed_simulated.reasons.get(reason, 0)
         )
         for reason in sorted({*parsed_recorded.reasons, *parsed_simulated.reasons})
         if parsed_recorded.reasons.get(reason, 0) != parsed_simulated.reasons.get(reason, 0)

@@ -80,16 +80,12 @@ def eligible_first(reasons: Sequence[ReasonGroup]) -> list[ReasonGroup]:
     ]
     if not eligible_node_reasons:
         return list(reasons)
-    taint_reasons = [
-        reason for reason in excluding_reasons if reason.cause.code == CauseCode.UNTOLERATED_TAINT
-    ]
+    taint_reasons = [reason for reason in excluding_reasons if reason.cause.code == CauseCode.UNTOLERATED_TAINT]
     if len(taint_reasons) > _MAX_TAINT_ROWS:
         taint_keys_text = format_names(list(dict.fromkeys(reason.cause.key for reason in taint_reasons)), 2)
         nodes = sorted({node for reason in taint_reasons for node in reason.nodes}, key=natural_key)
         excluding_reasons = [reason for reason in excluding_reasons if reason not in taint_reasons]
-        excluding_reasons.append(
-            replace(taint_reasons[0], text=f"Untolerated taints {taint_keys_text}", nodes=nodes)
-        )
+        excluding_reasons.append(replace(taint_reasons[0], text=f"Untolerated taints {taint_keys_text}", nodes=nodes))
     return [*sorted(eligible_node_reasons, key=lambda reason: -len(reason.nodes)), *excluding_reasons]
 
 
@@ -124,8 +120,7 @@ def natural_key(name: str) -> tuple[tuple[int, str], ...]:
     for index in range(1, len(name_segments), 2):
         name_segments[index] = name_segments[index].lstrip("0")
     return tuple(
-        (len(name_segment) if index % 2 else -1, name_segment)
-        for index, name_segment in enumerate(name_segments)
+        (len(name_segment) if index % 2 else -1, name_segment) for index, name_segment in enumerate(name_segments)
     )
 
 
@@ -182,9 +177,7 @@ def _reason_text(accumulator: _ReasonAccumulator) -> str:
 def shortage_text(subject: str, details: Sequence[FailureDetail], node_count: int) -> str:
     """Summarize a shortage across nodes: `Insufficient cpu: requests 4, 1.2 to 3.1 free`."""
     requested_amount = max(failure_detail.needs or 0 for failure_detail in details)
-    allocatable_amounts = [
-        failure_detail.total for failure_detail in details if failure_detail.total is not None
-    ]
+    allocatable_amounts = [failure_detail.total for failure_detail in details if failure_detail.total is not None]
     cause = details[0].cause
     if cause.code == CauseCode.TOO_MANY_PODS and allocatable_amounts:
         return f"Too many pods: at the limit of {range_text(subject, allocatable_amounts)} per node"
@@ -200,11 +193,7 @@ def shortage_text(subject: str, details: Sequence[FailureDetail], node_count: in
         max(failure_detail.free or 0, 0) for failure_detail in details
     ]  # negative on an overcommitted node
     request_text, range_phrase = _request_and_range_texts(subject, requested_amount, free_amounts)
-    if (
-        max(free_amounts) == 0
-        and allocatable_amounts
-        and 0 < min(allocatable_amounts) < max(allocatable_amounts)
-    ):
+    if max(free_amounts) == 0 and allocatable_amounts and 0 < min(allocatable_amounts) < max(allocatable_amounts):
         return f"{message_prefix} {request_text}, none free ({range_text(subject, allocatable_amounts)} per node)"
     if max(free_amounts) == 0 and allocatable_amounts and min(allocatable_amounts) > 0:
         return f"{message_prefix} {request_text}, 0 of {range_text(subject, allocatable_amounts)} free"
@@ -216,9 +205,7 @@ def _request_and_range_texts(subject: str, requested_amount: int, amounts: Seque
     min_amount, max_amount = min(amounts), max(amounts)
     request_text, max_text = format_distinct_amounts(subject, (requested_amount, max_amount))
     if format_resource_amount(subject, min_amount) != max_text:
-        request_text, min_text, max_text = format_distinct_amounts(
-            subject, (requested_amount, min_amount, max_amount)
-        )
+        request_text, min_text, max_text = format_distinct_amounts(subject, (requested_amount, min_amount, max_amount))
         return request_text, min_text if min_amount == max_amount else f"{min_text} to {max_text}"
     return request_text, max_text
 

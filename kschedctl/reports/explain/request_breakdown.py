@@ -34,9 +34,7 @@ def request_parts_text(resource: str, spec: PodSpec) -> str:
     request_parts = list(_request_parts(resource, spec))
     if [part_label for part_label, _ in request_parts] in ([], ["containers"]):
         return ""
-    return ", ".join(
-        f"{part_label} {_quantity_text(resource, quantity)}" for part_label, quantity in request_parts
-    )
+    return ", ".join(f"{part_label} {_quantity_text(resource, quantity)}" for part_label, quantity in request_parts)
 
 
 def _unmet_requests(nodes: Sequence[NodeReport]) -> dict[str, int]:
@@ -61,12 +59,8 @@ def _breakdown_text(resource: str, requested_amount: int, pod: AdmittedPod) -> s
     defaulting_notes = list(_defaulting_notes(resource, pod))
     if not defaulting_notes and [part_label for part_label, _ in request_parts] in ([], ["containers"]):
         return None
-    part_texts = [
-        f"{part_label} {_quantity_text(resource, quantity)}" for part_label, quantity in request_parts
-    ]
-    return (
-        f"{resource} {_quantity_text(resource, total_request)}: {', '.join([*part_texts, *defaulting_notes])}"
-    )
+    part_texts = [f"{part_label} {_quantity_text(resource, quantity)}" for part_label, quantity in request_parts]
+    return f"{resource} {_quantity_text(resource, total_request)}: {', '.join([*part_texts, *defaulting_notes])}"
 
 
 def _request_parts(resource: str, spec: PodSpec) -> Iterator[tuple[str, Quantity]]:
@@ -126,11 +120,7 @@ def _defaulting_notes(resource: str, pod: AdmittedPod) -> Iterator[str]:
         elif (
             _sum_requests(
                 resource,
-                [
-                    pod_container
-                    for pod_container in _all_containers(pod.spec)
-                    if pod_container.name == container.name
-                ],
+                [pod_container for pod_container in _all_containers(pod.spec) if pod_container.name == container.name],
             )
             != ZERO
         ):

@@ -44,9 +44,7 @@ def _consumers_on_node(decision: Decision, node: NodeReport) -> Iterator[Holder]
         for failure in node.all_failures
         for detail in failure.details
         # Eviction cannot help on a node that is too small.
-        if detail.cause.code in _CONSUMABLE_CAUSES
-        and detail.needs is not None
-        and (detail.total or 0) >= detail.needs
+        if detail.cause.code in _CONSUMABLE_CAUSES and detail.needs is not None and (detail.total or 0) >= detail.needs
     ]
     affinity_matches = _affinity_matches(decision, pod_records)
     for detail in details:
@@ -61,8 +59,7 @@ def _consumers_on_node(decision: Decision, node: NodeReport) -> Iterator[Holder]
                 for node_pod_record in pod_records
             ]
         for amount, pod_record in sorted(
-            amounts_by_pod,
-            key=lambda amount_and_record: (-amount_and_record[0], amount_and_record[1].full_name),
+            amounts_by_pod, key=lambda amount_and_record: (-amount_and_record[0], amount_and_record[1].full_name)
         ):
             if amount:
                 consumer = _consumer_report(decision, node.name, detail, amount, pod_record)
@@ -78,10 +75,7 @@ def _affinity_matches(decision: Decision, pod_records: Sequence[PodRecord]) -> l
     for pod_record in pod_records if affinity_terms else ():
         namespace = decision.cluster.objects.find(Namespace, pod_record.namespace)
         namespace_labels = namespace.metadata.labels if namespace else {}
-        if all(
-            term.matches(pod_record.namespace, namespace_labels, pod_record.pod.labels)
-            for term in affinity_terms
-        ):
+        if all(term.matches(pod_record.namespace, namespace_labels, pod_record.pod.labels) for term in affinity_terms):
             matching_pod_names.append(pod_record.full_name)
     return matching_pod_names
 
@@ -181,9 +175,7 @@ def _consumer_remarks(consumer: Holder) -> Iterator[str]:
     if consumer.terminating:
         terminating_seconds = consumer.terminating_seconds
         yield (
-            "terminating"
-            if terminating_seconds is None
-            else f"terminating for {format_duration(terminating_seconds)}"
+            "terminating" if terminating_seconds is None else f"terminating for {format_duration(terminating_seconds)}"
         )
     if consumer.stays:
         yield "cannot move to another node"
@@ -198,9 +190,7 @@ def _total_amounts_text(pod_holdings: Sequence[Holder]) -> str:
     total_by_resource: dict[str, int] = {}
     for consumer in pod_holdings:
         total_by_resource[consumer.resource] = total_by_resource.get(consumer.resource, 0) + consumer.amount
-    return " and ".join(
-        amount_phrase(resource_name, amount) for resource_name, amount in total_by_resource.items()
-    )
+    return " and ".join(amount_phrase(resource_name, amount) for resource_name, amount in total_by_resource.items())
 
 
 def device_consumers(decision: Decision, rejected_nodes: Sequence[NodeReport]) -> list[DeviceHolder]:
@@ -208,9 +198,9 @@ def device_consumers(decision: Decision, rejected_nodes: Sequence[NodeReport]) -
     contended_nodes: set[str] = set()
     for failures, node_names in group_by_failures(rejected_nodes):
         causes = [detail.cause for failure in failures for detail in failure.details]
-        if any(
-            failure_cause.code == CauseCode.DEVICES and failure_cause.name for failure_cause in causes
-        ) and all(failure_cause.code not in NODE_EXCLUDING_CAUSES for failure_cause in causes):
+        if any(failure_cause.code == CauseCode.DEVICES and failure_cause.name for failure_cause in causes) and all(
+            failure_cause.code not in NODE_EXCLUDING_CAUSES for failure_cause in causes
+        ):
             contended_nodes.update(node_names)
     consumers: dict[str, DeviceHolder] = {}
     for node in nearest_nodes([node for node in rejected_nodes if node.name in contended_nodes], 1):
@@ -238,9 +228,7 @@ def unrequested_devices(decision: Decision) -> list[str]:
     )
 
 
-def device_consumer_rows(
-    consumers: Sequence[DeviceHolder], nodes: Collection[str] = ()
-) -> Iterator[tuple[str, str]]:
+def device_consumer_rows(consumers: Sequence[DeviceHolder], nodes: Collection[str] = ()) -> Iterator[tuple[str, str]]:
     """Yield a labeled line for each of the first ResourceClaims that block the pod."""
     for i, consumer in enumerate(consumers[:_MAX_SHOWN]):
         devices, claim = format_devices(consumer.devices, nodes), f"ResourceClaim {consumer.claim}"

@@ -55,9 +55,7 @@ def resource_shortages(decision: Decision, nodes: Sequence[NodeReport]) -> list[
         if resource_column is None:
             continue
         allocatable_amounts = cluster.nodes.allocatable[node_rows, resource_column]
-        free_amounts = np.maximum(
-            allocatable_amounts - cluster.usage.requested[node_rows, resource_column], 0
-        )
+        free_amounts = np.maximum(allocatable_amounts - cluster.usage.requested[node_rows, resource_column], 0)
         most_free_index = int(free_amounts.argmax())
         entries.append(
             Room(
@@ -65,9 +63,7 @@ def resource_shortages(decision: Decision, nodes: Sequence[NodeReport]) -> list[
                 needs=requested_amount,
                 nodes=len(node_rows),
                 others=len(nodes) - len(node_rows),
-                verdict=_classify_shortage(
-                    requested_amount, allocatable_amounts, free_amounts, fits_when_empty
-                ),
+                verdict=_classify_shortage(requested_amount, allocatable_amounts, free_amounts, fits_when_empty),
                 largest_node=int(allocatable_amounts.max()),
                 free_in_all=int(free_amounts.sum()),
                 largest_free=int(free_amounts[most_free_index]),
@@ -82,10 +78,7 @@ def _fails_only_on_resources(failures: Sequence[object]) -> bool:
 
 
 def _classify_shortage(
-    requested_amount: int,
-    allocatable_amounts: np.ndarray,
-    free_amounts: np.ndarray,
-    fits_when_empty: np.ndarray,
+    requested_amount: int, allocatable_amounts: np.ndarray, free_amounts: np.ndarray, fits_when_empty: np.ndarray
 ) -> RoomVerdict:
     if int(allocatable_amounts.max()) < requested_amount:
         return "LargerThanAnyNode"
@@ -122,9 +115,7 @@ def request_with_decimal_suffix(shortage: Room) -> str:
 
 def _shortage_text(shortage: Room) -> str | None:
     resource_name, node_noun = shortage.resource, "otherwise eligible node" if shortage.others else "node"
-    nodes_have = (
-        f"the only {node_noun} has" if shortage.nodes == 1 else f"the {shortage.nodes} {node_noun}s have"
-    )
+    nodes_have = f"the only {node_noun} has" if shortage.nodes == 1 else f"the {shortage.nodes} {node_noun}s have"
     request_text, largest_node_text, total_free_text, largest_free = format_distinct_amounts(
         resource_name, (shortage.needs, shortage.largest_node, shortage.free_in_all, shortage.largest_free)
     )
@@ -132,8 +123,7 @@ def _shortage_text(shortage: Room) -> str | None:
         case "LargerThanAnyNode" if shortage.largest_node:
             decimal_quantity = request_with_decimal_suffix(shortage)
             unit_hint = decimal_quantity and (
-                f", which is {decimal_quantity}. Check the unit: {decimal_quantity}i "
-                f"is more than {decimal_quantity}"
+                f", which is {decimal_quantity}. Check the unit: {decimal_quantity}i is more than {decimal_quantity}"
             )
             return (
                 f"The pod requests {request_text} {resource_name}, but the largest {node_noun} "

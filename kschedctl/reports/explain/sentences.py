@@ -7,27 +7,11 @@ from typing import Final
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.explain.cause_summary import cause_text
-from kschedctl.reports.explain.model import (
-    Explanation,
-    FaultReport,
-    Holder,
-    NodeReport,
-    PreemptionReport,
-    Victim,
-)
+from kschedctl.reports.explain.model import Explanation, FaultReport, Holder, NodeReport, PreemptionReport, Victim
 from kschedctl.reports.explain.pod_group_sentences import member_verdict
-from kschedctl.reports.explain.rejection_reasons import (
-    count_rejecting_plugins,
-    group_by_failures,
-    natural_key,
-)
+from kschedctl.reports.explain.rejection_reasons import count_rejecting_plugins, group_by_failures, natural_key
 from kschedctl.reports.node_names import nodes_phrase
-from kschedctl.reports.sentences import (
-    UNEVALUATED_VERDICTS,
-    UNREADABLE_DEPENDENCIES_TEXT,
-    join_names,
-    subject_text,
-)
+from kschedctl.reports.sentences import UNEVALUATED_VERDICTS, UNREADABLE_DEPENDENCIES_TEXT, join_names, subject_text
 from kschedctl.scheduler.plugins.affinity_counts import REASON_AFFINITY
 from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
@@ -36,17 +20,11 @@ _MAX_VICTIMS: Final = 2
 
 def verdict(report: Explanation) -> str:
     """Return the headline."""
-    pod_title, node_count, is_plural = (
-        subject_text(report.pod),
-        report.cluster.nodes,
-        bool(report.pod.equal_pods),
-    )
+    pod_title, node_count, is_plural = (subject_text(report.pod), report.cluster.nodes, bool(report.pod.equal_pods))
     group_verdict = _group_verdict(report)
     match report.outcome:
         case "Scheduled":
-            return (
-                f"{pod_title} can {'each ' if is_plural else ''}be scheduled on {_selected_node_text(report)}"
-            )
+            return f"{pod_title} can {'each ' if is_plural else ''}be scheduled on {_selected_node_text(report)}"
         case outcome if outcome in UNEVALUATED_VERDICTS:
             return f"{pod_title} {UNEVALUATED_VERDICTS[outcome][is_plural]}"
         case _ if report.cluster.unevaluated:
@@ -70,9 +48,7 @@ def cause_sentence(report: Explanation) -> str:
     cause_summary = "" if report.cluster.unevaluated else cause_text(report.reasons)
     if cause_summary and (consumer := pod_spared_by_never_policy(report)):
         return f"{cause_summary}; preemptionPolicy: Never keeps it from evicting the lower-priority pod {consumer.pod}"
-    if cause_summary and any(
-        change.kind == "wait" for fix in report.suggestions[:1] for change in fix.changes
-    ):
+    if cause_summary and any(change.kind == "wait" for fix in report.suggestions[:1] for change in fix.changes):
         return f"{cause_summary}, until terminating pods are gone"
     return cause_summary
 
@@ -92,9 +68,7 @@ def _preempting_text(preemption: PreemptionReport) -> str:
     victim_names = [f"{victim.namespace}/{victim.name}" for victim in _nominated_victims(preemption)] or [
         "lower-priority pods"
     ]
-    tie_clause = (
-        f" (tied with {plural(len(preemption.chosen) - 1, 'other node')})" if preemption.chosen[1:] else ""
-    )
+    tie_clause = f" (tied with {plural(len(preemption.chosen) - 1, 'other node')})" if preemption.chosen[1:] else ""
     return (
         f"on {preemption.nominated}{tie_clause} only by preempting "
         f"{plural(len(victim_names), 'pod') if victim_names[1:] else victim_names[0]}"
@@ -176,18 +150,14 @@ def tie_break_text(report: Explanation) -> str | None:
         rule_text = f"kube-scheduler {version} may pick any tied node, as its node order changes on restart"
         return f"{rule_text}; showing {report.selected_node}, by list order"
     choice_text = "the first by name" if ties.rule == "first" else "the one chosen by --seed"
-    return (
-        f"{report.selected_node} is {choice_text} (--tie-break {ties.rule}); kube-scheduler may pick another"
-    )
+    return f"{report.selected_node} is {choice_text} (--tie-break {ties.rule}); kube-scheduler may pick another"
 
 
 def pod_spared_by_never_policy(report: Explanation) -> Holder | None:
     """Return a lower-priority pod that keeps its resources because of `preemptionPolicy: Never`."""
     if report.preemption is None or report.preemption.message != REASON_POLICY_NEVER:
         return None
-    evictable_consumers = (
-        consumer for consumer in report.holders if not (consumer.terminating or consumer.stays)
-    )
+    evictable_consumers = (consumer for consumer in report.holders if not (consumer.terminating or consumer.stays))
     lowest_priority_pod = min(evictable_consumers, key=lambda consumer: consumer.priority, default=None)
     return (
         lowest_priority_pod
@@ -228,10 +198,7 @@ def preemption_remarks(preemption: PreemptionReport) -> list[str]:
 def victim_order_notes(report: Explanation) -> list[str]:
     """State the rule that chose between pods of equal priority, if the report shows one that stays."""
     priority_by_victim = (
-        {
-            f"{victim.namespace}/{victim.name}": victim.priority
-            for victim in _nominated_victims(report.preemption)
-        }
+        {f"{victim.namespace}/{victim.name}": victim.priority for victim in _nominated_victims(report.preemption)}
         if report.preemption
         else {}
     )
@@ -243,9 +210,7 @@ def victim_order_notes(report: Explanation) -> list[str]:
         for consumer in report.holders
     ):
         return []
-    return [
-        "At equal priority, kube-scheduler tries to keep the pods that started first, whatever their controller"
-    ]
+    return ["At equal priority, kube-scheduler tries to keep the pods that started first, whatever their controller"]
 
 
 def preemption_effects(preemption: PreemptionReport) -> Iterator[str]:
@@ -265,9 +230,7 @@ def preemption_effects(preemption: PreemptionReport) -> Iterator[str]:
             f"capacity is freed on {preemption.nominated}"
         )
     if victim_names := [victim.name for victim in victims if victim.controller_kind not in ("", "DaemonSet")]:
-        pod_noun, have_verb = (
-            ("Pods", "have controllers") if victim_names[1:] else ("Pod", "has a controller")
-        )
+        pod_noun, have_verb = ("Pods", "have controllers") if victim_names[1:] else ("Pod", "has a controller")
         yield (
             f"{pod_noun} {join_names(victim_names)} {have_verb}; kschedctl "
             "preempt shows whether a replacement pod fits"
@@ -287,8 +250,7 @@ def _victims_text(preemption: PreemptionReport) -> str:
     if nominated_candidate is None or not nominated_candidate.victims:
         return ""
     victim_names = [
-        f"{victim.namespace}/{victim.name} (priority {victim.priority})"
-        for victim in nominated_candidate.victims
+        f"{victim.namespace}/{victim.name} (priority {victim.priority})" for victim in nominated_candidate.victims
     ]
     shown_names = (
         victim_names

@@ -9,37 +9,25 @@ from kschedctl.objects.node import Node
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.changes.largest_pods import largest_pods
-from kschedctl.whatif.changes.utilization import (
-    POOL_KEYS,
-    RACK_KEYS,
-    ZONE_KEYS,
-    Utilization,
-    unschedulable_reason,
-)
+from kschedctl.whatif.changes.utilization import POOL_KEYS, RACK_KEYS, ZONE_KEYS, Utilization, unschedulable_reason
 
 _MAX_LARGEST_PODS: Final = 3
 
 
 def current_node_capacities(cluster: ClusterState) -> list[NodeRoom]:
     """Return each node's capacity in an unchanged cluster."""
-    return _build_node_capacities(
-        None, Utilization.from_cluster(cluster), largest_pods(cluster, _MAX_LARGEST_PODS)
-    )
+    return _build_node_capacities(None, Utilization.from_cluster(cluster), largest_pods(cluster, _MAX_LARGEST_PODS))
 
 
 def node_capacities_before_after(
     utilization_before: Utilization, utilization_after: Utilization, cluster: ClusterState
 ) -> list[NodeRoom]:
     """Return each node's capacity before and after, removed nodes last. `cluster` is the final state."""
-    return _build_node_capacities(
-        utilization_before, utilization_after, largest_pods(cluster, _MAX_LARGEST_PODS)
-    )
+    return _build_node_capacities(utilization_before, utilization_after, largest_pods(cluster, _MAX_LARGEST_PODS))
 
 
 def _build_node_capacities(
-    utilization_before: Utilization | None,
-    utilization_after: Utilization,
-    largest_pod_names: Sequence[list[str]],
+    utilization_before: Utilization | None, utilization_after: Utilization, largest_pod_names: Sequence[list[str]]
 ) -> list[NodeRoom]:
     usage_before = (
         {}
@@ -59,9 +47,7 @@ def _build_node_capacities(
         )
     ]
     removed_nodes = [
-        node
-        for node in (() if utilization_before is None else utilization_before.nodes)
-        if node.name in usage_before
+        node for node in (() if utilization_before is None else utilization_before.nodes) if node.name in usage_before
     ]
     return node_capacities + [
         _build_node_capacity(node, usage_before[node.name][0], usage_before[node.name][1], None, [])
@@ -72,9 +58,7 @@ def _build_node_capacities(
 def _usage_per_node(utilization: Utilization) -> list[tuple[dict[str, int], dict[str, int]]]:
     """Collect each node's allocatable and requests, for the resources that it has."""
     node_usages = []
-    for allocatable, requested in zip(
-        utilization.allocatable.tolist(), utilization.requested.tolist(), strict=True
-    ):
+    for allocatable, requested in zip(utilization.allocatable.tolist(), utilization.requested.tolist(), strict=True):
         present_columns = [i for i, amount in enumerate(allocatable) if amount]
         resource_names = [utilization.resources[i] for i in present_columns]
         node_usages.append(
@@ -93,9 +77,7 @@ def _build_node_capacity(
     requested_after: dict[str, int] | None,
     largest_pod_names: list[str],
 ) -> NodeRoom:
-    zone, pool, rack = (
-        node.metadata.first_label(label_keys) for label_keys in (ZONE_KEYS, POOL_KEYS, RACK_KEYS)
-    )
+    zone, pool, rack = (node.metadata.first_label(label_keys) for label_keys in (ZONE_KEYS, POOL_KEYS, RACK_KEYS))
     closed_reason = unschedulable_reason(node)
     return NodeRoom(
         name=node.name,

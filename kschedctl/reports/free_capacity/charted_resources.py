@@ -25,7 +25,6 @@ def charted_resources(node_capacities: Sequence[NodeRoom]) -> list[str]:
     shown_resources = [
         resource_name
         for resource_name in resource_names
-        if resource_name in _ALWAYS_SHOWN
-        or (resource_name in requested_resources and resource_name != "pods")
+        if resource_name in _ALWAYS_SHOWN or (resource_name in requested_resources and resource_name != "pods")
     ]
     return [*shown_resources[:_MAX_RESOURCES], *(["pods"] if "pods" in resource_names else [])]

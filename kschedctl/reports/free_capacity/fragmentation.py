@@ -56,9 +56,7 @@ class GroupRoom(ReportObject, frozen=True, kw_only=True):
 class Fragmentation(ReportObject, frozen=True, kw_only=True):
     """How usable the free capacity is."""
 
-    sizes: Annotated[
-        list[SizeRoom], doc("The sizes of pending pods and the most common sizes of running pods.")
-    ]
+    sizes: Annotated[list[SizeRoom], doc("The sizes of pending pods and the most common sizes of running pods.")]
     groups: Annotated[list[GroupRoom], doc("All nodes, then by zone, pool and node size.")]
     useless: Annotated[
         dict[str, int],
@@ -74,11 +72,7 @@ def measure_fragmentation(
 ) -> Fragmentation:
     """Measure fragmentation in the final `cluster`. Pending `tracked_pods` add their pod sizes."""
     pending_sizes = most_common_sizes(
-        (
-            tracked_pod.record
-            for tracked_pod in tracked_pods
-            if tracked_pod.pending and tracked_pod.record is not None
-        ),
+        (tracked_pod.record for tracked_pod in tracked_pods if tracked_pod.pending and tracked_pod.record is not None),
         _MAX_PENDING_SIZES,
     )
     common_pod_sizes = common_bound_pod_sizes(cluster, _MAX_SIZES)
@@ -86,11 +80,7 @@ def measure_fragmentation(
     pending_count_by_size = {_size_key(pod_size.requests): pod_size.pods for pod_size in pending_sizes}
     pod_sizes = [
         *pending_sizes,
-        *(
-            pod_size
-            for pod_size in common_pod_sizes
-            if _size_key(pod_size.requests) not in pending_count_by_size
-        ),
+        *(pod_size for pod_size in common_pod_sizes if _size_key(pod_size.requests) not in pending_count_by_size),
     ]
     schedulable_nodes = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
     capacity_before = {
@@ -99,9 +89,7 @@ def measure_fragmentation(
         if node_capacity.before is not None
     }
     free_amounts_before, free_amounts_after = (
-        _free_amount_lookup(
-            [node_capacity for node_capacity in capacity_before.values() if node_capacity.is_open]
-        ),
+        _free_amount_lookup([node_capacity for node_capacity in capacity_before.values() if node_capacity.is_open]),
         _free_amount_lookup(schedulable_nodes),
     )
     return Fragmentation(
@@ -160,33 +148,24 @@ def _group_nodes(
 
 
 def _group_capacity(
-    group_by: _GroupBy,
-    group_name: str,
-    node_capacities: Sequence[NodeRoom],
-    capacity_before: Mapping[str, NodeRoom],
+    group_by: _GroupBy, group_name: str, node_capacities: Sequence[NodeRoom], capacity_before: Mapping[str, NodeRoom]
 ) -> GroupRoom:
     schedulable_nodes = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
     schedulable_before = [
         earlier_capacity
         for node_capacity in node_capacities
-        if (earlier_capacity := capacity_before.get(node_capacity.name)) is not None
-        and earlier_capacity.is_open
+        if (earlier_capacity := capacity_before.get(node_capacity.name)) is not None and earlier_capacity.is_open
     ]
     resource_names = dict.fromkeys(
         resource for node_capacity in node_capacities for resource in node_capacity.allocatable
     )
-    nearly_full, nearly_full_before = (
-        nearly_full_nodes(schedulable_nodes),
-        nearly_full_nodes(schedulable_before),
-    )
+    nearly_full, nearly_full_before = (nearly_full_nodes(schedulable_nodes), nearly_full_nodes(schedulable_before))
     return GroupRoom(
         by=group_by,
         name=group_name,
         nodes=len(schedulable_nodes),
         allocatable=_sum_by_resource(node_capacity.allocatable for node_capacity in schedulable_nodes),
-        allocatable_before=_sum_by_resource(
-            node_capacity.allocatable for node_capacity in schedulable_before
-        ),
+        allocatable_before=_sum_by_resource(node_capacity.allocatable for node_capacity in schedulable_before),
         before=_sum_by_resource(node_capacity.after or {} for node_capacity in schedulable_before),
         after=_sum_by_resource(node_capacity.after or {} for node_capacity in schedulable_nodes),
         stranded_before={
@@ -246,9 +225,7 @@ def _fit_counts(requests: Mapping[str, int], free_amounts_of: Callable[[str], li
     return list(map(min, zip(*fits_per_resource, strict=True)))
 
 
-def _unusable_capacity(
-    node_capacities: Sequence[NodeRoom], pending_sizes: Sequence[PodSize]
-) -> dict[str, int]:
+def _unusable_capacity(node_capacities: Sequence[NodeRoom], pending_sizes: Sequence[PodSize]) -> dict[str, int]:
     unusable_by_resource, free_amounts_of = {}, _free_amount_lookup(node_capacities)
     resource_names = dict.fromkeys(
         resource_name

@@ -26,8 +26,7 @@ def fragmentation_blocks(fragmentation: Fragmentation | None) -> Iterator[Block]
             for resource_name, amount in fragmentation.useless.items()
         )
     size_groups = sorted(
-        (group for group in fragmentation.groups if group.by == "shape"),
-        key=lambda size_group: -size_group.nodes,
+        (group for group in fragmentation.groups if group.by == "shape"), key=lambda size_group: -size_group.nodes
     )
     if size_groups:
         yield MediaSpecificBlock(FULL_MEDIA, partial(_node_sizes_table, size_groups))
@@ -62,15 +61,13 @@ def _node_sizes_table(groups: Sequence[GroupRoom]) -> Table:
 
     def node_size_row(group: GroupRoom) -> Row:
         before_texts = [
-            _percent_text(group.before, group.allocatable_before, resource_name)
-            for resource_name in resource_names
+            _percent_text(group.before, group.allocatable_before, resource_name) for resource_name in resource_names
         ]
         after_texts = [
             _percent_text(group.after, group.allocatable, resource_name) for resource_name in resource_names
         ]
         change_texts = [
-            f"{before_text} -> {after_text}"
-            for before_text, after_text in zip(before_texts, after_texts, strict=True)
+            f"{before_text} -> {after_text}" for before_text, after_text in zip(before_texts, after_texts, strict=True)
         ]
         return Row([group.name, group.nodes, *change_texts])
 
@@ -80,9 +77,7 @@ def _node_sizes_table(groups: Sequence[GroupRoom]) -> Table:
 def _stranded_table(groups: Sequence[GroupRoom]) -> Table:
     resource_names = [
         resource_name
-        for resource_name in dict.fromkeys(
-            resource_name for group in groups for resource_name in group.allocatable
-        )
+        for resource_name in dict.fromkeys(resource_name for group in groups for resource_name in group.allocatable)
         if resource_name != PODS
         and any(resource_name in group.stranded or resource_name in group.stranded_before for group in groups)
     ]
@@ -128,13 +123,9 @@ def _pod_sizes_table(pod_sizes: Sequence[SizeRoom]) -> Table:
             for resource_name, amount in pod_size.requests.items()
         )
         pod_counts = [pod_size.running, *([pod_size.pending] if has_pending else [])]
-        return Row(
-            [size_text, *pod_counts, pod_size.before, pod_size.after, pod_size.nodes, pod_size.in_one_piece]
-        )
+        return Row([size_text, *pod_counts, pod_size.before, pod_size.after, pod_size.nodes, pod_size.in_one_piece])
 
-    table_note = (
-        "Each size is counted alone, by requests only. Pooled: if all free capacity were on one node."
-    )
+    table_note = "Each size is counted alone, by requests only. Pooled: if all free capacity were on one node."
     return Table(
         columns,
         [pod_size_row(pod_size) for pod_size in pod_sizes],
@@ -144,9 +135,7 @@ def _pod_sizes_table(pod_sizes: Sequence[SizeRoom]) -> Table:
     )
 
 
-def _percent_text(
-    partial_amounts: Mapping[str, int], total_amounts: Mapping[str, int], resource_name: str
-) -> str:
+def _percent_text(partial_amounts: Mapping[str, int], total_amounts: Mapping[str, int], resource_name: str) -> str:
     return (
         f"{partial_amounts.get(resource_name, 0) / total_amounts[resource_name] * 100:.0f}%"
         if total_amounts.get(resource_name)

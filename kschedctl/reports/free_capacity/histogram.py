@@ -35,9 +35,7 @@ def _histogram_table(node_capacities: Sequence[NodeRoom]) -> Table:
         for bin_label, node_count in histogram(
             resource, [node_capacity.free(resource) for node_capacity in node_capacities]
         ):
-            rows.append(
-                Row([resource, bin_label, FractionCell(node_count / len(node_capacities), str(node_count))])
-            )
+            rows.append(Row([resource, bin_label, FractionCell(node_count / len(node_capacities), str(node_count))]))
     return Table(columns, rows, limits=UNLIMITED)
 
 
@@ -56,9 +54,7 @@ def histogram(resource: str, free_amounts: Sequence[int]) -> list[tuple[str, int
     for upper_edge in bin_edges:
         upper_text = format_resource_amount(resource, upper_edge)
         bin_label = (
-            f"{format_resource_amount(resource, lower_edge)} to {upper_text}"
-            if lower_edge
-            else f"up to {upper_text}"
+            f"{format_resource_amount(resource, lower_edge)} to {upper_text}" if lower_edge else f"up to {upper_text}"
         )
         bins.append((bin_label, sum(lower_edge < amount <= upper_edge for amount in free_amounts)))
         lower_edge = upper_edge

@@ -15,8 +15,7 @@ class NodeRoom(ReportObject, frozen=True, kw_only=True):
     pool: Annotated[str | None, doc("Its node pool, or else its instance type, if labeled.")]
     rack: Annotated[str | None, doc("Its rack, from cloud provider labels, if any.")]
     closed: Annotated[
-        Literal["cordoned", "not ready"] | None,
-        doc("Why it is unschedulable at the end. Null if it is schedulable."),
+        Literal["cordoned", "not ready"] | None, doc("Why it is unschedulable at the end. Null if it is schedulable.")
     ]
     allocatable: Annotated[dict[str, int], doc("Allocatable by resource.")]
     before: Annotated[

@@ -16,9 +16,7 @@ def capacity_grid(
     title: str, groups: Sequence[NodeGroup], grouped_by: str, node_capacities: Sequence[NodeRoom]
 ) -> NodeGrid:
     """Build a node grid and add each node's capacity to its description."""
-    description_by_node = {
-        node_capacity.name: node_capacity_text(node_capacity) for node_capacity in node_capacities
-    }
+    description_by_node = {node_capacity.name: node_capacity_text(node_capacity) for node_capacity in node_capacities}
     return NodeGrid(
         title,
         [
@@ -35,8 +33,7 @@ def capacity_grid(
         ],
         grouped_by,
         shadings=[
-            _free_capacity_shading(resource, node_capacities)
-            for resource in charted_resources(node_capacities)
+            _free_capacity_shading(resource, node_capacities) for resource in charted_resources(node_capacities)
         ],
         partitions=list(_partitions(node_capacities)),
     )
@@ -45,9 +42,7 @@ def capacity_grid(
 def node_capacity_text(node_capacity: NodeRoom) -> str:
     """Describe a node's location, free capacity and largest pods."""
     node_facts = [
-        label
-        for label in (node_capacity.zone, node_capacity.pool, node_capacity.rack, node_capacity.closed)
-        if label
+        label for label in (node_capacity.zone, node_capacity.pool, node_capacity.rack, node_capacity.closed) if label
     ]
     if node_capacity.after is None:
         return ", ".join([*node_facts, "removed"])
@@ -66,9 +61,7 @@ def _join_texts(*texts: str) -> str:
 
 
 def _free_capacity_shading(resource: str, node_capacities: Sequence[NodeRoom]) -> NodeShading:
-    requested_fractions = (
-        (node_capacity.name, node_capacity.share(resource)) for node_capacity in node_capacities
-    )
+    requested_fractions = ((node_capacity.name, node_capacity.share(resource)) for node_capacity in node_capacities)
     return NodeShading(
         f"free {resource}",
         {
@@ -88,12 +81,8 @@ def _partitions(node_capacities: Sequence[NodeRoom]) -> list[NodePartition]:
     ]
     partitions = []
     for label, group_key in partition_keys:
-        node_group_pairs = [
-            (node_capacity.name, group_key(node_capacity)) for node_capacity in node_capacities
-        ]
-        group_by_node = {
-            node_name: group_name for node_name, group_name in node_group_pairs if group_name is not None
-        }
+        node_group_pairs = [(node_capacity.name, group_key(node_capacity)) for node_capacity in node_capacities]
+        group_by_node = {node_name: group_name for node_name, group_name in node_group_pairs if group_name is not None}
         if len(set(group_by_node.values())) > 1:
             partitions.append(NodePartition(label, group_by_node))
     return partitions

@@ -24,9 +24,7 @@ def stranded_capacity(resource: str, node_capacities: Sequence[NodeRoom]) -> tup
 
 def nearly_full_nodes(node_capacities: Sequence[NodeRoom]) -> list[NodeRoom]:
     """Return the nodes that can have stranded capacity."""
-    return [
-        node_capacity for node_capacity in node_capacities if _is_other_resource_exhausted(node_capacity, "")
-    ]
+    return [node_capacity for node_capacity in node_capacities if _is_other_resource_exhausted(node_capacity, "")]
 
 
 def _is_other_resource_exhausted(node_capacity: NodeRoom, resource: str) -> bool:

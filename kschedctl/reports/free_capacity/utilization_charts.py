@@ -18,9 +18,7 @@ def utilization_strips(
     """Chart utilization per resource on the schedulable nodes, or only on the `eligible` ones if given."""
     title = "Requested share of each schedulable node, fullest first"
     if eligible is not None:
-        node_capacities = [
-            node_capacity for node_capacity in node_capacities if node_capacity.name in eligible
-        ]
+        node_capacities = [node_capacity for node_capacity in node_capacities if node_capacity.name in eligible]
         title = "Requested share of each otherwise eligible node, fullest first"
     strips = [
         strip

@@ -91,11 +91,7 @@ def _expectation_report(
 def _failure_commands(scenario: Scenario, expectation_result: ExpectationResult) -> list[str]:
     failed_domains = expectation_result.findings[0].failed if expectation_result.findings else ()
     zones = failed_domains if expectation_result.field == ("survives", "zones") else ()
-    return (
-        [failure_command(failed_domains, zones, scenario.expectations.fail_mode.value)]
-        if failed_domains
-        else []
-    )
+    return [failure_command(failed_domains, zones, scenario.expectations.fail_mode.value)] if failed_domains else []
 
 
 def _finding_report(
@@ -119,9 +115,7 @@ def _next_step(finding: Violation, expectation_result: ExpectationResult) -> str
         return ""
     reasons = getattr(tracked_pod.inspected, "reasons", ())
     failed_keys = _FAILED_TOPOLOGY_KEYS.get(expectation_result.field, ())
-    next_step_text = failed_domain_step(reasons, tracked_pod.pod.spec, failed_keys) or next(
-        next_steps(reasons), ""
-    )
+    next_step_text = failed_domain_step(reasons, tracked_pod.pod.spec, failed_keys) or next(next_steps(reasons), "")
     return next_step_text and f"{tracked_pod.workload}: {next_step_text}"
 
 
@@ -139,16 +133,13 @@ def _finding_location(finding: Violation, manifest_set: ManifestSet) -> Place | 
     if finding.place is not None:
         return finding.place
     candidate_fields = (
-        []
-        if finding.task is None or finding.workload is None
-        else [responsible_field(finding.task, manifest_set)]
+        [] if finding.task is None or finding.workload is None else [responsible_field(finding.task, manifest_set)]
     )
     if finding.about is not None:
         candidate_fields.append(ManifestField(finding.about, finding.field))
     if finding.workload is not None:
         candidate_fields.append(ManifestField(finding.workload, () if finding.about else finding.field))
     locations = (
-        manifest_set.locate_field(candidate_field.key, candidate_field.field)
-        for candidate_field in candidate_fields
+        manifest_set.locate_field(candidate_field.key, candidate_field.field) for candidate_field in candidate_fields
     )
     return next((location for location in locations if location is not None), None)

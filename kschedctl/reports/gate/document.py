@@ -61,9 +61,7 @@ def _blocks(report: Gate) -> Iterator[Block]:
     yield MediaSpecificBlock(_SUMMARY_MEDIA, partial(_summary_table, report))
     for scenario in report.scenarios:
         yield from _scenario_blocks(scenario, show_name=len(report.scenarios) > 1)
-    caveats = dict.fromkeys(
-        caveat_text for scenario in report.scenarios for caveat_text in _caveat_messages(scenario)
-    )
+    caveats = dict.fromkeys(caveat_text for scenario in report.scenarios for caveat_text in _caveat_messages(scenario))
     caveat_list = FactList.from_pairs((CAVEAT_LABEL, caveat_text) for caveat_text in caveats)
     yield MediaSpecificBlock(_SUMMARY_MEDIA, lambda: caveat_list)
 
@@ -84,14 +82,11 @@ def _scenario_blocks(scenario: ScenarioResult, *, show_name: bool) -> Iterator[B
     yield _checklist(scenario, [] if advice_rows else caveats)
     if advice_rows:
         yield MediaSpecificBlock(
-            _SUMMARY_MEDIA,
-            lambda: FactList.from_pairs(advice_rows, f"Scenario {scenario.name}" if show_name else ""),
+            _SUMMARY_MEDIA, lambda: FactList.from_pairs(advice_rows, f"Scenario {scenario.name}" if show_name else "")
         )
         yield MediaSpecificBlock(
             _TERMINAL_MEDIA,
-            lambda: FactList.from_pairs(
-                [*advice_rows, *((CAVEAT_LABEL, caveat_text) for caveat_text in caveats)]
-            ),
+            lambda: FactList.from_pairs([*advice_rows, *((CAVEAT_LABEL, caveat_text) for caveat_text in caveats)]),
         )
 
 
@@ -100,18 +95,13 @@ def _checklist(scenario: ScenarioResult, caveats: list[str]) -> Checklist:
         CheckItem(
             expectation.passed,
             expectation.title if expectation.passed else f"expectation not met: {expectation.title}",
-            [
-                (finding.message, sentences.source_location_text(finding.source))
-                for finding in expectation.findings
-            ],
+            [(finding.message, sentences.source_location_text(finding.source)) for finding in expectation.findings],
         )
         for expectation in scenario.expectations
     ]
     check_items[:0] = (
         CheckItem(
-            False,
-            caveat.summary,
-            [(caveat.message, sentences.source_location_text(caveat.source or scenario.source))],
+            False, caveat.summary, [(caveat.message, sentences.source_location_text(caveat.source or scenario.source))]
         )
         for caveat in scenario.blockers
     )

@@ -27,16 +27,10 @@ class GateFinding(ReportObject, frozen=True):
     """A violation of an expectation."""
 
     message: Annotated[str, doc("What is wrong, in a sentence.")]
-    workload: Annotated[
-        str | None, doc("Kind/name of the affected workload. Null if there is no single one.")
-    ]
+    workload: Annotated[str | None, doc("Kind/name of the affected workload. Null if there is no single one.")]
     source: Annotated[SourcePlace, doc("The responsible line in the manifests, or else the expectation.")]
-    already_pending: Annotated[
-        bool, doc("Whether only pods that were pending before any change cause it.")
-    ] = False
-    next_step: Annotated[str, doc("General advice for an unschedulable pod. Not verified by simulation.")] = (
-        ""
-    )
+    already_pending: Annotated[bool, doc("Whether only pods that were pending before any change cause it.")] = False
+    next_step: Annotated[str, doc("General advice for an unschedulable pod. Not verified by simulation.")] = ""
 
 
 class Expectation(ReportObject, frozen=True):
@@ -47,9 +41,7 @@ class Expectation(ReportObject, frozen=True):
     passed: Annotated[bool, doc("Whether it is met.")]
     source: Annotated[SourcePlace, doc("Its location in the scenario file.")]
     findings: Annotated[list[GateFinding], doc("Why it failed. Empty if it passed.")]
-    next_steps: Annotated[
-        list[str], doc("What to do about the first few blocked drains, or the first failure.")
-    ] = []
+    next_steps: Annotated[list[str], doc("What to do about the first few blocked drains, or the first failure.")] = []
 
 
 class ScenarioResult(ReportObject, frozen=True):
@@ -66,9 +58,7 @@ class ScenarioResult(ReportObject, frozen=True):
     allowed_caveats: Annotated[list[str], doc("Ids of the caveats that the scenario accepts.")] = []
     passes_with_autoscaling: Annotated[
         bool | None,
-        doc(
-            "Whether it would pass with `autoscale`. Null unless it fails without, and there is an autoscaler."
-        ),
+        doc("Whether it would pass with `autoscale`. Null unless it fails without, and there is an autoscaler."),
     ] = None
     unchanged: Annotated[bool, doc("Whether it has neither manifests nor changes.")] = False
 
@@ -125,10 +115,7 @@ class Gate(Report, frozen=True, kw_only=True):
         """See `Report.failures`."""
         return (
             failure(
-                expectation.rule,
-                finding.message,
-                workloads=filter(None, [finding.workload]),
-                source=finding.source,
+                expectation.rule, finding.message, workloads=filter(None, [finding.workload]), source=finding.source
             )
             for scenario in self.scenarios
             for expectation in scenario.expectations

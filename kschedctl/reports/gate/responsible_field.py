@@ -46,34 +46,25 @@ def detailed_reasons_text(tracked_pod: TrackedPod) -> str:
         if reason_group.text != reason_group.reason
     ]
     omitted_count = len(reason_texts) - _MAX_REASONS
-    return "; ".join(reason_texts[:_MAX_REASONS]) + (
-        f" and {omitted_count} more" if omitted_count > 0 else ""
-    )
+    return "; ".join(reason_texts[:_MAX_REASONS]) + (f" and {omitted_count} more" if omitted_count > 0 else "")
 
 
 def responsible_field(tracked_pod: TrackedPod, manifest_set: ManifestSet) -> ManifestField:
     """Return the field behind the reason that rejects the most nodes."""
     embedded_template = manifest_set.embedded_template_for(tracked_pod.pod)
     embedded_path = None if embedded_template is None else embedded_template_path(embedded_template)
-    spec_path = (
-        *(template_path(tracked_pod.workload.kind) if embedded_path is None else embedded_path),
-        "spec",
-    )
+    spec_path = (*(template_path(tracked_pod.workload.kind) if embedded_path is None else embedded_path), "spec")
     field_path: FieldPath = ()
     match tracked_pod.outcome:
         case Outcome.INVALID:
             field_path = (
-                _split_field_path(tracked_pod.invalid_field)
-                if tracked_pod.invalid_field.startswith("spec")
-                else ()
+                _split_field_path(tracked_pod.invalid_field) if tracked_pod.invalid_field.startswith("spec") else ()
             )
         case Outcome.GATED:
             field_path = ("schedulingGates",)
         case _ if tracked_pod.kubelet_rejection is not None:
             field_path = ("nodeName",)
-        case _ if (
-            isinstance(tracked_pod.inspected, Explanation | Inspection) and tracked_pod.inspected.reasons
-        ):
+        case _ if isinstance(tracked_pod.inspected, Explanation | Inspection) and tracked_pod.inspected.reasons:
             cause = tracked_pod.inspected.reasons[0].cause
             field_path = responsible_spec_field(cause, tracked_pod.pod)
             if field_path[:1] == ("volumes",) and (
@@ -93,18 +84,14 @@ def _storage_class_field(
 ) -> ManifestField | None:
     """Find `storageClassName` of the named PVC (or else the pod's first), if the manifests define it."""
     claim_use = next(
-        (claim_use for claim_use in claim_uses(tracked_pod.pod) if claim_name in ("", claim_use.key.name)),
-        None,
+        (claim_use for claim_use in claim_uses(tracked_pod.pod) if claim_name in ("", claim_use.key.name)), None
     )
     if claim_use is None:
         return None
     workload, storage_class = tracked_pod.workload, ("spec", "storageClassName")
     for manifest_object in manifest_set.objects:
         match manifest_object:
-            case PersistentVolumeClaim() if (
-                manifest_object.namespace,
-                manifest_object.name,
-            ) == claim_use.key:
+            case PersistentVolumeClaim() if (manifest_object.namespace, manifest_object.name) == claim_use.key:
                 return ManifestField(WorkloadKey("PersistentVolumeClaim", *claim_use.key), storage_class)
             case StatefulSet() if (manifest_object.namespace, manifest_object.name) == (
                 workload.namespace,
@@ -112,12 +99,8 @@ def _storage_class_field(
             ):
                 for index, template in enumerate(manifest_object.spec.volume_claim_templates):
                     if template.name == claim_use.volume:
-                        return ManifestField(
-                            workload, ("spec", "volumeClaimTemplates", index, *storage_class)
-                        )
+                        return ManifestField(workload, ("spec", "volumeClaimTemplates", index, *storage_class))
     if not claim_use.ephemeral:
         return None
     index = [volume.name for volume in tracked_pod.pod.spec.volumes].index(claim_use.volume)
-    return ManifestField(
-        workload, (*spec_path, "volumes", index, "ephemeral", "volumeClaimTemplate", *storage_class)
-    )
+    return ManifestField(workload, (*spec_path, "volumes", index, "ephemeral", "volumeClaimTemplate", *storage_class))

@@ -52,9 +52,7 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
         if not expectation.passed
     )
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
-    is_only_cause = (
-        bool(findings) and not scenario.blockers and all(finding.already_pending for finding in findings)
-    )
+    is_only_cause = bool(findings) and not scenario.blockers and all(finding.already_pending for finding in findings)
     step_texts = dict.fromkeys(
         step_text
         for expectation in scenario.expectations
@@ -79,13 +77,8 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
         ),
         *(row for row in fix_rows if row[0] == "note"),
         *(
-            (
-                label,
-                _ignored_pods_text(row_text, scenario.simulation.cluster) if scenario.passed else row_text,
-            )
-            for label, row_text in already_pending_facts(
-                scenario.simulation.cluster, is_only_cause=is_only_cause
-            )
+            (label, _ignored_pods_text(row_text, scenario.simulation.cluster) if scenario.passed else row_text)
+            for label, row_text in already_pending_facts(scenario.simulation.cluster, is_only_cause=is_only_cause)
         ),
     ]
 
@@ -121,9 +114,7 @@ def drain_steps(reports: Iterable[Drain]) -> list[str]:
 def surge_step(max_surge: int, strategy: str) -> str:
     """Advise the surge with which an upgrade completes."""
     if max_surge and (platform := WITHOUT_SURGE_SETTING.get(strategy)):
-        return (
-            f"{platform} has no maxSurge setting: add temporary nodes in another pool, and test with add-node"
-        )
+        return f"{platform} has no maxSurge setting: add temporary nodes in another pool, and test with add-node"
     return f"Set maxSurge to {max_surge} for the node pool and in the scenario (verified)"
 
 
@@ -131,9 +122,7 @@ def _autoscaling_outlook(scenario: ScenarioResult) -> list[tuple[str, str]]:
     if scenario.passes_with_autoscaling is None:
         return []
     if scenario.passes_with_autoscaling:
-        return [
-            ("autoscaling", "The scenario passes if new nodes count; set autoscale: true or use --autoscale")
-        ]
+        return [("autoscaling", "The scenario passes if new nodes count; set autoscale: true or use --autoscale")]
     return [("autoscaling", "The scenario also fails with --autoscale")]
 
 

@@ -78,9 +78,7 @@ def plan_report(
         failed_without=list(node_plan.failed_domains_without_new_nodes),
         homeless=pending_groups(node_plan.unplaceable_pods),
         pending=pending_groups(
-            tracked_pod
-            for tracked_pod in node_plan.unscheduled_pods
-            if tracked_pod.name not in unplaceable_names
+            tracked_pod for tracked_pod in node_plan.unscheduled_pods if tracked_pod.name not in unplaceable_names
         ),
         workloads=with_blockers(workload_placements(simulation.pods_in_verdict, {}), header.cluster),
         evictions=[victim_report(eviction) for eviction in simulation.evictions],
@@ -94,11 +92,7 @@ def plan_report(
         not_counted=unschedulable_node_reports(simulation.utilization_before, simulation.utilization_after),
         rooms=node_capacities,
         fragmentation=measure_fragmentation(
-            [
-                node_capacity
-                for node_capacity in node_capacities
-                if node_capacity.name not in unusable_node_names
-            ],
+            [node_capacity for node_capacity in node_capacities if node_capacity.name not in unusable_node_names],
             simulation.session.cluster,
             simulation.pods_in_verdict,
         ),

@@ -71,9 +71,7 @@ def _build_charts(report: NodePlan) -> list[Chart]:
     added_nodes = {node_capacity.name: "" for node_capacity in report.rooms if node_capacity.before is None}
     unusable_nodes = dict.fromkeys(report.unusable_nodes, "")
     eligible_node_names = (
-        {node_capacity.name for node_capacity in report.rooms} - unusable_nodes.keys()
-        if unusable_nodes
-        else None
+        {node_capacity.name for node_capacity in report.rooms} - unusable_nodes.keys() if unusable_nodes else None
     )
     return capacity_charts(
         "nodes after the plan",
@@ -92,17 +90,14 @@ def _verdict_text(report: NodePlan) -> str:
         return f"No plan found that survives the loss of {failure_phrase(report.failed, report.rooms)}"
     if unscheduled_count := report.pods - report.placed:
         remainder_text = f"; add {added_text} for the rest" if report.nodes else ""
-        return (
-            f"{unscheduled_count} of {pod_count_text} cannot be scheduled even with new nodes{remainder_text}"
-        )
+        return f"{unscheduled_count} of {pod_count_text} cannot be scheduled even with new nodes{remainder_text}"
     if not report.nodes and report.cluster.scale_up:
         return f"No nodes to add by hand: {pod_count_text} scheduled"
     if not report.nodes:
         return f"No new nodes needed: {pod_count_text} scheduled"
     if not report.possible:
         return (
-            f"Scheduling {pod_count_text} takes {added_text}, over the limit "
-            f"of {format_price(report.max_cost or 0)}"
+            f"Scheduling {pod_count_text} takes {added_text}, over the limit of {format_price(report.max_cost or 0)}"
         )
     return f"Add {added_text} to schedule {pod_count_text}"
 
@@ -130,25 +125,16 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     yield FactList.from_pairs(
         [*not_created_rows(report.not_created), *quota_fixes(report.not_created, report.quota_increases)]
     )
-    if unplaceable_groups := [
-        pending_group for pending_group in report.homeless if not pending_group.already_pending
-    ]:
+    if unplaceable_groups := [pending_group for pending_group in report.homeless if not pending_group.already_pending]:
         yield ReasonsTable(
-            "pods that fit no node type",
-            [_reasons_for_pods(pending_group) for pending_group in unplaceable_groups],
+            "pods that fit no node type", [_reasons_for_pods(pending_group) for pending_group in unplaceable_groups]
         )
     yield from pending_reasons(
-        [
-            *report.pending,
-            *(pending_group for pending_group in report.homeless if pending_group.already_pending),
-        ]
+        [*report.pending, *(pending_group for pending_group in report.homeless if pending_group.already_pending)]
     )
     if unplaceable_groups:
         yield FactList.from_pairs(
-            [
-                *_catalog_type_rows(report),
-                ("next step", _catalog_advice(report, unplaceable_groups)),
-            ]
+            [*_catalog_type_rows(report), ("next step", _catalog_advice(report, unplaceable_groups))]
         )
     if report.failed:
         simulate_command = failure_command(
@@ -159,20 +145,13 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
         yield _added_nodes_table(report)
     cause_rows = _cause_rows(report) if report.nodes and report.possible else ()
     yield FactList.from_pairs(
-        [
-            *cause_rows,
-            *cluster_facts(report.cluster, is_only_cause=_only_already_pending(report)),
-            *_note_rows(report),
-        ]
+        [*cause_rows, *cluster_facts(report.cluster, is_only_cause=_only_already_pending(report)), *_note_rows(report)]
     )
     yield from preemption_blocks(report.evictions)
     unusable_nodes = set(report.unusable_nodes)
     yield from utilization_blocks(
         replace(
-            report,
-            rooms=[
-                node_capacity for node_capacity in report.rooms if node_capacity.name not in unusable_nodes
-            ],
+            report, rooms=[node_capacity for node_capacity in report.rooms if node_capacity.name not in unusable_nodes]
         )
     )
 
@@ -183,9 +162,7 @@ def _cause_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
         yield "cause", f"Without new nodes, the loss of {failed_text} leaves pods unscheduled"
     elif pending_pod_count := sum(pending_group.count for pending_group in report.pending_without):
         yield "cause", f"Without new nodes, {plural(pending_pod_count, 'pod')} cannot be scheduled"
-        yield from (
-            ("", cause_message) for _, cause_message in common_causes(report.pending_without, ", see -o json")
-        )
+        yield from (("", cause_message) for _, cause_message in common_causes(report.pending_without, ", see -o json"))
 
 
 def _catalog_advice(report: NodePlan, unplaceable_groups: Iterable[PendingGroup]) -> str:
@@ -204,8 +181,7 @@ def _catalog_type_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
         (node_type_offer.shape, node_type_offer.zone) for node_type_offer in report.not_bought
     ]
     if offer_texts := [
-        f"{node_type_name} in zone {zone}" if zone else node_type_name
-        for node_type_name, zone in type_zone_pairs
+        f"{node_type_name} in zone {zone}" if zone else node_type_name for node_type_name, zone in type_zone_pairs
     ]:
         yield "node types", f"The catalog only offers {join_names(offer_texts, 6)}"
 
@@ -245,16 +221,11 @@ def _added_nodes_table(report: NodePlan) -> Table:
         cells += [
             added_nodes.pods,
             ", ".join(added_nodes.full),
-            ", ".join(
-                f"{resource_name} {unused_fraction:.0%}"
-                for resource_name, unused_fraction in unused_fractions
-            ),
+            ", ".join(f"{resource_name} {unused_fraction:.0%}" for resource_name, unused_fraction in unused_fractions),
         ]
         return Row(cells)
 
-    return Table(
-        columns, [added_nodes_row(added_nodes) for added_nodes in report.nodes], row_noun="node type"
-    )
+    return Table(columns, [added_nodes_row(added_nodes) for added_nodes in report.nodes], row_noun="node type")
 
 
 def _reasons_for_pods(pending_group: PendingGroup) -> ReasonsForPods:
@@ -282,9 +253,6 @@ def _note_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
     if report.nodes:
         yield "order", "Pods were scheduled by priority and manifest order, DaemonSet pods first"
     if report.unusable_nodes:
-        yield (
-            "excluded",
-            f"Utilization omits {nodes_phrase(report.unusable_nodes)}, which these pods cannot use",
-        )
+        yield ("excluded", f"Utilization omits {nodes_phrase(report.unusable_nodes)}, which these pods cannot use")
     limit_note = "" if report.all_tried else "; stopped at the --trials limit, so a better one may exist"
     yield "search", f"{plural(report.trials, 'node combination')} simulated{limit_note}"

@@ -75,17 +75,12 @@ class NodePlan(Report, frozen=True, kw_only=True):
     priced: Annotated[bool, doc("Whether the catalog has prices. If not, cost is the number of nodes.")]
     cost: Annotated[float, doc("Hourly cost of all new nodes.")]
     max_cost: Annotated[float | None, doc("The cost limit, if any.")]
-    bound: Annotated[
-        float | None,
-        doc("A lower bound on the cost. Null if some pods fit no node type."),
-    ]
+    bound: Annotated[float | None, doc("A lower bound on the cost. Null if some pods fit no node type.")]
     nodes: Annotated[list[BoughtNodes], doc("The nodes to add, in catalog order.")]
     not_bought: Annotated[list[UselessShape], doc("Unused node types, in catalog order.")]
     pods: Annotated[int, doc("Number of pods to schedule, including DaemonSet pods on new nodes.")]
     placed: Annotated[int, doc("Number of scheduled pods.")]
-    blocker: Annotated[
-        str, doc("A failure that could not be simulated, or a stuck rollout. Empty if none.")
-    ] = ""
+    blocker: Annotated[str, doc("A failure that could not be simulated, or a stuck rollout. Empty if none.")] = ""
     fail_mode: Annotated[Literal["gone", "unreachable"], doc("What happens to failed nodes.")] = "gone"
     not_created: Annotated[list[NotCreatedGroup], doc("Pods that a quota or another pod blocks.")] = []
     quota_increases: Annotated[
@@ -94,9 +89,7 @@ class NodePlan(Report, frozen=True, kw_only=True):
     pending_without: Annotated[list[PendingGroup], doc("Pods that stay pending without new nodes.")] = []
     failed_without: Annotated[list[str], doc("The first nodes or zones whose failure needs new nodes.")] = []
     failed: Annotated[list[str], doc("The first nodes or zones whose failure leaves pods unscheduled.")]
-    homeless: Annotated[
-        list[PendingGroup], doc("Pods that fit no existing node and no node type, with reasons.")
-    ]
+    homeless: Annotated[list[PendingGroup], doc("Pods that fit no existing node and no node type, with reasons.")]
     pending: Annotated[list[PendingGroup], doc("Other pending pods, with reasons.")]
     workloads: Annotated[list[WorkloadPlacement], doc("Placements by workload.")]
     evictions: Annotated[list[EvictedVictim], doc("Preempted pods, in order.")]

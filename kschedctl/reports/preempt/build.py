@@ -43,9 +43,7 @@ def build_preemption_report(
         age_reference=pod_lookup.age_reference if victims else None,
         candidates=candidate_nodes(decision),
         no_candidates=group_non_candidates(analysis.non_candidates, decision.cluster.nodes.names),
-        aftermath=None
-        if analysis.cascade is None
-        else _aftermath_report(analysis.cascade, pod_lookup, profile_names),
+        aftermath=None if analysis.cascade is None else _aftermath_report(analysis.cascade, pod_lookup, profile_names),
         event=None if event is None else event.message,
         group=group_report(decision.group),
         resize=decision.is_resize,
@@ -53,9 +51,7 @@ def build_preemption_report(
     )
 
 
-def invalid_pod_report(
-    admission_rejection: AdmissionRejection, header: ReportHeader, pod: PodSummary
-) -> Preemption:
+def invalid_pod_report(admission_rejection: AdmissionRejection, header: ReportHeader, pod: PodSummary) -> Preemption:
     """Build the report for a pod that the API server would reject."""
     return Preemption(
         scheduler=header.scheduler,
@@ -90,9 +86,7 @@ def _status_message(decision: Decision) -> str:
         return "" if _nominated_node(decision) is not None else decision.group.message
     if preemption is None:
         return "" if not decision.cluster.nodes.count else "DefaultPreemption is disabled in this profile"
-    if preemption.nominated is not None or (
-        preemption.eligible and not preemption.error and preemption.message
-    ):
+    if preemption.nominated is not None or (preemption.eligible and not preemption.error and preemption.message):
         return ""
     return preemption.message or f"Preemption was not attempted: {decision.message}"
 

@@ -20,8 +20,7 @@ def candidate_nodes(decision: Decision) -> list[CandidateNode]:
         pod_table, node_names[preemption.nominated], preemption.candidates[preemption.nominated]
     )
     nodes = [
-        _candidate_report(pod_table, node_names[row], candidate)
-        for row, candidate in preemption.candidates.items()
+        _candidate_report(pod_table, node_names[row], candidate) for row, candidate in preemption.candidates.items()
     ]
     judged_candidates = [
         node
@@ -69,9 +68,7 @@ def _ranking_key(node: CandidateNode) -> tuple[int, int, int, int, int, str]:
     )
 
 
-def _with_loss_reason(
-    node: CandidateNode, nominated_candidate: CandidateNode, criterion: str
-) -> CandidateNode:
+def _with_loss_reason(node: CandidateNode, nominated_candidate: CandidateNode, criterion: str) -> CandidateNode:
     return CandidateNode(
         node=node.node,
         victims=node.victims,

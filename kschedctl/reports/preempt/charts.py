@@ -28,9 +28,7 @@ def build_charts(report: Preemption, *, is_group_printed: bool) -> list[Chart]:
             else f"is still unschedulable: {aftermath.message}"
         )
         tone = Tone.YES if aftermath.placed_on else Tone.NO
-        preemptor_branch = TreeBranch(
-            report.pod.full_name, outcome_text, tone, _victim_branches(aftermath.victims)
-        )
+        preemptor_branch = TreeBranch(report.pod.full_name, outcome_text, tone, _victim_branches(aftermath.victims))
         charts.append(TreeChart("Preempted pods and their replacements", [preemptor_branch]))
     if report.group is not None and not is_group_printed:
         charts += group_panels(report.group)
@@ -67,15 +65,11 @@ def _node_grids(report: Preemption) -> list[NodeGrid]:
         NodeGroup("other candidates", True, other_candidates),
         *(
             NodeGroup(
-                non_candidates.text,
-                False,
-                [(node_name, non_candidates.text) for node_name in non_candidates.nodes],
+                non_candidates.text, False, [(node_name, non_candidates.text) for node_name in non_candidates.nodes]
             )
             for non_candidates in report.no_candidates
         ),
     ]
     nonempty_groups = [group for group in node_groups if group.nodes]
     title = "Nodes by preemption result"
-    return (
-        [capacity_grid(title, nonempty_groups, "preemption result", report.rooms)] if nonempty_groups else []
-    )
+    return [capacity_grid(title, nonempty_groups, "preemption result", report.rooms)] if nonempty_groups else []

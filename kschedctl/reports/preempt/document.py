@@ -69,9 +69,7 @@ def document(
         min_width=_WIDE_WIDTH,
         nodes=report.rooms or [NamedNode(node_name) for node_name in _node_names(report)],
     )
-    return with_findings(
-        with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats
-    )
+    return with_findings(with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats)
 
 
 def _node_names(report: Preemption) -> set[str]:
@@ -135,27 +133,16 @@ def _candidates_table(report: Preemption, *, show_all: bool) -> Table:
     show_start_times = (
         show_all
         or bool(report.equal_nodes)
-        or any(
-            candidate.lost and candidate.lost.criterion == _START_TIME_CRITERION for candidate in candidates
-        )
+        or any(candidate.lost and candidate.lost.criterion == _START_TIME_CRITERION for candidate in candidates)
     )
     column_cell_pairs: list[tuple[Column, Callable[[CandidateNode], Cell]]] = [
         (Column("node", CellKind.NAME_CUT), lambda node: node.node),
         (Column("victims", CellKind.NUMBER), lambda node: len(node.victims)),
-        *(
-            [(Column("violations", CellKind.NUMBER), lambda node: node.pdb_violations)]
-            if show_violations
-            else []
-        ),
+        *([(Column("violations", CellKind.NUMBER), lambda node: node.pdb_violations)] if show_violations else []),
         (Column("max priority", CellKind.NUMBER), lambda node: node.highest_priority),
         (Column("sum", CellKind.NUMBER), lambda node: node.priority_sum),
         *(
-            [
-                (
-                    Column("started", CellKind.NAME),
-                    lambda candidate: sentences.timestamp_text(candidate.start_time),
-                )
-            ]
+            [(Column("started", CellKind.NAME), lambda candidate: sentences.timestamp_text(candidate.start_time))]
             if show_start_times
             else []
         ),
@@ -163,10 +150,7 @@ def _candidates_table(report: Preemption, *, show_all: bool) -> Table:
         *([(Column("victims"), lambda node: ", ".join(node.victims))] if show_all else []),
     ]
     rows = [
-        Row(
-            [cell_of(node) for _, cell_of in column_cell_pairs],
-            is_highlighted=node.node == report.nominated_node,
-        )
+        Row([cell_of(node) for _, cell_of in column_cell_pairs], is_highlighted=node.node == report.nominated_node)
         for node in candidates
     ]
     return Table([column for column, _ in column_cell_pairs], rows, row_noun="node")
@@ -181,6 +165,4 @@ def _aftermath_facts(report: Preemption, max_names: int = sentences.MAX_NAMES) -
     if len(victim_lines) == 1:
         suffix = "; no other pods move" if aftermath.victims[0].fate == "Moves" else ""
         return FactList([Fact("afterward", [victim_lines[0][1] + suffix])])
-    return FactList(
-        [Fact("afterward", [sentences.aftermath_summary(aftermath)], victim_lines, SHORT_ROW_LIMITS)]
-    )
+    return FactList([Fact("afterward", [sentences.aftermath_summary(aftermath)], victim_lines, SHORT_ROW_LIMITS)])

@@ -103,9 +103,7 @@ def to_dot(graph: nx.MultiDiGraph[str]) -> str:
     dot_lines = ["digraph evictions {", "  rankdir=LR;"]
     for vertex_id, attributes in graph.nodes(data=True):
         vertex_shape = "box" if attributes["kind"] == "node" else "oval"
-        dot_lines.append(
-            f"  {_quoted(vertex_id)} [{_format_attributes({**attributes, 'shape': vertex_shape})}];"
-        )
+        dot_lines.append(f"  {_quoted(vertex_id)} [{_format_attributes({**attributes, 'shape': vertex_shape})}];")
     for source_vertex, target_vertex, attributes in graph.edges(data=True):
         edge_style = {"evicts": "bold", "from": "dotted", "to": "solid"}[attributes["kind"]]
         edge_attributes = {**attributes, "label": attributes["kind"], "style": edge_style}

@@ -28,15 +28,7 @@ from kschedctl.reports.model import (
 from kschedctl.scheduler.framework.rejection_cause import Cause
 
 OutcomeName = Literal[
-    "Scheduled",
-    "Preempts",
-    "Unschedulable",
-    "Gated",
-    "Error",
-    "Invalid",
-    "NoProfile",
-    "Terminating",
-    "NotCreated",
+    "Scheduled", "Preempts", "Unschedulable", "Gated", "Error", "Invalid", "NoProfile", "Terminating", "NotCreated"
 ]
 FateName = Literal["Moves", "Preempts", "Pending", "Gone", "Leaving", "Static", "Unknown"]
 HindranceName = Literal["NotHelpful", "NoVictims", "StillUnfit", "UnfitByEviction"]
@@ -95,14 +87,11 @@ class CandidateNode(ReportObject, frozen=True):
     pdb_violations: Annotated[int, doc("Number of victims whose eviction violates a PDB. Fewer is better.")]
     highest_priority: Annotated[int, doc("The highest priority among the victims: lower is better.")]
     priority_sum: Annotated[
-        int,
-        doc("Sum of their priorities; kube-scheduler adds 2147483648 for each, so that fewer is better."),
+        int, doc("Sum of their priorities; kube-scheduler adds 2147483648 for each, so that fewer is better.")
     ]
     start_time: Annotated[
         str | None,
-        doc(
-            "The earliest start among the victims of the highest priority: later is better; null: none known."
-        ),
+        doc("The earliest start among the victims of the highest priority: later is better; null: none known."),
     ]
     lost: Annotated[Loss | None, doc("Why it was not chosen. Null if it can be.")]
 
@@ -143,8 +132,7 @@ class Displaced(ReportObject, frozen=True):
     node: Annotated[str | None, doc("The replacement pod's node.")]
     message: Annotated[str, doc("Why the replacement stays pending, without the preemption part.")]
     keeps_claims: Annotated[
-        bool,
-        doc("Whether the replacement was evaluated with the victim's generated PVCs or ResourceClaims."),
+        bool, doc("Whether the replacement was evaluated with the victim's generated PVCs or ResourceClaims.")
     ]
     victims: Annotated[list[Displaced], doc("The pods that the replacement preempts.")]
     other_scheduler: Annotated[str | None, doc("The pod's schedulerName, if no profile handles it.")] = None
@@ -158,9 +146,7 @@ class Displaced(ReportObject, frozen=True):
 class Aftermath(ReportObject, frozen=True):
     """The result of carrying out the preemption."""
 
-    placed_on: Annotated[
-        str | None, doc("The node that the pod is scheduled on. Null if it is still unschedulable.")
-    ]
+    placed_on: Annotated[str | None, doc("The node that the pod is scheduled on. Null if it is still unschedulable.")]
     message: Annotated[str, doc("Why it is still unschedulable.")]
     victims: Annotated[list[Displaced], doc("The victims, the most important first.")]
     dropped_nominations: Annotated[
@@ -182,29 +168,20 @@ class Preemption(Report, frozen=True, kw_only=True):
     pod: PodSummary
     outcome: Annotated[
         OutcomeName,
-        doc(
-            "Scheduled: fits without preemption. Preempts: fits after preemption. Otherwise, why it stays "
-            "pending."
-        ),
+        doc("Scheduled: fits without preemption. Preempts: fits after preemption. Otherwise, why it stays pending."),
     ]
     eligible: Annotated[bool, doc("For an unschedulable pod: whether it may preempt.")]
     message: Annotated[str, doc("Why the pod was rejected, gated or not allowed to preempt, or the error.")]
     problems: Annotated[list[str], doc("For outcome Invalid: the API server's validation errors.")]
     selected_node: Annotated[str | None, doc("The selected node if no preemption is needed.")]
     nominated_node: Annotated[str | None, doc("The nominated node.")]
-    equal_nodes: Annotated[
-        list[str],
-        doc("Tied candidates, among which kube-scheduler picks at random."),
-    ]
+    equal_nodes: Annotated[list[str], doc("Tied candidates, among which kube-scheduler picks at random.")]
     victims: Annotated[
         list[EvictedPod],
-        doc(
-            "The victims on the nominated node, most important first. For a group, the victims on all nodes."
-        ),
+        doc("The victims on the nominated node, most important first. For a group, the victims on all nodes."),
     ]
     age_reference: Annotated[
-        str | None,
-        doc("The reference time for ages: the snapshot time, or else the latest pod start."),
+        str | None, doc("The reference time for ages: the snapshot time, or else the latest pod start.")
     ]
     candidates: Annotated[list[CandidateNode], doc("Nodes on which preemption helps, best first.")]
     no_candidates: Annotated[
@@ -214,15 +191,11 @@ class Preemption(Report, frozen=True, kw_only=True):
         Aftermath | None,
         doc("What happens to the victims. Null if there are none, or if a group preempts (see `simulate`)."),
     ]
-    group: Annotated[
-        GroupReport | None,
-        doc("The pod's group, if any."),
-    ] = None
+    group: Annotated[GroupReport | None, doc("The pod's group, if any.")] = None
     resize: Annotated[bool, doc("Whether a running pod's deferred resize was evaluated.")] = False
     event: Annotated[str | None, doc("The event message. Null if kube-scheduler emits none.")]
     rooms: Annotated[
-        list[NodeRoom],
-        doc("Every node's capacity. Empty with -q or when all pending pods are evaluated."),
+        list[NodeRoom], doc("Every node's capacity. Empty with -q or when all pending pods are evaluated.")
     ] = field(default_factory=list)
     blocked_by: Annotated[
         BlockedBy | None, doc("For outcomes Gated and NotCreated: what keeps the pod from the scheduler.")

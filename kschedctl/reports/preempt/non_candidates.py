@@ -29,9 +29,7 @@ class _ReasonAccumulator(Struct):
     lower_priority_counts: set[int] = field(default_factory=set)
 
 
-def group_non_candidates(
-    non_candidates: Sequence[NonCandidateNode], node_names: Sequence[str]
-) -> list[NoCandidates]:
+def group_non_candidates(non_candidates: Sequence[NonCandidateNode], node_names: Sequence[str]) -> list[NoCandidates]:
     """Group nodes by reason, most common first. A node may be in several groups."""
     accumulators: dict[tuple[NonCandidateReason, str, str, bool], _ReasonAccumulator] = {}
     for non_candidate in non_candidates:
@@ -39,9 +37,7 @@ def group_non_candidates(
             is_shortage = detail is not None and detail.needs is not None
             grouping_key = (non_candidate.reason, non_candidate.status.plugin, subject, is_shortage)
             cause = Cause() if detail is None else detail.cause
-            accumulator = accumulators.setdefault(
-                grouping_key, _ReasonAccumulator(non_candidate, subject, cause)
-            )
+            accumulator = accumulators.setdefault(grouping_key, _ReasonAccumulator(non_candidate, subject, cause))
             if cause != accumulator.cause:
                 accumulator.cause = Cause(cause.code, cause.key)
             node_name = node_names[non_candidate.row]
@@ -78,9 +74,7 @@ def _reason_text(accumulator: _ReasonAccumulator) -> str:
         case NonCandidateReason.NOT_HELPFUL:
             return _shortage_text(accumulator) if accumulator.shortages else _missing_text(accumulator)
         case NonCandidateReason.STILL_UNFIT:
-            return (
-                f"{_missing_text(accumulator)} even after evicting {_lower_priority_pods_text(accumulator)}"
-            )
+            return f"{_missing_text(accumulator)} even after evicting {_lower_priority_pods_text(accumulator)}"
         case NonCandidateReason.UNFIT_BY_EVICTION:
             return f"{_missing_text(accumulator)} after evicting {_lower_priority_pods_text(accumulator)}"
 

@@ -43,9 +43,7 @@ def verdict(report: Preemption) -> str:
             return f"{pod_title} can be resized after {_preempting_text(report)}"
         case "Unschedulable" if report.resize:
             preemption_text = "does not help" if report.eligible else "is not allowed"
-            return (
-                f"{pod_title} cannot be resized on {report.pod.running_on}, and preemption {preemption_text}"
-            )
+            return f"{pod_title} cannot be resized on {report.pod.running_on}, and preemption {preemption_text}"
         case "Scheduled" if report.group is None:
             return f"{pod_title} {fit_verb} on {report.selected_node} without preemption"
         case "Scheduled" | "Preempts" if report.group is not None:
@@ -65,9 +63,7 @@ def verdict(report: Preemption) -> str:
             return f"{pod_title} is unschedulable with its group, and preemption does not help"
         case _:
             preemption_text = (
-                "preemption does not help"
-                if report.eligible or not report.message
-                else "preemption is not allowed"
+                "preemption does not help" if report.eligible or not report.message else "preemption is not allowed"
             )
             return f"{pod_title} {'are' if is_plural else 'is'} unschedulable, and {preemption_text}"
 
@@ -152,9 +148,7 @@ def outcome_phrase(victims: Sequence[Displaced]) -> str:
         case "Preempts" if first_victim.node is None:
             return f"preempts other pods but is still unschedulable: {first_victim.message}"
         case "Preempts":
-            return (
-                f"is recreated on {first_victim.node}, preempting {plural(len(first_victim.victims), 'pod')}"
-            )
+            return f"is recreated on {first_victim.node}, preempting {plural(len(first_victim.victims), 'pod')}"
         case "Pending" if other_scheduler:
             word = "it" if is_single else "them"
             return (
@@ -205,9 +199,7 @@ def notes(report: Preemption) -> list[tuple[str, str]]:
     note_rows = [("tie", note_text)] if (note_text := tie_break_text(report)) else []
     aftermath = report.aftermath
     if aftermath is not None and aftermath.placed_on is None:
-        note_rows.append(
-            ("warning", f"{report.pod.full_name} is still unschedulable afterward: {aftermath.message}")
-        )
+        note_rows.append(("warning", f"{report.pod.full_name} is still unschedulable afterward: {aftermath.message}"))
     if aftermath is not None and aftermath.dropped_nominations:
         lose_verb = "loses" if len(aftermath.dropped_nominations) == 1 else "lose"
         note_rows.append(

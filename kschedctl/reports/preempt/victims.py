@@ -59,11 +59,7 @@ class PodAgeAndOwnerLookup:
 
 
 def victim_report(
-    pod_record: PodRecord,
-    pod_lookup: PodAgeAndOwnerLookup,
-    pdb_charges: Sequence[PdbCharge],
-    *,
-    breaks_budget: bool,
+    pod_record: PodRecord, pod_lookup: PodAgeAndOwnerLookup, pdb_charges: Sequence[PdbCharge], *, breaks_budget: bool
 ) -> EvictedPod:
     """Build the entry for one victim."""
     pod = pod_record.pod
@@ -111,9 +107,7 @@ def cascade_victim_report(
         message=cascade_victim.message,
         keeps_claims=False,
         other_scheduler=scheduler_name if profile_names and scheduler_name not in profile_names else None,
-        victims=[
-            cascade_victim_report(victim, pod_lookup, profile_names) for victim in cascade_victim.victims
-        ],
+        victims=[cascade_victim_report(victim, pod_lookup, profile_names) for victim in cascade_victim.victims],
     )
 
 

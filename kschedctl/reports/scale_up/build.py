@@ -24,10 +24,7 @@ def with_scale_up(
     summary: ClusterSummary, scale_up_outcome: ScaleUpOutcome, *, counts_new_nodes: bool
 ) -> ClusterSummary:
     """Add the new nodes to a report. `counts_new_nodes` means that the command's verdict relies on them."""
-    nodes, no_node_groups = (
-        scale_up_outcome.scale_up.nodes,
-        list(_no_node_groups(scale_up_outcome.unscheduled)),
-    )
+    nodes, no_node_groups = (scale_up_outcome.scale_up.nodes, list(_no_node_groups(scale_up_outcome.unscheduled)))
     prices = [new_node.price for new_node in nodes if new_node.price is not None]
     report = ScaleUpReport(
         verdict=_verdict(scale_up_outcome),
@@ -50,14 +47,7 @@ def _node_groups(nodes: Sequence[NewNode]) -> Iterator[NewNodeGroup]:
     nodes_by_pool_and_type: dict[tuple[str, ...], list[NewNode]] = {}
     for new_node in nodes:
         nodes_by_pool_and_type.setdefault(
-            (
-                new_node.autoscaler,
-                new_node.pool,
-                new_node.instance_type,
-                new_node.capacity_type,
-                new_node.zone,
-            ),
-            [],
+            (new_node.autoscaler, new_node.pool, new_node.instance_type, new_node.capacity_type, new_node.zone), []
         ).append(new_node)
     for node_group_key in sorted(nodes_by_pool_and_type):
         first_node = nodes_by_pool_and_type[node_group_key][0]
@@ -94,10 +84,7 @@ def _pool_reason_report(reason: NoScaleUpReason) -> PoolReason:
         message=reason.message,
         limits=[
             PoolLimitReport(
-                resource=limit.resource,
-                maximum=limit.maximum,
-                used=limit.used,
-                cluster_wide=limit.cluster_wide,
+                resource=limit.resource, maximum=limit.maximum, used=limit.used, cluster_wide=limit.cluster_wide
             )
             for limit in reason.limits
         ],

@@ -10,9 +10,7 @@ from kschedctl.reports.document import FactList, KeyFigure, ReportDocument
 from kschedctl.reports.model import ClusterSummary
 
 
-def with_autoscaler(
-    document: ReportDocument, cluster: ClusterSummary, *, name_pods: bool = True
-) -> ReportDocument:
+def with_autoscaler(document: ReportDocument, cluster: ClusterSummary, *, name_pods: bool = True) -> ReportDocument:
     """Extend the verdict and the key figures, and list the new nodes first."""
     if (scale_up_report := cluster.scale_up) is None:
         return document
@@ -34,9 +32,7 @@ def with_autoscaler(
     )
 
 
-def with_autoscaler_by_version(
-    document: ReportDocument, clusters: Mapping[str, ClusterSummary]
-) -> ReportDocument:
+def with_autoscaler_by_version(document: ReportDocument, clusters: Mapping[str, ClusterSummary]) -> ReportDocument:
     """Like `with_autoscaler` for several kube-scheduler versions. Results that differ are listed by version."""
     first_cluster = next(iter(clusters.values()))
     if all(cluster.scale_up == first_cluster.scale_up for cluster in clusters.values()):

@@ -40,19 +40,13 @@ class AutoscalerFixes(Struct, frozen=True):
         if self.autoscaled_outcome is not None and (
             nodes := _nodes_of_selected_pods(self.autoscaled_outcome, is_selected)
         ):
-            autoscaler_names = sorted(
-                {new_node.autoscaler for new_node in self.autoscaled_outcome.scale_up.nodes}
-            )
+            autoscaler_names = sorted({new_node.autoscaler for new_node in self.autoscaled_outcome.scale_up.nodes})
             change = FixStep("autoscale", f"Let {' and '.join(autoscaler_names)} add nodes", ())
             if self.autoscaled_outcome.scale_up.unmodeled:
                 change = replace(
-                    change,
-                    risk=Risk.TRADE_OFF,
-                    note="check the caveats first; use --autoscale to count the nodes",
+                    change, risk=Risk.TRADE_OFF, note="check the caveats first; use --autoscale to count the nodes"
                 )
-        elif self.raised_limits is not None and (
-            nodes := _nodes_of_selected_pods(self.raised_limits[1], is_selected)
-        ):
+        elif self.raised_limits is not None and (nodes := _nodes_of_selected_pods(self.raised_limits[1], is_selected)):
             change = _raise_limits_step(*self.raised_limits)
         else:
             return list(fixes)
@@ -64,9 +58,7 @@ def without_new_nodes(fixes: Sequence[SuggestionReport]) -> list[SuggestionRepor
     return [fix for fix in fixes if all(change.kind != "new-node" for change in fix.changes)]
 
 
-def _nodes_of_selected_pods(
-    scale_up_outcome: ScaleUpOutcome, is_selected: Callable[[TrackedPod], bool]
-) -> list[str]:
+def _nodes_of_selected_pods(scale_up_outcome: ScaleUpOutcome, is_selected: Callable[[TrackedPod], bool]) -> list[str]:
     if not scale_up_outcome.scale_up.nodes or any(map(is_selected, scale_up_outcome.unscheduled)):
         return []
     return sorted(

@@ -16,19 +16,13 @@ _MAX_LINES: Final = 6
 def with_new_nodes(verdict: str, cluster: ClusterSummary) -> str:
     """Extend a headline with what autoscalers do."""
     report = cluster.scale_up
-    return (
-        f"{verdict}; {scale_up_clause(report)}"
-        if report and (report.new_nodes or report.no_node)
-        else verdict
-    )
+    return f"{verdict}; {scale_up_clause(report)}" if report and (report.new_nodes or report.no_node) else verdict
 
 
 def scale_up_clause(report: ScaleUpReport) -> str:
     """Say in a few words how many nodes are added, and whether that is enough."""
     autoscaler_names = {group.autoscaler for group in report.new_nodes}
-    autoscaler_names = autoscaler_names or {
-        reason.autoscaler for group in report.no_node for reason in group.reasons
-    }
+    autoscaler_names = autoscaler_names or {reason.autoscaler for group in report.no_node for reason in group.reasons}
     autoscaler_name, node_count_text = (
         min(autoscaler_names) if len(autoscaler_names) == 1 else "autoscaling",
         plural(report.count, "node"),
@@ -74,9 +68,7 @@ def _node_lines(groups: Sequence[NewNodeGroup]) -> Iterator[str]:
     groups_by_node_type: dict[tuple[str, str], list[NewNodeGroup]] = {}
     for group in groups:
         node_type_text = " ".join(filter(None, (group.capacity_type, group.instance_type, "node")))
-        groups_by_node_type.setdefault((pool_title(group.autoscaler, group.pool), node_type_text), []).append(
-            group
-        )
+        groups_by_node_type.setdefault((pool_title(group.autoscaler, group.pool), node_type_text), []).append(group)
     for (pool, node_type_text), zone_groups in groups_by_node_type.items():
         zones_text = ", ".join(
             f"{len(zone_group.nodes)} in {zone_group.zone}" if zone_groups[1:] else zone_group.zone

@@ -25,18 +25,11 @@ class AllocationSample(ReportObject, frozen=True):
     """Cumulative requests after some pods have arrived: cpu in millicores, memory in bytes."""
 
     pods: Annotated[int, doc("Pods that have arrived.")]
-    asked: Annotated[
-        dict[str, int], doc("Total requests by resource, including pods that were already running.")
-    ]
-    allocated: Annotated[
-        dict[str, int],
-        doc("Total requests by resource, excluding pods that stay unscheduled."),
-    ]
+    asked: Annotated[dict[str, int], doc("Total requests by resource, including pods that were already running.")]
+    allocated: Annotated[dict[str, int], doc("Total requests by resource, excluding pods that stay unscheduled.")]
 
 
-def allocation_samples(
-    tracked_pods: Sequence[TrackedPod], final_utilization: Utilization
-) -> list[AllocationSample]:
+def allocation_samples(tracked_pods: Sequence[TrackedPod], final_utilization: Utilization) -> list[AllocationSample]:
     """Sample the allocation evenly over the arrivals. The last sample equals the final utilization."""
     if len(tracked_pods) < _MIN_PODS:
         return []
@@ -75,17 +68,11 @@ def allocation_charts(samples: Sequence[AllocationSample], allocatable: dict[str
         curves = [
             Curve(
                 "requested",
-                [
-                    (sample.pods, sample.asked[resource_name] / allocatable[resource_name])
-                    for sample in samples
-                ],
+                [(sample.pods, sample.asked[resource_name] / allocatable[resource_name]) for sample in samples],
             ),
             Curve(
                 "allocated",
-                [
-                    (sample.pods, sample.allocated[resource_name] / allocatable[resource_name])
-                    for sample in samples
-                ],
+                [(sample.pods, sample.allocated[resource_name] / allocatable[resource_name]) for sample in samples],
             ),
         ]
         title = f"{resource_name} allocated as pods arrive, in % of the whole cluster"
@@ -110,8 +97,7 @@ def allocation_table(samples: Sequence[AllocationSample], allocatable: dict[str,
 
     def allocation_cell(sample: AllocationSample, resource_name: str) -> str:
         allocated_percent, requested_percent = (
-            amounts[resource_name] / allocatable[resource_name] * 100
-            for amounts in (sample.allocated, sample.asked)
+            amounts[resource_name] / allocatable[resource_name] * 100 for amounts in (sample.allocated, sample.asked)
         )
         return f"{allocated_percent:.1f}%/{requested_percent:.1f}%"
 

@@ -95,9 +95,7 @@ def simulation_report(
     """
     tracked_pods = simulation_result.pods_in_verdict
     node_capacities = node_capacities_before_after(
-        simulation_result.utilization_before,
-        simulation_result.utilization_after,
-        simulation_result.session.cluster,
+        simulation_result.utilization_before, simulation_result.utilization_after, simulation_result.session.cluster
     )
     return Simulation(
         scheduler=header.scheduler,
@@ -107,23 +105,17 @@ def simulation_report(
         wanted=pod_count(tracked_pods),
         placed=sum(tracked_pod.placed for tracked_pod in tracked_pods),
         failed=pod_count(
-            tracked_pod
-            for tracked_pod in tracked_pods
-            if tracked_pod.outcome in (Outcome.INVALID, Outcome.ERROR)
+            tracked_pod for tracked_pod in tracked_pods if tracked_pod.outcome in (Outcome.INVALID, Outcome.ERROR)
         ),
         effects=simulation_result.effects.value,
         order=QUEUE_ORDER_TEXT,
         seconds=simulation_result.seconds,
         passes=simulation_result.passes,
         workloads=with_blockers(
-            workload_placements(
-                tracked_pods, locations or {}, stuck_reasons(simulation_result.stuck_rollouts)
-            ),
+            workload_placements(tracked_pods, locations or {}, stuck_reasons(simulation_result.stuck_rollouts)),
             header.cluster,
         ),
-        groups=pod_group_reports(
-            tracked_pods, simulation_result.session.cluster, simulation_result.group_messages
-        ),
+        groups=pod_group_reports(tracked_pods, simulation_result.session.cluster, simulation_result.group_messages),
         pending=pending_groups(tracked_pods),
         not_created=not_created_groups(tracked_pods),
         quota_increases=increases_for_blocked_pods(tracked_pods, simulation_result.session.quotas),
@@ -154,9 +146,7 @@ def simulation_report(
         rooms=node_capacities,
         fragmentation=measure_fragmentation(node_capacities, simulation_result.session.cluster, tracked_pods),
         pods=[pod_placement(tracked_pod, detail=detail) for tracked_pod in tracked_pods],
-        queue=None
-        if simulation_result.queue_result is None
-        else queue_report(simulation_result.queue_result),
+        queue=None if simulation_result.queue_result is None else queue_report(simulation_result.queue_result),
         timeline=[timeline_event(event) for event in simulation_result.event_log] if timeline else None,
         notes=[*simulation_result.notes, *node_name_notes(tracked_pods)],
     )
@@ -201,9 +191,7 @@ def workload_placements(
         pods_by_group.setdefault(tracked_pod.workload, []).append(tracked_pod)
     pods_by_group |= {workload_key: [] for workload_key in extra_reasons if workload_key not in pods_by_group}
     return [
-        _workload_placement(
-            workload_key, group_pods, locations.get(workload_key), extra_reasons.get(workload_key)
-        )
+        _workload_placement(workload_key, group_pods, locations.get(workload_key), extra_reasons.get(workload_key))
         for workload_key, group_pods in pods_by_group.items()
     ]
 
@@ -221,8 +209,7 @@ def with_blockers(workloads: list[WorkloadPlacement], cluster: ClusterSummary) -
     def with_earliest_blocker(workload: WorkloadPlacement) -> WorkloadPlacement:
         caveat, own_blocker = blocker_by_workload.get(workload.title), workload.blocked_by
         if caveat is None or (
-            own_blocker is not None
-            and stage_order.index(own_blocker.stage) <= stage_order.index(caveat.stage)
+            own_blocker is not None and stage_order.index(own_blocker.stage) <= stage_order.index(caveat.stage)
         ):
             return workload
         return replace(workload, blocked_by=blocked_by_caveat(caveat))
@@ -239,18 +226,10 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
     for tracked_pod in tracked_pods:
         if tracked_pod.pending:
             pods_by_group.setdefault(
-                (
-                    tracked_pod.workload,
-                    str(tracked_pod.outcome),
-                    tracked_pod.message,
-                    tracked_pod.was_pending,
-                ),
-                [],
+                (tracked_pod.workload, str(tracked_pod.outcome), tracked_pod.message, tracked_pod.was_pending), []
             ).append(tracked_pod)
     merged_groups: list[tuple[list[ReasonGroup], list[TrackedPod]]] = []
-    groups_by_signature: dict[
-        tuple[str, str, str, str, bool], list[tuple[list[ReasonGroup], list[TrackedPod]]]
-    ] = {}
+    groups_by_signature: dict[tuple[str, str, str, str, bool], list[tuple[list[ReasonGroup], list[TrackedPod]]]] = {}
     for (workload_key, outcome, message, was_pending), group_pods in pods_by_group.items():
         reasons = _filter_reasons(group_pods)
         same_signature_groups = groups_by_signature.setdefault(
@@ -357,9 +336,7 @@ def node_name_notes(tracked_pods: Iterable[TrackedPod]) -> list[str]:
 
 def pod_placement(tracked_pod: TrackedPod, *, detail: bool = False) -> PodPlacement:
     """Convert one pod's result."""
-    pod_inspection = (
-        tracked_pod.inspected if detail and isinstance(tracked_pod.inspected, Explanation) else None
-    )
+    pod_inspection = tracked_pod.inspected if detail and isinstance(tracked_pod.inspected, Explanation) else None
     return PodPlacement(
         namespace=tracked_pod.pod.namespace,
         name=tracked_pod.pod.name,
@@ -451,9 +428,7 @@ def _first_suggestions(tracked_pods: Sequence[TrackedPod]) -> list[SuggestionRep
 
 def _filter_reasons(tracked_pods: Sequence[TrackedPod]) -> list[ReasonGroup]:
     """Return the filter reasons. For DaemonSet pods, only each pod's target node counts."""
-    target_nodes = [
-        node for tracked_pod in tracked_pods if (node := _daemon_set_target_node(tracked_pod)) is not None
-    ]
+    target_nodes = [node for tracked_pod in tracked_pods if (node := _daemon_set_target_node(tracked_pod)) is not None]
     if target_nodes:
         return group_reasons(target_nodes)
     pod_inspection = tracked_pods[0].inspected
@@ -462,9 +437,7 @@ def _filter_reasons(tracked_pods: Sequence[TrackedPod]) -> list[ReasonGroup]:
 
 def _daemon_set_target_node(tracked_pod: TrackedPod) -> NodeReport | None:
     """Return the result on a DaemonSet pod's target node, or None for other pods."""
-    if not is_daemon_set_pod(tracked_pod.pod) or not isinstance(
-        tracked_pod.inspected, Explanation | Inspection
-    ):
+    if not is_daemon_set_pod(tracked_pod.pod) or not isinstance(tracked_pod.inspected, Explanation | Inspection):
         return None
     pinned_node_name = pinned_node(tracked_pod.pod)
     return next((node for node in tracked_pod.inspected.nodes if node.name == pinned_node_name), None)

@@ -18,19 +18,12 @@ from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, RefusedGroup, Rollout, Simulation
 from kschedctl.reports.simulate.other_schedulers import pending_message
 from kschedctl.reports.simulate.pod_groups import group_fixes
-from kschedctl.reports.suggest.general_advice import (
-    ADVICE_BY_OUTCOME,
-    fallback_clause,
-    is_alternative,
-    next_steps,
-)
+from kschedctl.reports.suggest.general_advice import ADVICE_BY_OUTCOME, fallback_clause, is_alternative, next_steps
 from kschedctl.reports.suggest.sentences import fix_rows, with_leading_clause
 
 _MAX_GROUPS_WITH_FIXES: Final = 5
 _MAX_CAUSES: Final = 3
-_BLOCKED_BY_OLD_PODS_TEXT: Final = (
-    " until an old pod is removed, but the update strategy waits for the new pod first"
-)
+_BLOCKED_BY_OLD_PODS_TEXT: Final = " until an old pod is removed, but the update strategy waits for the new pod first"
 _NODE_COUNTS_NOTE: Final = (
     "Each node count is for that workload alone, so plan for their sum. To search for the cheapest total, run "
     "kschedctl plan with the same inputs and --catalogue FILE"
@@ -64,8 +57,7 @@ def blocker_rows(report: Simulation) -> Iterator[tuple[str, str]]:
     ]
     if victim_workloads:
         pods_text = (
-            f"{plural(len(victim_workloads), 'running pod')} of "
-            f"{join_names(list(dict.fromkeys(victim_workloads)), 2)}"
+            f"{plural(len(victim_workloads), 'running pod')} of {join_names(list(dict.fromkeys(victim_workloads)), 2)}"
         )
         yield "preempted", f"{pods_text} would be evicted by higher-priority pods and then stay pending"
 
@@ -81,20 +73,14 @@ def _stuck_reason(rollout: Rollout, report: Simulation) -> str:
                     if pod_group.workload == pod.workload
                     for fix in pod_group.suggestions
                 )
-                by_old_pods = any(
-                    [change.kind for change in fix.changes] == ["rollout"] for fix in workload_fixes
-                )
-                return (
-                    f"new pod {pod.name} is unschedulable{_BLOCKED_BY_OLD_PODS_TEXT if by_old_pods else ''}"
-                )
+                by_old_pods = any([change.kind for change in fix.changes] == ["rollout"] for fix in workload_fixes)
+                return f"new pod {pod.name} is unschedulable{_BLOCKED_BY_OLD_PODS_TEXT if by_old_pods else ''}"
             if pod.outcome == "NotCreated":
                 return f"new pod {pod.name} cannot be created"
     return rollout.stuck
 
 
-def pending_reasons(
-    pending_groups: Sequence[PendingGroup], explained_pods: Set[str] = frozenset()
-) -> Iterator[Block]:
+def pending_reasons(pending_groups: Sequence[PendingGroup], explained_pods: Set[str] = frozenset()) -> Iterator[Block]:
     """Yield the causes, except for the pods that are already `explained_pods`, and then the reasons tables.
 
     Pods that were pending before any change get their own table.
@@ -102,10 +88,7 @@ def pending_reasons(
     yield FactList.from_pairs(
         _cause_rows([group for group in pending_groups if not explained_pods >= set(group.pods)])
     )
-    for already_pending, title in (
-        (False, "pending pods and reasons"),
-        (True, "already pending pods and reasons"),
-    ):
+    for already_pending, title in ((False, "pending pods and reasons"), (True, "already pending pods and reasons")):
         if groups := [group for group in pending_groups if group.already_pending == already_pending]:
             yield MediaSpecificBlock(DEFAULT_MEDIA, partial(_reasons_table, title, groups, brief=True))
             yield MediaSpecificBlock(NON_DEFAULT_MEDIA, partial(_reasons_table, title, groups, brief=False))
@@ -122,9 +105,7 @@ def common_causes(groups: Sequence[PendingGroup], more_suffix: str = " below") -
     """Yield the most common causes with their workloads. `more_suffix` says where to find the others."""
     workloads_by_cause: dict[str, dict[str, None]] = {}
     for group in groups:
-        if cause_summary := cause_text(
-            group.reasons, with_cordons=False
-        ):  # usually the simulated drain's own
+        if cause_summary := cause_text(group.reasons, with_cordons=False):  # usually the simulated drain's own
             workloads_by_cause.setdefault(cause_summary, {})[group.workload] = None
     for cause_summary, workloads in sorted(
         workloads_by_cause.items(), key=lambda cause_and_workloads: -len(cause_and_workloads[1])
@@ -146,19 +127,15 @@ def _reasons_table(title: str, groups: Sequence[PendingGroup], *, brief: bool) -
             reasons,
             pending_message(group),
         )
-        cause_signature = frozenset(
-            (reason.cause.code, reason.cause.key, reason.too_large) for reason in reasons
+        cause_signature = frozenset((reason.cause.code, reason.cause.key, reason.too_large) for reason in reasons)
+        rows_by_main_reason.setdefault((reasons[0].cause.code, cause_signature) if should_merge else index, []).append(
+            (group, reasons_row)
         )
-        rows_by_main_reason.setdefault(
-            (reasons[0].cause.code, cause_signature) if should_merge else index, []
-        ).append((group, reasons_row))
     rows = []
     for (first_group, reasons_row), *similar_groups in rows_by_main_reason.values():
         pod_count_text = plural(first_group.count + sum(group.count for group, _ in similar_groups), "pod")
         pods_text = f"{pod_count_text} with the same main reason as {first_group.workload}"
-        rows.append(
-            ReasonsForPods(pods_text, pods_text, reasons_row.reasons) if similar_groups else reasons_row
-        )
+        rows.append(ReasonsForPods(pods_text, pods_text, reasons_row.reasons) if similar_groups else reasons_row)
     return ReasonsTable(title, rows)
 
 
@@ -173,9 +150,7 @@ def pending_fixes(pending_groups: Sequence[PendingGroup]) -> Iterator[tuple[str,
     for step_text, workloads in list(workloads_by_step.items())[:_MAX_GROUPS_WITH_FIXES]:
         advised_workloads.update(workloads)
         yield "next step", f"{join_names(list(workloads))}: {step_text}"
-    groups = sorted(
-        (group for group in pending_groups if group.suggestions), key=lambda group: group.already_pending
-    )
+    groups = sorted((group for group in pending_groups if group.suggestions), key=lambda group: group.already_pending)
     groups_by_fixes: dict[object, list[PendingGroup]] = {}
     for index, group in enumerate(groups):
         should_merge = len(pending_groups) > _MAX_GROUPS_WITH_FIXES
@@ -195,10 +170,7 @@ def pending_fixes(pending_groups: Sequence[PendingGroup]) -> Iterator[tuple[str,
         ):
             yield label, f"{first_group.workload}: {fix_text}" if label else fix_text
         if similar_groups:
-            yield (
-                "",
-                f"The same fix was verified for {join_names([group.workload for group in similar_groups], 2)}",
-            )
+            yield ("", f"The same fix was verified for {join_names([group.workload for group in similar_groups], 2)}")
     if sum(group.suggestions[0].changes[0].kind == "new-node" for group in groups) > 1:
         yield "", _NODE_COUNTS_NOTE
 
@@ -223,15 +195,12 @@ def rejection_fixes(groups: Sequence[RefusedGroup]) -> Iterator[tuple[str, str]]
     """Yield the next step if a kubelet rejects pods that bypass the scheduler."""
     if workloads := list(dict.fromkeys(group.workload for group in groups)):
         step_text = (
-            "Unless the pods need that node's data or hardware, remove "
-            "spec.nodeName to let the scheduler choose"
+            "Unless the pods need that node's data or hardware, remove spec.nodeName to let the scheduler choose"
         )
         yield "next step", f"{join_names(workloads)}: {step_text}"
 
 
-def simulation_fix_rows(
-    report: Simulation, workloads: Collection[str] | None = None
-) -> Iterator[tuple[str, str]]:
+def simulation_fix_rows(report: Simulation, workloads: Collection[str] | None = None) -> Iterator[tuple[str, str]]:
     """Yield a simulation's fixes and notes. A gate passes the `workloads` that its findings are about."""
     not_created = [
         pod_group for pod_group in report.not_created if workloads is None or pod_group.workload in workloads
@@ -246,18 +215,12 @@ def simulation_fix_rows(
     yield from (("next step", step_text) for step_text in report.next_steps)
     yield from group_fixes(report.groups)
     yield from (("next step", step_text) for step_text in caveat_steps(report.cluster.caveats) if report.fits)
-    yield from pending_fixes(
-        [group for group in report.pending if _includes_any_workload(group, workloads, report)]
-    )
+    yield from pending_fixes([group for group in report.pending if _includes_any_workload(group, workloads, report)])
     yield from (("note", note) for note in report.notes if note not in report.next_steps)
 
 
-def _includes_any_workload(
-    group: PendingGroup, workloads: Collection[str] | None, report: Simulation
-) -> bool:
+def _includes_any_workload(group: PendingGroup, workloads: Collection[str] | None, report: Simulation) -> bool:
     if workloads is None or group.workload in workloads:
         return True
     group_pod_names = set(group.pods)
-    return any(
-        pod.workload in workloads and f"{pod.namespace}/{pod.name}" in group_pod_names for pod in report.pods
-    )
+    return any(pod.workload in workloads and f"{pod.namespace}/{pod.name}" in group_pod_names for pod in report.pods)

@@ -35,16 +35,11 @@ def build_charts(report: Simulation) -> list[Chart]:
         if pod.node is not None:
             pods_by_node.setdefault(pod.node, []).append(f"{pod.namespace}/{pod.name}")
     node_groups = [
-        (
-            "receives pods",
-            {node_name: f"receives {', '.join(pods)}" for node_name, pods in pods_by_node.items()},
-        )
+        ("receives pods", {node_name: f"receives {', '.join(pods)}" for node_name, pods in pods_by_node.items()})
     ]
     return [
         *charts,
-        *capacity_charts(
-            "Nodes by result", node_groups, report.rooms, eligible=eligible_for_any_pod(report.pending)
-        ),
+        *capacity_charts("Nodes by result", node_groups, report.rooms, eligible=eligible_for_any_pod(report.pending)),
     ]
 
 

@@ -25,12 +25,7 @@ from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate import queue_statistics, sentences
 from kschedctl.reports.simulate.allocation import allocation_table
-from kschedctl.reports.simulate.causes import (
-    blocker_rows,
-    pending_fixes,
-    pending_reasons,
-    simulation_fix_rows,
-)
+from kschedctl.reports.simulate.causes import blocker_rows, pending_fixes, pending_reasons, simulation_fix_rows
 from kschedctl.reports.simulate.charts import build_charts
 from kschedctl.reports.simulate.model import (
     EvictedVictim,
@@ -84,9 +79,7 @@ def _blocks(report: Simulation) -> Iterator[Block]:
     yield from capped_facts(blocker_rows(report), ("rollout", "not created", "rejected"))
     yield from group_blocks(report.groups)
     yield from pending_reasons(report.pending)
-    yield from capped_facts(
-        [*simulation_fix_rows(report), *sentences.notes(report)], ("note", "rollout", "deleted")
-    )
+    yield from capped_facts([*simulation_fix_rows(report), *sentences.notes(report)], ("note", "rollout", "deleted"))
     if report.workloads:
         yield _workloads_table(report.workloads, report.pending)
     yield from preemption_blocks(report.evictions)
@@ -108,9 +101,7 @@ def _total_allocatable(report: Simulation) -> dict[str, int]:
     return {load.resource: load.after.allocatable for load in report.load if load.after is not None}
 
 
-def placement_blocks(
-    pending_groups: Sequence[PendingGroup], evictions: Sequence[EvictedVictim]
-) -> Iterator[Block]:
+def placement_blocks(pending_groups: Sequence[PendingGroup], evictions: Sequence[EvictedVictim]) -> Iterator[Block]:
     """Yield the pending pods with their reasons and fixes, then the preempted pods."""
     yield from pending_reasons(pending_groups)
     yield FactList.from_pairs(pending_fixes(pending_groups))
@@ -162,9 +153,7 @@ def _titled_workloads(
     group_by_pod = {pod: group for group in pending_groups if group.workloads > 1 for pod in group.pods}
     printed_workloads: set[str] = set()
     for workload in workloads:
-        group = (
-            group_by_pod.get(f"{workload.namespace}/{workload.name}") if workload.kind == _POD_KIND else None
-        )
+        group = group_by_pod.get(f"{workload.namespace}/{workload.name}") if workload.kind == _POD_KIND else None
         if group is None:
             yield workload.title, workload
         elif group.workload not in printed_workloads:

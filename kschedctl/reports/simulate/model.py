@@ -59,13 +59,11 @@ class PodPlacement(ReportObject, frozen=True):
     node: Annotated[str | None, doc("The node that it was scheduled on.")]
     came_from: Annotated[str | None, doc("The node of the pod that it replaces, if any.")]
     message: Annotated[
-        str,
-        doc("Why it was not scheduled: the event, why it is gated or rejected, or what blocks its creation."),
+        str, doc("Why it was not scheduled: the event, why it is gated or rejected, or what blocks its creation.")
     ]
     evicts: Annotated[list[str], doc("Pods that it preempts, as namespace/name.")]
     detail: Annotated[
-        Explanation | None,
-        doc("With --detail: filter results and scores of its last scheduling attempt."),
+        Explanation | None, doc("With --detail: filter results and scores of its last scheduling attempt.")
     ]
 
 
@@ -97,9 +95,7 @@ class CountedPods(ReportObject, frozen=True, kw_only=True):
     """Pods that share a result."""
 
     pods: Annotated[list[str], doc("Pods, as namespace/name.")]
-    counted: Annotated[
-        int, doc("Number of additional equivalent pods that were counted but not simulated.")
-    ] = 0
+    counted: Annotated[int, doc("Number of additional equivalent pods that were counted but not simulated.")] = 0
 
     @property
     def count(self) -> int:
@@ -129,9 +125,7 @@ class NotCreatedGroup(CountedPods, frozen=True, kw_only=True):
     workload: Annotated[str, doc("Kind/name of the workload.")]
     waits_for: Annotated[str, doc("The pod or ResourceQuota that blocks their creation.")]
     blocked_by_quota: Annotated[bool, doc("Whether a ResourceQuota blocks them.")] = False
-    blocked_by_admission: Annotated[
-        bool, doc("Whether a LimitRange or a deleted PriorityClass blocks them.")
-    ] = False
+    blocked_by_admission: Annotated[bool, doc("Whether a LimitRange or a deleted PriorityClass blocks them.")] = False
     blocked_by: Annotated[BlockedBy | None, doc("The stage and the object that blocks them.")] = None
 
 
@@ -214,9 +208,7 @@ class ResourceLoad(ReportObject, frozen=True):
     after: Annotated[Load | None, doc("After the simulation. Null if no node has the resource.")]
     fullest: Annotated[list[FullestNode], doc("The fullest nodes at the end, at most ten.")]
     zones: Annotated[dict[str, LoadChange], doc("By zone.")]
-    pools: Annotated[
-        dict[str, LoadChange], doc("By node pool, or by instance type where nodes have no pool.")
-    ]
+    pools: Annotated[dict[str, LoadChange], doc("By node pool, or by instance type where nodes have no pool.")]
 
 
 class ClosedNode(ReportObject, frozen=True):
@@ -261,9 +253,7 @@ class TimelineEvent(ReportObject, frozen=True):
     node: Annotated[str | None, doc("The node involved, if any. Empty if a nomination was cleared.")]
     message: Annotated[str, doc("For FailedScheduling: the event message.")]
     plugins: Annotated[list[str], doc("The plugins that rejected or gated the pod.")]
-    queue: Annotated[
-        str, doc("Its queue afterward: Active, Backoff or Unschedulable. Empty if it is not queued.")
-    ]
+    queue: Annotated[str, doc("Its queue afterward: Active, Backoff or Unschedulable. Empty if it is not queued.")]
     by: Annotated[str, doc("The cluster event that requeued it, or its preemptor.")]
 
 
@@ -336,15 +326,10 @@ class Simulation(Report, frozen=True, kw_only=True):
     failed: Annotated[int, doc("Number of pods that the API server rejects or that cause a plugin error.")]
     effects: Annotated[
         Literal["in-flight", "immediate"],
-        doc(
-            "in-flight: victims hold their resources until they terminate. immediate: they are removed at "
-            "once."
-        ),
+        doc("in-flight: victims hold their resources until they terminate. immediate: they are removed at once."),
     ] = "immediate"
     order: Annotated[str, doc("The order in which pods entered the queue.")] = "not recorded"
-    seconds: Annotated[float, doc("Simulated time until the cluster converges, including grace periods.")] = (
-        0.0
-    )
+    seconds: Annotated[float, doc("Simulated time until the cluster converges, including grace periods.")] = 0.0
     passes: Annotated[int, doc("Number of passes over the queue.")]
     workloads: Annotated[list[WorkloadPlacement], doc("By workload, in order of arrival.")]
     groups: Annotated[
@@ -357,8 +342,7 @@ class Simulation(Report, frozen=True, kw_only=True):
     ] = []
     refused: Annotated[list[RefusedGroup], doc("Pods that a kubelet rejects.")] = []
     not_judged: Annotated[
-        list[str],
-        doc("Pending pods that were not evaluated because objects they depend on could not be read."),
+        list[str], doc("Pending pods that were not evaluated because objects they depend on could not be read.")
     ] = []
     evictions: Annotated[list[EvictedVictim], doc("Preempted pods, in order.")]
     removed: Annotated[
@@ -371,8 +355,7 @@ class Simulation(Report, frozen=True, kw_only=True):
     rooms: NodeCapacitiesField = field(default_factory=list)
     fragmentation: FragmentationField = None
     allocation: Annotated[
-        list[AllocationSample],
-        doc("Allocation as pods arrive, in at most 201 samples. Empty for fewer than 20 pods."),
+        list[AllocationSample], doc("Allocation as pods arrive, in at most 201 samples. Empty for fewer than 20 pods.")
     ] = field(default_factory=list)
     pods: Annotated[list[PodPlacement], doc("Every pod that was to be scheduled, in order of arrival.")]
     queue: Annotated[QueueReport | None, doc("Queue statistics. Null without --queue replay.")] = None

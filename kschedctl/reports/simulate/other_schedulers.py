@@ -10,9 +10,7 @@ from kschedctl.reports.simulate.model import PendingGroup
 def pending_message(group: PendingGroup) -> str:
     """Return the message to print for a group of pending pods."""
     scheduler_name = group.other_scheduler
-    return (
-        f"Not simulated: handled by another scheduler ({scheduler_name})" if scheduler_name else group.message
-    )
+    return f"Not simulated: handled by another scheduler ({scheduler_name})" if scheduler_name else group.message
 
 
 def other_scheduler_pods(groups: Sequence[PendingGroup]) -> list[str]:

@@ -21,9 +21,7 @@ class GroupOfPods(ReportObject, frozen=True, kw_only=True):
 
     name: Annotated[str, doc("Namespace and name.")]
     exists: Annotated[bool, doc("Whether the PodGroup object exists.")]
-    min_count: Annotated[
-        int | None, doc("Pods that must be scheduled together. Null if the group is not a gang.")
-    ]
+    min_count: Annotated[int | None, doc("Pods that must be scheduled together. Null if the group is not a gang.")]
     wanted: Annotated[int, doc("Number of its pods to schedule.")]
     placed: Annotated[int, doc("Number of those that were scheduled.")]
     running: Annotated[int, doc("Number of its other pods that are bound to a node.")]
@@ -31,8 +29,7 @@ class GroupOfPods(ReportObject, frozen=True, kw_only=True):
         str, doc("Why some pods were not scheduled: the group's last status, or what its pods wait for.")
     ]
     suggestions: Annotated[
-        list[SuggestionReport],
-        doc("Fixes for the final cluster state. Only the first groups have them."),
+        list[SuggestionReport], doc("Fixes for the final cluster state. Only the first groups have them.")
     ]
 
     @property
@@ -51,9 +48,7 @@ def pod_group_reports(
     for tracked_pod in tracked_pods:
         group = tracked_pod.pod.spec.scheduling_group
         if group is not None:
-            pods_by_group.setdefault((tracked_pod.pod.namespace, group.pod_group_name), []).append(
-                tracked_pod
-            )
+            pods_by_group.setdefault((tracked_pod.pod.namespace, group.pod_group_name), []).append(tracked_pod)
     return [
         _pod_group_report(group_key, member_pods, cluster, message_by_group.get(group_key, ""))
         for group_key, member_pods in pods_by_group.items()
@@ -65,9 +60,7 @@ def _pod_group_report(
 ) -> GroupOfPods:
     pod_group = cluster.objects.find(PodGroup, group_key[1], group_key[0])
     placed_count = sum(tracked_pod.placed for tracked_pod in tracked_pods)
-    pending_reason = next(
-        (tracked_pod.unbound_reason for tracked_pod in tracked_pods if not tracked_pod.placed), ""
-    )
+    pending_reason = next((tracked_pod.unbound_reason for tracked_pod in tracked_pods if not tracked_pod.placed), "")
     return GroupOfPods(
         name="/".join(group_key),
         exists=pod_group is not None,

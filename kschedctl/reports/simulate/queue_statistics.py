@@ -32,9 +32,7 @@ def queue_report(queue_result: QueueResult) -> QueueReport:
         ],
         lengths=[_queue_sample(queue_length) for queue_length in _downsample(queue_result.lengths)],
         most_backing_off=max((queue_length.backoff for queue_length in queue_result.lengths), default=0),
-        most_unschedulable=max(
-            (queue_length.unschedulable for queue_length in queue_result.lengths), default=0
-        ),
+        most_unschedulable=max((queue_length.unschedulable for queue_length in queue_result.lengths), default=0),
         waiting=[_queued_pod_report(queued_pod) for queued_pod in queue_result.waiting],
         to_come=queue_result.remaining_events,
     )
@@ -81,9 +79,7 @@ def _queued_pod_report(queued_pod: StillQueuedPod) -> QueuedPodReport:
         pod=queued_pod.tracked_pod.name,
         queue="Gated" if queued_pod.gated else queued_pod.sub_queue.value,
         plugins=[plugin.name for plugin in queued_pod.plugins],
-        wakes=requeue_event_texts(queued_pod.plugins)
-        if queued_pod.sub_queue is Subqueue.UNSCHEDULABLE
-        else [],
+        wakes=requeue_event_texts(queued_pod.plugins) if queued_pod.sub_queue is Subqueue.UNSCHEDULABLE else [],
     )
 
 
@@ -99,9 +95,7 @@ def queue_rows(report: QueueReport) -> list[tuple[str, str]]:
     pods_by_queue_state: dict[tuple[str, ...], list[QueuedPodReport]] = {}
     for pod in report.waiting:
         pods_by_queue_state.setdefault((pod.queue, *pod.wakes), []).append(pod)
-    peak_text = (
-        f"at most {report.most_backing_off} in backoff and {report.most_unschedulable} unschedulable at once"
-    )
+    peak_text = f"at most {report.most_backing_off} in backoff and {report.most_unschedulable} unschedulable at once"
     return [
         ("queue", peak_text),
         *(("waiting", _waiting_text(queued_pods, report)) for queued_pods in pods_by_queue_state.values()),

@@ -52,9 +52,7 @@ def verdict(report: Simulation) -> str:
     if report.lost:
         count_phrases.append(f"{plural(len(report.lost), 'pod')} not recreated")
     counts_text = ", ".join(count_phrases)
-    if stuck_workloads := [
-        rollout_update.workload for rollout_update in report.rollouts if rollout_update.stuck
-    ]:
+    if stuck_workloads := [rollout_update.workload for rollout_update in report.rollouts if rollout_update.stuck]:
         rollout_subject = (
             f"Rollout of {stuck_workloads[0]} is"
             if len(stuck_workloads) == 1
@@ -86,11 +84,7 @@ def _already_pending_text(report: Simulation, pending_count: int) -> str:
         or not (report.changes or any(pod.origin == "new" for pod in report.pods))
     ):
         return ""
-    return (
-        " from before"
-        if already_pending_count == pending_count
-        else f" ({already_pending_count:,} from before)"
-    )
+    return " from before" if already_pending_count == pending_count else f" ({already_pending_count:,} from before)"
 
 
 def replacement_outcome_text(victim: EvictedVictim) -> str:
@@ -181,9 +175,7 @@ def not_created_rows(groups: Sequence[NotCreatedGroup]) -> list[tuple[str, str]]
     for group in groups:
         pod_names = [full_pod_name.partition("/")[2] for full_pod_name in group.pods]
         wait_verb = "is waiting" if group.count == 1 else "are waiting"
-        pods_text = (
-            plural(group.count, "pod") if group.blocked_by_quota else join_names(pod_names, 6, group.counted)
-        )
+        pods_text = plural(group.count, "pod") if group.blocked_by_quota else join_names(pod_names, 6, group.counted)
         fact_rows.append(("not created", f"{group.workload}: {pods_text} {wait_verb} for {group.waits_for}"))
     return fact_rows
 

@@ -41,12 +41,8 @@ def timeline_rows(events: Sequence[TimelineEvent]) -> list[tuple[str, str]]:
     grouper = _EventGrouper()
     rows = []
     for event_time, simultaneous_events in groupby(events, key=lambda event: event.at):
-        event_sentences = [
-            _describe_events(event_group) for event_group in grouper.items(list(simultaneous_events))
-        ]
-        rows += [
-            (f"{event_time:g} s" if i == 0 else "", sentence) for i, sentence in enumerate(event_sentences)
-        ]
+        event_sentences = [_describe_events(event_group) for event_group in grouper.items(list(simultaneous_events))]
+        rows += [(f"{event_time:g} s" if i == 0 else "", sentence) for i, sentence in enumerate(event_sentences)]
     return rows
 
 
@@ -87,9 +83,7 @@ class _EventGrouper:
             case "ResizeFits":
                 yield _EventGroup(("resized", ""), [event.pod])
             case "WaitingOnPermit":
-                yield _EventGroup(
-                    ("waits", join_names(event.plugins, _MAX_NAMES)), [event.pod], [event.node or ""]
-                )
+                yield _EventGroup(("waits", join_names(event.plugins, _MAX_NAMES)), [event.pod], [event.node or ""])
             case "Nominated" if not event.node:
                 yield _EventGroup(("unkept", ""), [event.pod])
             case "Gone":
@@ -101,25 +95,16 @@ class _EventGrouper:
     def _failure_group(self, event: TimelineEvent, victim_events: Sequence[TimelineEvent]) -> _EventGroup:
         if victim_events:
             victim_names = join_names([victim.pod for victim in victim_events], _MAX_NAMES)
-            return _EventGroup(
-                (f"preempts {victim_names} on {victim_events[0].node}", event.pod), [event.pod]
-            )
+            return _EventGroup((f"preempts {victim_names} on {victim_events[0].node}", event.pod), [event.pod])
         reason = without_post_filter(event.message)
-        previous_reason, self._last_failure_reason[event.pod] = (
-            self._last_failure_reason.get(event.pod),
-            reason,
-        )
+        previous_reason, self._last_failure_reason[event.pod] = (self._last_failure_reason.get(event.pod), reason)
         return _EventGroup(("still" if reason == previous_reason else "failed", reason), [event.pod])
 
 
 def _append_or_merge(event_groups: list[_EventGroup], event_group: _EventGroup) -> None:
     """Append an item, or merge it into the previous one if that is equivalent or caused it."""
     last_group = event_groups[-1] if event_groups else None
-    if (
-        last_group is not None
-        and event_group.kind == ("woken", "AssignedPodDelete")
-        and last_group.kind[0] == "gone"
-    ):
+    if last_group is not None and event_group.kind == ("woken", "AssignedPodDelete") and last_group.kind[0] == "gone":
         last_group.requeued_pods += event_group.pods
     elif last_group is not None and last_group.kind == event_group.kind and not last_group.requeued_pods:
         last_group.pods += event_group.pods

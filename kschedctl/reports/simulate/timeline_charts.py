@@ -24,9 +24,7 @@ _STATES: Final = (
     ("terminating", Tone.NO),
 )
 _ON_NODE, _UNSCHEDULABLE, _IN_BACKOFF, _ACTIVE, _GATED, _RESERVED, _TERMINATING = range(len(_STATES))
-_STATE_BY_QUEUE: Final = MappingProxyType(
-    {"Backoff": _IN_BACKOFF, "Unschedulable": _UNSCHEDULABLE, "Active": _ACTIVE}
-)
+_STATE_BY_QUEUE: Final = MappingProxyType({"Backoff": _IN_BACKOFF, "Unschedulable": _UNSCHEDULABLE, "Active": _ACTIVE})
 _MAX_LANES: Final = 60
 _MAX_NAMES: Final = 3
 _TAIL_FRACTION: Final = 0.06
@@ -42,10 +40,7 @@ def timeline_charts(events: Sequence[TimelineEvent], seconds: float) -> list[Tim
         if event.event == "Gone":
             terminated_pods.setdefault(event.at, []).append(event.pod)
     end_time = seconds * (1 + _TAIL_FRACTION) or 1.0
-    lanes = {
-        pod: _pod_lane(pod, pod_events, end_time, terminated_pods)
-        for pod, pod_events in events_by_pod.items()
-    }
+    lanes = {pod: _pod_lane(pod, pod_events, end_time, terminated_pods) for pod, pod_events in events_by_pod.items()}
     delayed_lanes = [lane for lane in lanes.values() if any(span.state != _ON_NODE for span in lane.spans)]
     if not delayed_lanes:
         return []
@@ -53,26 +48,18 @@ def timeline_charts(events: Sequence[TimelineEvent], seconds: float) -> list[Tim
     omitted_note = f"{plural(omitted_count, 'more pod')} in the event log below" if omitted_count else ""
     charts: list[TimelineChart | CurveChart] = [
         TimelineChart(
-            "Timeline of pending and preempted pods",
-            seconds,
-            _STATES,
-            delayed_lanes[:_MAX_LANES],
-            omitted_note,
+            "Timeline of pending and preempted pods", seconds, _STATES, delayed_lanes[:_MAX_LANES], omitted_note
         )
     ]
     queue_series = [
-        (_STATES[state][0], _count_in_state(lanes.values(), state))
-        for state in (_UNSCHEDULABLE, _IN_BACKOFF, _GATED)
+        (_STATES[state][0], _count_in_state(lanes.values(), state)) for state in (_UNSCHEDULABLE, _IN_BACKOFF, _GATED)
     ]
     curves = [
         Curve(label, curve_points)
         for label, curve_points in queue_series
         if any(pod_count for _, pod_count in curve_points)
     ]
-    return [
-        *charts,
-        *([CurveChart("Pods in the scheduling queue", "seconds", seconds, curves)] if curves else []),
-    ]
+    return [*charts, *([CurveChart("Pods in the scheduling queue", "seconds", seconds, curves)] if curves else [])]
 
 
 def queue_length_charts(report: QueueReport) -> list[CurveChart]:
@@ -130,9 +117,7 @@ def _state_after_event(event: TimelineEvent, previous_state: int | None) -> int 
     return previous_state
 
 
-def _event_text(
-    event: TimelineEvent, previous_event: str | None, terminated_pods: Sequence[str]
-) -> str | None:
+def _event_text(event: TimelineEvent, previous_event: str | None, terminated_pods: Sequence[str]) -> str | None:
     """Describe an event, or return None if it is routine.
 
     `previous_event` is the pod's previous event, and `terminated_pods` holds the pods that terminated in the same

@@ -6,13 +6,7 @@ from collections.abc import Mapping
 from typing import Literal
 
 from kschedctl.reports.simulate.model import ClosedNode, FullestNode, Load, LoadChange, ResourceLoad
-from kschedctl.whatif.changes.utilization import (
-    POOL_KEYS,
-    ZONE_KEYS,
-    ResourceUsage,
-    UnschedulableReason,
-    Utilization,
-)
+from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS, ResourceUsage, UnschedulableReason, Utilization
 
 MAX_FULLEST_NODES = 10
 
@@ -24,11 +18,7 @@ def utilization_changes(usage_before: Utilization, usage_after: Utilization) -> 
     pool_usage_pair = (usage_before.by_label(POOL_KEYS), usage_after.by_label(POOL_KEYS))
     resource_names = [
         *usage_after.resources,
-        *(
-            resource_name
-            for resource_name in usage_before.resources
-            if resource_name not in usage_after.resources
-        ),
+        *(resource_name for resource_name in usage_before.resources if resource_name not in usage_after.resources),
     ]
     return [
         ResourceLoad(
@@ -76,9 +66,7 @@ def _changes_by_group(
         )
         for group_name in sorted({*usage_before, *usage_after})
     }
-    return {
-        group_name: change for group_name, change in change_by_group.items() if change.before or change.after
-    }
+    return {group_name: change for group_name, change in change_by_group.items() if change.before or change.after}
 
 
 def _fullest_nodes(usage_after: Utilization, resource: str) -> list[FullestNode]:

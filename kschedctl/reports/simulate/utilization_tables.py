@@ -38,32 +38,20 @@ def utilization_blocks(report: Simulation | Drain | Capacity | NodePlan | Consol
         return
     exclusion_note = sentences.excluded_nodes_text(report.not_counted)
     is_unchanged = not any(map(_has_changed, used_resources))
-    yield _totals_table(
-        used_resources, [exclusion_note] if exclusion_note else [], draw_bars=not is_unchanged
-    )
-    main_resources = [
-        resource_load for resource_load in used_resources if resource_load.resource in _ALWAYS_SHOWN
-    ]
+    yield _totals_table(used_resources, [exclusion_note] if exclusion_note else [], draw_bars=not is_unchanged)
+    main_resources = [resource_load for resource_load in used_resources if resource_load.resource in _ALWAYS_SHOWN]
     grouped_resources = [
         resource_load
         for resource_load in used_resources
         if resource_load.resource in _ALWAYS_SHOWN or "/" in resource_load.resource
     ]  # extended resources
     unschedulable_nodes = {node.name: node.after for node in report.not_counted if node.after}
-    for media, shown_loads in (
-        (BRIEF_MEDIA, [] if is_unchanged else grouped_resources),
-        (FULL_MEDIA, used_resources),
-    ):
+    for media, shown_loads in ((BRIEF_MEDIA, [] if is_unchanged else grouped_resources), (FULL_MEDIA, used_resources)):
         for title, changes_per_resource in (
             ("zone", [resource_load.zones for resource_load in shown_loads]),
             ("node pool", [resource_load.pools for resource_load in shown_loads]),
         ):
-            if (
-                len(
-                    {group_name for change_by_group in changes_per_resource for group_name in change_by_group}
-                )
-                > 1
-            ):
+            if len({group_name for change_by_group in changes_per_resource for group_name in change_by_group}) > 1:
                 yield MediaSpecificBlock(
                     media,
                     partial(
@@ -80,9 +68,7 @@ def utilization_blocks(report: Simulation | Drain | Capacity | NodePlan | Consol
         (_WIDE_MEDIA, used_resources, None),
     ):
         if any(resource_load.fullest for resource_load in shown_loads):
-            yield MediaSpecificBlock(
-                media, partial(_fullest_nodes_table, shown_loads, unschedulable_nodes, max_nodes)
-            )
+            yield MediaSpecificBlock(media, partial(_fullest_nodes_table, shown_loads, unschedulable_nodes, max_nodes))
 
 
 def _has_changed(load: ResourceLoad) -> bool:
@@ -100,8 +86,7 @@ def _totals_table(resource_loads: Sequence[ResourceLoad], notes: Sequence[str], 
     rows = []
     for resource_load in resource_loads:
         share_cells = [
-            _share_cell(side_load, draw_bars=draw_bars)
-            for side_load in (resource_load.before, resource_load.after)
+            _share_cell(side_load, draw_bars=draw_bars) for side_load in (resource_load.before, resource_load.after)
         ]
         rows.append(
             Row(
@@ -123,12 +108,7 @@ def _groups_table(
     )
     columns = [Column(title, CellKind.NAME_CUT), *(Column(resource, CellKind.NAME) for resource in resources)]
     rows = [
-        Row(
-            [
-                group_name,
-                *(_change_text(change_by_group.get(group_name)) for change_by_group in changes_per_resource),
-            ]
-        )
+        Row([group_name, *(_change_text(change_by_group.get(group_name)) for change_by_group in changes_per_resource)])
         for group_name in group_names
     ]
     return Table(columns, rows, limits=UNLIMITED)
@@ -154,12 +134,8 @@ def _fullest_nodes_table(
     for resource_load in resource_loads:
         for node in resource_load.fullest[:max_nodes]:
             share_cell = _share_cell(Load(requested=round(node.share * 1000), allocatable=1000))
-            node_state_suffix = (
-                f" ({unschedulable_nodes[node.node]})" if node.node in unschedulable_nodes else ""
-            )
-            rows.append(
-                Row([resource_load.resource, share_cell, NodeNames([(node.node, node_state_suffix)])])
-            )
+            node_state_suffix = f" ({unschedulable_nodes[node.node]})" if node.node in unschedulable_nodes else ""
+            rows.append(Row([resource_load.resource, share_cell, NodeNames([(node.node, node_state_suffix)])]))
     return Table(columns, rows, limits=UNLIMITED)
 
 

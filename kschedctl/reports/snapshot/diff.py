@@ -74,9 +74,7 @@ class SnapshotDiff(ReportObject, frozen=True, kw_only=True):
     requested: Annotated[list[TotalChange], doc("Total requests of bound pods for each resource.")]
 
 
-def diff_snapshots(
-    old_snapshot: tuple[str, LoadedObjects], new_snapshot: tuple[str, LoadedObjects]
-) -> SnapshotDiff:
+def diff_snapshots(old_snapshot: tuple[str, LoadedObjects], new_snapshot: tuple[str, LoadedObjects]) -> SnapshotDiff:
     """Compare the scheduling-related fields of two clusters, each given with its input name."""
     old_objects, new_objects = old_snapshot[1].objects, new_snapshot[1].objects
     kind_diffs = list(_kind_diffs(old_objects, new_objects))
@@ -91,9 +89,7 @@ def diff_snapshots(
 
 
 def _diff_side(source: str, loaded_objects: LoadedObjects) -> DiffSide:
-    return DiffSide(
-        source=[source], snapshots=[snapshot_origin(header) for header in loaded_objects.snapshots]
-    )
+    return DiffSide(source=[source], snapshots=[snapshot_origin(header) for header in loaded_objects.snapshots])
 
 
 def _kind_diffs(old_objects: Sequence[TopLevel], new_objects: Sequence[TopLevel]) -> Iterator[KindDiff]:
@@ -119,9 +115,9 @@ def _kind_diffs(old_objects: Sequence[TopLevel], new_objects: Sequence[TopLevel]
 def _index_by_kind(objects: Sequence[TopLevel]) -> dict[type[TopLevel], dict[str, TopLevel]]:
     objects_by_kind: dict[type[TopLevel], dict[str, TopLevel]] = {}
     for api_object in objects:
-        objects_by_kind.setdefault(type(api_object), {})[
-            _object_name(KIND_BY_TYPE[type(api_object)], api_object)
-        ] = reduce_object(api_object)
+        objects_by_kind.setdefault(type(api_object), {})[_object_name(KIND_BY_TYPE[type(api_object)], api_object)] = (
+            reduce_object(api_object)
+        )
     return objects_by_kind
 
 
@@ -143,21 +139,15 @@ def _object_change(object_name: str, old_object: TopLevel, new_object: TopLevel)
 def _comparable_data(api_object: TopLevel) -> dict[str, Any]:
     raw_object: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(api_object))
     return {
-        field_name: field_value
-        for field_name, field_value in raw_object.items()
-        if field_name not in _TYPE_META_KEYS
+        field_name: field_value for field_name, field_value in raw_object.items() if field_name not in _TYPE_META_KEYS
     }
 
 
-def _differences(
-    old_value: Any, new_value: Any, field_path: FieldPath
-) -> Iterator[tuple[FieldPath, Any, Any]]:
+def _differences(old_value: Any, new_value: Any, field_path: FieldPath) -> Iterator[tuple[FieldPath, Any, Any]]:
     if isinstance(old_value, dict | None) and isinstance(new_value, dict | None) and (old_value or new_value):
         old_fields, new_fields = old_value or {}, new_value or {}
         for field_name in sorted({*old_fields, *new_fields}):
-            yield from _differences(
-                old_fields.get(field_name), new_fields.get(field_name), (*field_path, field_name)
-            )
+            yield from _differences(old_fields.get(field_name), new_fields.get(field_name), (*field_path, field_name))
     elif isinstance(old_value, list) and isinstance(new_value, list) and len(old_value) == len(new_value):
         for i, (old_element, new_element) in enumerate(zip(old_value, new_value, strict=True)):
             yield from _differences(old_element, new_element, (*field_path, i))

@@ -10,15 +10,7 @@ from typing import Any, Final
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.reports.document import (
-    Block,
-    DocumentContext,
-    FactList,
-    Headline,
-    ReportDocument,
-    Section,
-    TextLines,
-)
+from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, ReportDocument, Section, TextLines
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.output_media import UNLIMITED
 from kschedctl.reports.snapshot.diff import FieldChange, KindDiff, SnapshotDiff, TotalChange
@@ -83,21 +75,16 @@ def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
         ]
         yield Table(columns, rows, limits=UNLIMITED)
     if self_check := report.self_check:
-        fact_text = (
-            f"{self_check.same} of {plural(self_check.compared, 'pending pod')} explained as the cluster did"
-        )
+        fact_text = f"{self_check.same} of {plural(self_check.compared, 'pending pod')} explained as the cluster did"
         explain_hint = (
             f"; run kschedctl explain on {format_names(self_check.different)}" if self_check.different else ""
         )
         yield FactList.from_pairs([("self-check", fact_text + explain_hint)], is_separate=True)
     missing_kinds = [missing_kind for missing_kind in report.missing if missing_kind.weakens]
     yield FactList.from_pairs(
-        [*map(_missing_kind_row, missing_kinds), *(("note", note.text) for note in report.notes)],
-        is_separate=True,
+        [*map(_missing_kind_row, missing_kinds), *(("note", note.text) for note in report.notes)], is_separate=True
     )
-    if unserved_resources := [
-        missing_kind.resource for missing_kind in report.missing if not missing_kind.weakens
-    ]:
+    if unserved_resources := [missing_kind.resource for missing_kind in report.missing if not missing_kind.weakens]:
         yield FactList.from_pairs([("not served", ", ".join(unserved_resources))], is_separate=True)
     if report.unstored:
         fact_text = f"{', '.join(report.unstored)}; take a new snapshot to include them"
@@ -125,9 +112,7 @@ def _amount_text(resource: str, quantity: str) -> str:
     """Format a quantity in a readable unit."""
     # A total can exceed the scheduler's int64 range and the length limit for one quantity.
     parsed_quantity = parse_quantity(quantity, max_length=len(quantity))
-    return format_resource_amount(
-        resource, -(-parsed_quantity.nano // (10**6 if resource == "cpu" else 10**9))
-    )
+    return format_resource_amount(resource, -(-parsed_quantity.nano // (10**6 if resource == "cpu" else 10**9)))
 
 
 def _origin_rows(origin: SnapshotOrigin, now: datetime | None) -> Iterator[tuple[str, str]]:
@@ -174,17 +159,11 @@ def _diff_document(report: SnapshotDiff) -> ReportDocument:
     differing_count = sum(
         len(kind_diff.added) + len(kind_diff.removed) + len(kind_diff.changed) for kind_diff in report.kinds
     )
-    total_rows = [
-        *_total_rows("allocatable", report.allocatable),
-        *_total_rows("requested", report.requested),
-    ]
+    total_rows = [*_total_rows("allocatable", report.allocatable), *_total_rows("requested", report.requested)]
     return ReportDocument(
         Headline(Tone.NO, f"{sources_text} differ in {plural(differing_count, 'object')}"),
         blocks=[
-            *(
-                Section(kind_diff.resource, [TextLines(list(_diff_lines(kind_diff)))])
-                for kind_diff in report.kinds
-            ),
+            *(Section(kind_diff.resource, [TextLines(list(_diff_lines(kind_diff)))]) for kind_diff in report.kinds),
             FactList.from_pairs(total_rows),
         ],
     )

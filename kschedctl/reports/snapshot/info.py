@@ -124,9 +124,7 @@ def snapshot_info(loaded_objects: LoadedObjects, source: Sequence[str]) -> Snaps
         pods=_pod_counts(loaded_objects.objects),
         resources=_resource_totals(loaded_objects.objects),
         missing=[
-            _missing_kind_report(missing_kind)
-            for header in loaded_objects.headers
-            for missing_kind in header.missing
+            _missing_kind_report(missing_kind) for header in loaded_objects.headers for missing_kind in header.missing
         ],
         notes=[
             NoteReport(code=header_note.code, text=header_note.text)
@@ -165,9 +163,7 @@ def _pod_counts(objects: Sequence[TopLevel]) -> PodCounts:
     active_pods = [pod for pod in pods if not pod.is_terminal]
     bound_pod_count = sum(bool(pod.spec.node_name) for pod in active_pods)
     return PodCounts(
-        on_nodes=bound_pod_count,
-        pending=len(active_pods) - bound_pod_count,
-        finished=len(pods) - len(active_pods),
+        on_nodes=bound_pod_count, pending=len(active_pods) - bound_pod_count, finished=len(pods) - len(active_pods)
     )
 
 

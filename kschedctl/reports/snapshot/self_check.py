@@ -32,7 +32,5 @@ def self_check(recorded_by_pod: Mapping[str, str], simulated_by_pod: Mapping[str
         if not has_same_reasons(recorded_by_pod[pod], event_message)
     )
     return SelfCheck(
-        compared=len(simulated_by_pod),
-        same=len(simulated_by_pod) - len(mismatched_pods),
-        different=mismatched_pods,
+        compared=len(simulated_by_pod), same=len(simulated_by_pod) - len(mismatched_pods), different=mismatched_pods
     )

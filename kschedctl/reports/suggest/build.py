@@ -29,20 +29,12 @@ from kschedctl.advice.verifier import PodDisplacement, Verification
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.reports.suggest.model import (
-    ChangeReport,
-    EditReport,
-    MoveReport,
-    SuggestionReport,
-    TargetReference,
-)
+from kschedctl.reports.suggest.model import ChangeReport, EditReport, MoveReport, SuggestionReport, TargetReference
 
 _ONE_POD_NOTE = "verified for one pod only"
 
 
-def suggestion_reports(
-    suggestions: Sequence[Suggestion], patch_target: PatchTarget
-) -> list[SuggestionReport]:
+def suggestion_reports(suggestions: Sequence[Suggestion], patch_target: PatchTarget) -> list[SuggestionReport]:
     """Report the fixes that can be made in the objects that define the pod."""
     return [
         SuggestionReport(
@@ -66,9 +58,7 @@ def suggestion_reports(
     ]
 
 
-def object_fix_report(
-    change: FixStep, target: Reference, nodes: Sequence[str], change_in: str
-) -> SuggestionReport:
+def object_fix_report(change: FixStep, target: Reference, nodes: Sequence[str], change_in: str) -> SuggestionReport:
     """Report a verified change to one object, after which all affected pods are scheduled on `nodes`."""
     fix = Suggestion(
         (change,),
@@ -102,9 +92,7 @@ def _consequences(fix: Suggestion, patch_target: PatchTarget) -> Iterator[str]:
     for displacement in (
         displacement for displacement in verification.evicted_pods if displacement.pod in evicted_pod_names
     ):
-        outcome_text = (
-            "is down until the autoscaler adds a node" if displacement.new_node else "stays pending"
-        )
+        outcome_text = "is down until the autoscaler adds a node" if displacement.new_node else "stays pending"
         outcome_text = f"restarts on {displacement.target_node}" if displacement.target_node else outcome_text
         yield (
             f"{displacement.pod.rpartition('/')[2]} "
@@ -149,20 +137,14 @@ def _change_reports(suggestion: Suggestion, patch_target: PatchTarget) -> list[C
             kind=change.kind,
             text=change.text,
             note=change.note,
-            edits=[
-                report
-                for edit in change.edits
-                for report in _edit_reports(edit, patch_target, patches_by_target)
-            ],
+            edits=[report for edit in change.edits for report in _edit_reports(edit, patch_target, patches_by_target)],
         )
         for change in suggestion.changes
     ]
 
 
 def _edit_reports(
-    edit: Edit,
-    patch_target: PatchTarget,
-    patches_by_target: Mapping[Reference, Iterator[list[dict[str, Any]]]],
+    edit: Edit, patch_target: PatchTarget, patches_by_target: Mapping[Reference, Iterator[list[dict[str, Any]]]]
 ) -> Iterator[EditReport]:
     match edit:
         case PodPatch():

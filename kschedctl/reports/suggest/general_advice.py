@@ -8,12 +8,7 @@ from typing import Final
 
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
-from kschedctl.reports.explain.cause_summary import (
-    SHORTAGE_CODES,
-    hardest_reasons,
-    reason_difficulty,
-    reasons_by_node,
-)
+from kschedctl.reports.explain.cause_summary import SHORTAGE_CODES, hardest_reasons, reason_difficulty, reasons_by_node
 from kschedctl.reports.explain.model import DeviceHolder, Holder, ReasonGroup
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.sentences import join_names
@@ -41,9 +36,7 @@ _EXISTING_ANTI_AFFINITY_ADVICE: Final = (
     "Ask the owner of those pods whether their rule should apply to this pod. If so, it needs a node without "
     "them, and a new node starts with DaemonSet pods only"
 )
-_LARGER_NODE_ADVICE: Final = (
-    "Check the {key} request. If the pod really needs that much, add a larger node type"
-)
+_LARGER_NODE_ADVICE: Final = "Check the {key} request. If the pod really needs that much, add a larger node type"
 _PINNED_POD_ADVICE: Final = (
     "The pod selects its node by {key}. Check that name; unless the pod needs that node's data or hardware, "
     "select a label that several nodes have"
@@ -122,8 +115,7 @@ def next_steps(
         advice_template = _ADVICE_BY_CAUSE[CauseCode.CORDONED]
     elif cause_code == CauseCode.UNTOLERATED_TAINT and reason.cause.key in unrequested_devices:
         selects_nodes = any(
-            reason_group.cause.code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
-            for reason_group in reasons
+            reason_group.cause.code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) for reason_group in reasons
         )
         advice_template = (
             "Change the pod's node selection to allow other nodes" if selects_nodes else "Add other nodes"
@@ -154,10 +146,7 @@ def failed_domain_step(reasons: Sequence[ReasonGroup], spec: PodSpec, failed_key
     if not any(reason.cause.key == UNREACHABLE_TAINT for reason in reasons):
         return ""
     for constraint in spec.topology_spread_constraints:
-        is_deciding = (constraint.topology_key, constraint.when_unsatisfiable) == (
-            topology_key,
-            "DoNotSchedule",
-        )
+        is_deciding = (constraint.topology_key, constraint.when_unsatisfiable) == (topology_key, "DoNotSchedule")
         if is_deciding and constraint.node_taints_policy != "Honor":
             domain_noun = "node" if topology_key == HOSTNAME else "zone"
             min_domains_text = f", and keep minDomains at or below the number of remaining {domain_noun}s"
@@ -182,9 +171,7 @@ def fallback_clause(reasons: Sequence[ReasonGroup]) -> str:
     """Return the words that introduce an alternative to the next step."""
     main_reason = _main_reason(reasons)
     cause_code = main_reason[0].cause.code if main_reason else None
-    too_large = (
-        main_reason is not None and main_reason[0].too_large and cause_code == CauseCode.INSUFFICIENT_RESOURCE
-    )
+    too_large = main_reason is not None and main_reason[0].too_large and cause_code == CauseCode.INSUFFICIENT_RESOURCE
     if cause_code == CauseCode.PROFILE_NODE_AFFINITY:
         return "If it must run there"
     return "Otherwise" if too_large else FALLBACK_CLAUSE
@@ -198,9 +185,7 @@ def _main_reason(reasons: Sequence[ReasonGroup]) -> tuple[ReasonGroup, list[str]
     ):
         return next(iter(reason_node_pairs), None)
     reasons_per_node = reasons_by_node(reasons)
-    reason = min(
-        reasons_per_node.values(), key=lambda node_reasons: list(map(reason_difficulty, node_reasons))
-    )[0]
+    reason = min(reasons_per_node.values(), key=lambda node_reasons: list(map(reason_difficulty, node_reasons)))[0]
     return reason, [node for node, node_reasons in reasons_per_node.items() if node_reasons[0] is reason]
 
 

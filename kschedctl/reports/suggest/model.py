@@ -20,15 +20,10 @@ class EditReport(ReportObject, frozen=True, kw_only=True):
 
     target: Annotated[TargetReference, doc("The object.")]
     file: Annotated[str | None, doc("The manifest that defines it, or null if it is in the cluster.")]
-    patch: Annotated[
-        list[dict[str, Any]], doc("A JSON Patch (RFC 6902). Empty if the object is added or deleted.")
-    ]
+    patch: Annotated[list[dict[str, Any]], doc("A JSON Patch (RFC 6902). Empty if the object is added or deleted.")]
     words: Annotated[list[str], doc("The patch as text, one line per operation.")]
     added: Annotated[dict[str, Any] | None, doc("The object to create, if any.")]
-    deleted: Annotated[
-        bool,
-        doc("Whether the object is deleted. With `added`, it is recreated."),
-    ]
+    deleted: Annotated[bool, doc("Whether the object is deleted. With `added`, it is recreated.")]
 
 
 class ChangeReport(ReportObject, frozen=True, kw_only=True):
@@ -44,15 +39,10 @@ class MoveReport(ReportObject, frozen=True, kw_only=True):
     """A running pod that has to leave its node."""
 
     pod: Annotated[str, doc("Namespace and name.")]
-    source: Annotated[
-        str,
-        doc("The node that it leaves."),
-    ]
+    source: Annotated[str, doc("The node that it leaves.")]
     returns: Annotated[bool, doc("Whether its controller creates a replacement pod.")]
     target: Annotated[str | None, doc("The replacement pod's node, or null if none is scheduled.")]
-    may_come_first: Annotated[
-        bool, doc("Whether the fix also works if the replacement pod is scheduled first.")
-    ]
+    may_come_first: Annotated[bool, doc("Whether the fix also works if the replacement pod is scheduled first.")]
 
 
 class SuggestionReport(ReportObject, frozen=True, kw_only=True):
@@ -64,22 +54,16 @@ class SuggestionReport(ReportObject, frozen=True, kw_only=True):
     nodes: Annotated[list[str], doc("All feasible nodes after the fix.")]
     preempts: Annotated[list[str], doc("The running pods that are preempted.")]
     moves: Annotated[list[MoveReport], doc("The running pods that leave their nodes.")]
-    needs_new_pod: Annotated[
-        bool, doc("Whether the pod must be recreated because it cannot be changed in place.")
-    ]
+    needs_new_pod: Annotated[bool, doc("Whether the pod must be recreated because it cannot be changed in place.")]
     changes: Annotated[list[ChangeReport], doc("The changes. All of them are needed.")]
     commands: Annotated[list[str], doc("Shell commands for the changes that kubectl can make, in order.")]
-    risk: Annotated[
-        str, doc("`safe`, `trade-off` or `disruptive`. Empty in reports from older versions.")
-    ] = ""
+    risk: Annotated[str, doc("`safe`, `trade-off` or `disruptive`. Empty in reports from older versions.")] = ""
     consequence: Annotated[str, doc("What to expect from the fix, in one line.")] = ""
     remaining: Annotated[
         int | None, doc("How many replicas stay unscheduled, or null if only one pod was verified.")
     ] = None
-    one_pod_only: Annotated[
-        bool, doc("Whether other replicas may exist that the fix was not verified for.")
-    ] = False
-    change_in: Annotated[
-        str, doc("The owner, Helm release or GitOps source in which the change belongs, if any.")
-    ] = ""
+    one_pod_only: Annotated[bool, doc("Whether other replicas may exist that the fix was not verified for.")] = False
+    change_in: Annotated[str, doc("The owner, Helm release or GitOps source in which the change belongs, if any.")] = (
+        ""
+    )
     unblocks: Annotated[str, doc("namespace/name of the PDB that no longer blocks the drain, if any.")] = ""

@@ -50,9 +50,7 @@ def with_leading_clause(rows: Iterable[tuple[str, str]], leading_clause: str) ->
     for label, row_text in rows:
         yield (
             label,
-            f"{leading_clause}, {row_text[:1].lower()}{row_text[1:]}"
-            if label and leading_clause
-            else row_text,
+            f"{leading_clause}, {row_text[:1].lower()}{row_text[1:]}" if label and leading_clause else row_text,
         )
 
 
@@ -60,12 +58,7 @@ def fix_sections(fixes: Sequence[SuggestionReport]) -> Iterator[Block]:
     """Yield a section for each fix, with its consequence and commands."""
     for fix_number, fix in enumerate(fixes, 1):
         node_text = f"{fix.node}, {plural(len(fix.nodes), 'node')} feasible" if fix.nodes[1:] else fix.node
-        rows = [
-            ("risk", fix.risk),
-            ("effect", fix.consequence),
-            ("change in", fix.change_in),
-            ("node", node_text),
-        ]
+        rows = [("risk", fix.risk), ("effect", fix.consequence), ("change in", fix.change_in), ("node", node_text)]
         facts = [*(row for row in rows if row[1]), ("cost", f"{fix.cost:g}"), *_manifest_edit_rows(fix)]
         blocks: list[Block] = [FactList.from_pairs(facts)]
         if fix.commands:

@@ -29,9 +29,7 @@ def sweep_report(
     trials = [
         replace(
             sweep_trial,
-            caveats=[
-                trial_caveat for trial_caveat in sweep_trial.caveats if trial_caveat not in cluster.caveats
-            ],
+            caveats=[trial_caveat for trial_caveat in sweep_trial.caveats if trial_caveat not in cluster.caveats],
         )
         for sweep_trial in trials
     ]
@@ -42,9 +40,7 @@ def sweep_report(
         scheduler=scheduler,
         cluster=with_caveats(cluster, *caveats),
         axes=[
-            SweepAxis(
-                name=axis.name, kind=axis.kind.value, values=[axis_value.label for axis_value in axis.values]
-            )
+            SweepAxis(name=axis.name, kind=axis.kind.value, values=[axis_value.label for axis_value in axis.values])
             for axis in axes
         ],
         map=heat_map,

@@ -67,9 +67,7 @@ def document(report: SweepReport, context: DocumentContext) -> ReportDocument:
 
 
 def _lost_nodes(report: SweepReport) -> list[NamedNode]:
-    lose_nodes_values = (
-        axis_value for axis in report.axes if axis.kind == "loseNodes" for axis_value in axis.values
-    )
+    lose_nodes_values = (axis_value for axis in report.axes if axis.kind == "loseNodes" for axis_value in axis.values)
     return [
         NamedNode(node_name)
         for node_name in sorted(
@@ -148,9 +146,7 @@ def _axis_values_text(axis: SweepAxis, selected_values: Collection[str]) -> str:
     """List some of an axis's values in axis order."""
     if len(selected_values) == len(axis.values) > 1:
         return f"all {len(selected_values)}"
-    return format_names(
-        [axis_value for axis_value in axis.values if axis_value in selected_values], _MAX_VALUES
-    )
+    return format_names([axis_value for axis_value in axis.values if axis_value in selected_values], _MAX_VALUES)
 
 
 def _failure_text(trial: SweepTrial) -> str:
@@ -181,9 +177,7 @@ def _scenarios_table(report: SweepReport) -> Table:
         ]
         failure_text = trial.error or "; ".join(trial.findings)
         new_nodes = [trial.new_nodes or 0] if is_autoscaled else []
-        return Row(
-            [*trial.values, trial.wanted, trial.left, trial.evictions, *new_nodes, *load_texts, failure_text]
-        )
+        return Row([*trial.values, trial.wanted, trial.left, trial.evictions, *new_nodes, *load_texts, failure_text])
 
     return Table(columns, [trial_row(trial) for trial in report.trials], row_noun="scenario")
 
@@ -194,9 +188,7 @@ def _failures_by_axis_value(report: SweepReport, failed_trials: Sequence[SweepTr
     for axis_index, axis in enumerate(report.axes):
         failures_by_value = Counter(trial.values[axis_index] for trial in failed_trials)
         scenarios_per_value = report.scenarios // len(axis.values)
-        is_evenly_spread = (
-            len(failures_by_value) == len(axis.values) and len(set(failures_by_value.values())) == 1
-        )
+        is_evenly_spread = len(failures_by_value) == len(axis.values) and len(set(failures_by_value.values())) == 1
         if not failures_by_value or is_evenly_spread:
             continue
         value_texts = [
@@ -211,10 +203,7 @@ def _failures_by_axis_value(report: SweepReport, failed_trials: Sequence[SweepTr
 def _note_rows(report: SweepReport) -> Iterator[tuple[str, str]]:
     for axis in report.axes:
         value_count = len(axis.values)
-        yield (
-            "axis" if axis is report.axes[0] else "",
-            f"{axis.name}: {_values_text(axis.values)} ({value_count})",
-        )
+        yield ("axis" if axis is report.axes[0] else "", f"{axis.name}: {_values_text(axis.values)} ({value_count})")
     if report.resumed:
         yield "resumed", f"{plural(report.resumed, 'scenario')} from saved results"
     distinct_placements = len({trial.placements for trial in report.trials if trial.placements})
@@ -251,12 +240,9 @@ def heat_map(report: SweepReport) -> HeatMap | None:
     row_axis, column_axis = report.axes[row_axis_index], report.axes[column_axis_index]
     trials_by_cell: dict[tuple[str, str], list[SweepTrial]] = {}
     for trial in report.trials:
-        trials_by_cell.setdefault((trial.values[row_axis_index], trial.values[column_axis_index]), []).append(
-            trial
-        )
+        trials_by_cell.setdefault((trial.values[row_axis_index], trial.values[column_axis_index]), []).append(trial)
     worst_metric = max(
-        (_metric_value(sweep_trial, metric) for sweep_trial in report.trials if sweep_trial.error is None),
-        default=0.0,
+        (_metric_value(sweep_trial, metric) for sweep_trial in report.trials if sweep_trial.error is None), default=0.0
     )
     other_axes = [
         sweep_axis.name
@@ -285,10 +271,7 @@ def heat_map(report: SweepReport) -> HeatMap | None:
         column_axis.name,
         row_axis.values,
         column_axis.values,
-        [
-            [heat_cell(row_value, column_value) for column_value in column_axis.values]
-            for row_value in row_axis.values
-        ],
+        [[heat_cell(row_value, column_value) for column_value in column_axis.values] for row_value in row_axis.values],
         limits=_ROW_LIMITS,
     )
 

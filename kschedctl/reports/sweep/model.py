@@ -48,8 +48,7 @@ class SweepTrial(ReportObject, frozen=True, kw_only=True):
     passed: Annotated[bool, doc("Whether every expectation is met, and no caveat is a blocker.")]
     error: Annotated[str | None, doc("Why it could not be run. Null if it ran.")]
     undecided: Annotated[
-        bool,
-        doc("Whether the result depends on pods that are invalid, hit a plugin error or were not evaluated."),
+        bool, doc("Whether the result depends on pods that are invalid, hit a plugin error or were not evaluated.")
     ] = False
     nodes: Annotated[int, doc("Nodes at the end.")] = 0
     wanted: Annotated[int, doc("Number of pods to schedule.")] = 0
@@ -78,19 +77,16 @@ class SweepMap(ReportObject, frozen=True):
 
     rows: Annotated[str | None, doc("The row axis. Null to choose automatically.")] = None
     columns: Annotated[str | None, doc("The column axis. Null to choose automatically.")] = None
-    measure: Annotated[
-        str, doc("The value shown: pending, evictions, or a resource name for its utilization.")
-    ] = "pending"
+    measure: Annotated[str, doc("The value shown: pending, evictions, or a resource name for its utilization.")] = (
+        "pending"
+    )
 
 
 class ExtenderCost(ReportObject, frozen=True):
     """The estimated load on an extender."""
 
     url: Annotated[str, doc("The urlPrefix of the extender.")]
-    requests: Annotated[
-        int,
-        doc("Estimated requests: one per verb for each pod that it handles, excluding retries."),
-    ]
+    requests: Annotated[int, doc("Estimated requests: one per verb for each pod that it handles, excluding retries.")]
 
 
 class SweepReport(Report, frozen=True, kw_only=True):
@@ -108,23 +104,15 @@ class SweepReport(Report, frozen=True, kw_only=True):
     map: Annotated[SweepMap, doc("The heat map settings.")]
     scenarios: Annotated[int, doc("Number of scenarios.")]
     resumed: Annotated[int, doc("Number of scenarios taken from saved results.")]
-    extenders: Annotated[
-        list[ExtenderCost], doc("Estimated extender requests for the scenarios left to run.")
-    ]
+    extenders: Annotated[list[ExtenderCost], doc("Estimated extender requests for the scenarios left to run.")]
     passed: Annotated[bool | None, doc("Whether every scenario passed. Null if none was run.")]
-    trials: Annotated[
-        list[SweepTrial], doc("The results, with the last axis varying fastest. Empty with --plan.")
-    ]
-    allowed_caveats: Annotated[
-        list[str], doc("Ids of the caveats that the sweep or its scenarios accept.")
-    ] = []
+    trials: Annotated[list[SweepTrial], doc("The results, with the last axis varying fastest. Empty with --plan.")]
+    allowed_caveats: Annotated[list[str], doc("Ids of the caveats that the sweep or its scenarios accept.")] = []
 
     @property
     def failed(self) -> list[SweepTrial]:
         """Scenarios that ran and failed."""
-        return [
-            sweep_trial for sweep_trial in self.trials if not sweep_trial.passed and sweep_trial.error is None
-        ]
+        return [sweep_trial for sweep_trial in self.trials if not sweep_trial.passed and sweep_trial.error is None]
 
     @property
     def errors(self) -> list[SweepTrial]:

@@ -104,10 +104,7 @@ def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
         if smallest_surge is not None:
             yield "surge", f"The smallest --max-surge that works is {smallest_surge}"
     elif upgrade.karpenter_blockers:
-        yield (
-            "next step",
-            "Lift the block when the workloads can be disrupted, then check the remaining steps",
-        )
+        yield ("next step", "Lift the block when the workloads can be disrupted, then check the remaining steps")
     elif smallest_surge is None:
         yield "surge", "Found no --max-surge that completes the upgrade"
     else:
@@ -115,8 +112,7 @@ def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
         pool = next(pool for pool in upgrade.pools if pool.name == upgrade.steps[-1].pool)
         if smallest_surge and (platform := WITHOUT_SURGE_SETTING.get(pool.strategy)):
             advice_text += (
-                f". {platform} has no such setting: add temporary nodes in "
-                "another pool, and test with --add-node"
+                f". {platform} has no such setting: add temporary nodes in another pool, and test with --add-node"
             )
         yield "next step", advice_text
 
@@ -157,10 +153,7 @@ def upgrade_charts(report: Drain, upgrade: UpgradeReport) -> list[Chart]:
         node_name: "not reached" for node_name in report.nodes if node_name not in drained_node_names
     }
     return capacity_charts(
-        "Nodes by upgrade result",
-        list(nodes_by_result.items()),
-        report.rooms,
-        bad_labels=("fails", "not reached"),
+        "Nodes by upgrade result", list(nodes_by_result.items()), report.rooms, bad_labels=("fails", "not reached")
     )
 
 

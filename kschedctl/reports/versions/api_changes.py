@@ -7,15 +7,7 @@ from typing import Any
 
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.disabled_fields import dropped_fields
-from kschedctl.objects.apps import (
-    CronJob,
-    DaemonSet,
-    Deployment,
-    Job,
-    ReplicaSet,
-    ReplicationController,
-    StatefulSet,
-)
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel

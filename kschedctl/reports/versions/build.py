@@ -31,15 +31,10 @@ def compare_explanations(
     """Compare two explanations of the same pod."""
     reports = [first_report, second_report]
     nodes = list(_differing_nodes(first_report, second_report))
-    outcomes, selected_nodes = (
-        [report.outcome for report in reports],
-        [report.selected_node for report in reports],
-    )
+    outcomes, selected_nodes = ([report.outcome for report in reports], [report.selected_node for report in reports])
     event_messages = [report.event.message if report.event else report.message for report in reports]
     is_same = (
-        not nodes
-        and not api_differences
-        and len({*outcomes}) == len({*selected_nodes}) == len({*event_messages}) == 1
+        not nodes and not api_differences and len({*outcomes}) == len({*selected_nodes}) == len({*event_messages}) == 1
     )
     return ExplanationVersions(
         versions=[report.scheduler.version for report in reports],
@@ -81,13 +76,9 @@ def compare_simulations(
 
 def _merged_cluster_summary(first_cluster: ClusterSummary, second_cluster: ClusterSummary) -> ClusterSummary:
     """Merge both summaries. That one of the versions is not the cluster's is the point of the comparison."""
-    already_pending_pods = list(
-        dict.fromkeys([*first_cluster.already_pending, *second_cluster.already_pending])
-    )
+    already_pending_pods = list(dict.fromkeys([*first_cluster.already_pending, *second_cluster.already_pending]))
     caveats = (
-        caveat
-        for caveat in (*first_cluster.caveats, *second_cluster.caveats)
-        if caveat.code != "other-version"
+        caveat for caveat in (*first_cluster.caveats, *second_cluster.caveats) if caveat.code != "other-version"
     )
     return with_caveats(replace(first_cluster, already_pending=already_pending_pods, caveats=[]), *caveats)
 
@@ -105,18 +96,11 @@ def _differing_nodes(first_report: Explanation, second_report: Explanation) -> I
         differing_scores = {
             plugin_name: scores
             for plugin_name in {**node.scores, **second_version_node.scores}
-            if (
-                scores := [
-                    _weighted_score(node, plugin_name),
-                    _weighted_score(second_version_node, plugin_name),
-                ]
-            )[0]
+            if (scores := [_weighted_score(node, plugin_name), _weighted_score(second_version_node, plugin_name)])[0]
             != scores[1]
         }
         if verdicts[0] != verdicts[1] or total_scores[0] != total_scores[1] or differing_scores:
-            yield VersionNode(
-                node=node.name, verdicts=verdicts, totals=total_scores, plugins=differing_scores
-            )
+            yield VersionNode(node=node.name, verdicts=verdicts, totals=total_scores, plugins=differing_scores)
 
 
 def _filter_reasons_text(node: NodeReport) -> str:
@@ -131,8 +115,7 @@ def _weighted_score(node: NodeReport, plugin: str) -> int:
 def _differing_pods(first_report: Simulation, second_report: Simulation) -> Iterator[PodVersions]:
     """Yield the pods whose results differ, ignoring replicas that only swap nodes."""
     pods_per_version = [
-        {f"{pod.namespace}/{pod.name}": pod for pod in report.pods}
-        for report in (first_report, second_report)
+        {f"{pod.namespace}/{pod.name}": pod for pod in report.pods} for report in (first_report, second_report)
     ]
     differences_by_owner: dict[str, list[tuple[str, list[_PodResult]]]] = {}
     for pod_name in dict.fromkeys([*pods_per_version[0], *pods_per_version[1]]):
@@ -155,9 +138,7 @@ def _differing_pods(first_report: Simulation, second_report: Simulation) -> Iter
                 only_before[outcome_node_pairs[0]] -= 1
                 result_after = next(only_after)
                 workload = next(
-                    pods_by_name[pod_name].workload
-                    for pods_by_name in pods_per_version
-                    if pod_name in pods_by_name
+                    pods_by_name[pod_name].workload for pods_by_name in pods_per_version if pod_name in pods_by_name
                 )
                 yield PodVersions(
                     pod=pod_name,

@@ -22,12 +22,7 @@ from kschedctl.reports.simulate.sentences import pending_group_title
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
-from kschedctl.reports.versions.model import (
-    ApiChange,
-    ExplanationVersions,
-    SimulationVersions,
-    VersionNode,
-)
+from kschedctl.reports.versions.model import ApiChange, ExplanationVersions, SimulationVersions, VersionNode
 from kschedctl.scheduler.framework.fit_error import without_post_filter
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
@@ -102,19 +97,14 @@ def _pod_blocks(report: ExplanationVersions, registry: Registry) -> Iterator[Blo
     nodes_with_verdict_diffs = [node for node in report.nodes if node.verdicts[0] != node.verdicts[1]]
     if nodes_with_verdict_diffs:
         columns = [Column("node", CellKind.NAME_CUT), *map(Column, report.versions)]
-        rows = [
-            Row([node.node, *(text or "fits" for text in node.verdicts)]) for node in nodes_with_verdict_diffs
-        ]
+        rows = [Row([node.node, *(text or "fits" for text in node.verdicts)]) for node in nodes_with_verdict_diffs]
         yield Table(columns, rows, row_noun="node", limits=_ROW_LIMITS)
     nodes_with_score_diffs = [node for node in report.nodes if node.plugins]
     if nodes_with_score_diffs:
         yield _scores_table(nodes_with_score_diffs, report, registry)
     yield FactList.from_pairs(
         [
-            *(
-                (f"event {version}", text)
-                for version, text in zip(report.versions, report.events, strict=False)
-            ),
+            *((f"event {version}", text) for version, text in zip(report.versions, report.events, strict=False)),
             *(
                 ("fault", known_bug_text(explanation.fault))
                 for explanation in report.answers
@@ -179,8 +169,7 @@ def _simulation_document(report: SimulationVersions) -> ReportDocument:
             *blocks,
         ],
         nodes=[
-            NamedNode(node_name)
-            for node_name in sorted({node for pod in report.pods for node in pod.nodes if node})
+            NamedNode(node_name) for node_name in sorted({node for pod in report.pods for node in pod.nodes if node})
         ],
     )
 
@@ -203,19 +192,15 @@ def _cause_rows(report: SimulationVersions) -> Iterator[tuple[str, str]]:
 
 def _simulation_headline(report: SimulationVersions) -> str:
     first_version, second_version = report.versions
-    placed_count_texts = [
-        f"{placed} of {wanted}" for wanted, placed in zip(report.wanted, report.placed, strict=True)
-    ]
+    placed_count_texts = [f"{placed} of {wanted}" for wanted, placed in zip(report.wanted, report.placed, strict=True)]
     if report.same:
         return (
-            f"{placed_count_texts[0]} pods scheduled, with no difference "
-            f"between {first_version} and {second_version}"
+            f"{placed_count_texts[0]} pods scheduled, with no difference between {first_version} and {second_version}"
         )
     difference_text = f"the result differs for {plural(len(report.pods), 'pod')}"
     if placed_count_texts[0] == placed_count_texts[1]:
         return (
-            f"{placed_count_texts[0]} pods scheduled in both {first_version} "
-            f"and {second_version}; {difference_text}"
+            f"{placed_count_texts[0]} pods scheduled in both {first_version} and {second_version}; {difference_text}"
         )
     return (
         f"{placed_count_texts[0]} pods scheduled in {first_version}, {placed_count_texts[1]} "

@@ -62,19 +62,13 @@ def parse_affinity_terms(spec: PodSpec, namespace: str) -> AffinityTerms:
             "requiredAffinityTerms", pod_affinity.required if pod_affinity else (), namespace, parse_errors
         ),
         required_anti=_parse_terms(
-            "requiredAntiAffinityTerms",
-            anti_affinity.required if anti_affinity else (),
-            namespace,
-            parse_errors,
+            "requiredAntiAffinityTerms", anti_affinity.required if anti_affinity else (), namespace, parse_errors
         ),
         preferred=_parse_terms(
             "preferredAffinityTerms", pod_affinity.preferred if pod_affinity else (), namespace, parse_errors
         ),
         preferred_anti=_parse_terms(
-            "preferredAntiAffinityTerms",
-            anti_affinity.preferred if anti_affinity else (),
-            namespace,
-            parse_errors,
+            "preferredAntiAffinityTerms", anti_affinity.preferred if anti_affinity else (), namespace, parse_errors
         ),
         errors=tuple(parse_errors),
         has_affinity=True,

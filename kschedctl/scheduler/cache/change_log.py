@@ -68,11 +68,7 @@ class ChangeLog(Generic[T]):
 
     def since(self, position: int) -> Sequence[T] | None:
         """Return the changes after the first `position`, or None if some have been discarded."""
-        return (
-            self._retained_changes[position - self._dropped_count :]
-            if position >= self._dropped_count
-            else None
-        )
+        return self._retained_changes[position - self._dropped_count :] if position >= self._dropped_count else None
 
     def cursor(self) -> LogCursor[T]:
         """Return a cursor at the end of the log."""

@@ -29,8 +29,7 @@ class ClassWeights:
         """Convert an int64 (C,) array."""
         class_indexes = np.flatnonzero(dense_weights)
         return cls(
-            dict(zip(class_indexes.tolist(), dense_weights[class_indexes].tolist(), strict=True)),
-            len(dense_weights),
+            dict(zip(class_indexes.tolist(), dense_weights[class_indexes].tolist(), strict=True)), len(dense_weights)
         )
 
     def to_dense(self) -> Ints:

@@ -33,9 +33,7 @@ class UsedPorts:
 
     __slots__ = ("_masks_by_port", "_node_count")
 
-    def __init__(
-        self, node_count: int, masks_by_port: dict[tuple[str, int], dict[str, Mask]] | None = None
-    ) -> None:
+    def __init__(self, node_count: int, masks_by_port: dict[tuple[str, int], dict[str, Mask]] | None = None) -> None:
         self._node_count = node_count
         self._masks_by_port = masks_by_port if masks_by_port is not None else {}
 
@@ -50,9 +48,7 @@ class UsedPorts:
     def rearranged(self, rows: npt.NDArray[np.int64]) -> UsedPorts:
         """Return a copy reindexed by `rows`, int64 (M,). An index of -1 gives a row with no ports in use."""
         reindexed_port_masks = {
-            protocol_and_port: {
-                ip: np.append(in_use_mask, False)[rows] for ip, in_use_mask in masks_by_ip.items()
-            }
+            protocol_and_port: {ip: np.append(in_use_mask, False)[rows] for ip, in_use_mask in masks_by_ip.items()}
             for protocol_and_port, masks_by_ip in self._masks_by_port.items()
         }
         return UsedPorts(len(rows), reindexed_port_masks)

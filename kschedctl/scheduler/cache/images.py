@@ -48,11 +48,7 @@ class ImageSpread(Struct, frozen=True):
     def restricted_to(self, node_mask: Mask) -> ImageSpread | None:
         """Restrict the spread to `node_mask`, bool (N,). Return None if none of them has the image."""
         is_selected = node_mask[self.rows]
-        return (
-            ImageSpread(self.rows[is_selected], self.sizes[is_selected], self.size)
-            if is_selected.any()
-            else None
-        )
+        return ImageSpread(self.rows[is_selected], self.sizes[is_selected], self.size) if is_selected.any() else None
 
 
 class ImageTable(Mapping[str, ImageSpread]):
@@ -92,9 +88,7 @@ class ImageTable(Mapping[str, ImageSpread]):
                 self._rows_with_images[list(size_by_position)],
                 np.array(list(size_by_position.values()), np.int64),
             )
-            self._spread_by_image[image_name] = ImageSpread(
-                rows, reported_sizes, self._retained_sizes.get(image_name)
-            )
+            self._spread_by_image[image_name] = ImageSpread(rows, reported_sizes, self._retained_sizes.get(image_name))
         return self._spread_by_image[image_name]
 
     def __iter__(self) -> Iterator[str]:

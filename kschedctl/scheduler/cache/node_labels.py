@@ -133,9 +133,7 @@ def encode_label_values(label_values: Sequence[str | None], code_of: dict[str, i
     for label_value in dict.fromkeys(label_values):
         if label_value is not None:
             code_of.setdefault(label_value, len(code_of))
-    return np.array(
-        [-1 if label_value is None else code_of[label_value] for label_value in label_values], np.int64
-    )
+    return np.array([-1 if label_value is None else code_of[label_value] for label_value in label_values], np.int64)
 
 
 def requirement_mask(requirement: Requirement, codes: Ints, code_of: Mapping[str, int]) -> Mask:
@@ -149,9 +147,7 @@ def requirement_mask(requirement: Requirement, codes: Ints, code_of: Mapping[str
     match requirement.operator:
         case "In" | "NotIn":
             is_listed = np.zeros(len(code_of) + 1, bool)
-            is_listed[
-                [code_of[label_value] for label_value in requirement.values if label_value in code_of]
-            ] = True
+            is_listed[[code_of[label_value] for label_value in requirement.values if label_value in code_of]] = True
             return is_listed[codes] if requirement.operator == "In" else ~is_listed[codes]
         case "Exists":
             return np.asarray(codes >= 0)

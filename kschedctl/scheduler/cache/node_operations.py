@@ -52,9 +52,7 @@ class NodeOperations:
         assert not any(self.usage.pods[row] for row in rows), "cannot remove a node that still has pods"
         present_mask = old_present.mask.copy()
         present_mask[list(rows)] = False
-        self.present = PresentNodes.from_mask(
-            present_mask, np.array(self.nodes.insertion_order), self.nodes.zones
-        )
+        self.present = PresentNodes.from_mask(present_mask, np.array(self.nodes.insertion_order), self.nodes.zones)
         self.next_start = old_start % max(self.present.count, 1)
 
         def undo() -> None:

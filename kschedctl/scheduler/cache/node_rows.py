@@ -196,9 +196,7 @@ class HypotheticalRows(Rows):
         self.pod_count[rows] += sign
         self._pod_changes.append((sign, pods))
         for row in rows.tolist() if pod_table.classes.resources.may_saturate else ():
-            self.requested[row] = saturated_sum(
-                pod_table.classes.requests[pod_table.pod_class[self.pods(row)]]
-            )
+            self.requested[row] = saturated_sum(pod_table.classes.requests[pod_table.pod_class[self.pods(row)]])
         has_ports = pod_table.classes.has_ports[pod_class]
         for class_index in set(pod_class[has_ports].tolist()):
             for port in pod_table.classes[class_index].ports:

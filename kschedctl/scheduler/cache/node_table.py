@@ -74,9 +74,7 @@ class NodeTable:
         self._image_table: list[ImageTable] = []
         """Built on first use, and shared with patched tables that have the same images."""
         self._previous_image_table: list[ImageTable] = (
-            []
-            if previous_table is None
-            else previous_table._image_table or previous_table._previous_image_table
+            [] if previous_table is None else previous_table._image_table or previous_table._previous_image_table
         )
         self._patched_nodes: dict[int, Node] = {}
         self._image_overrides: Mapping[str, ImageSpread] = {}
@@ -139,9 +137,7 @@ class NodeTable:
             new_taints = (taint for node in nodes.values() for taint in node.spec.taints)
             patched_table.taints = tuple(dict.fromkeys((*self.taints, *new_taints)))
             patched_table.taint_counts = pad_columns(self.taint_counts, len(patched_table.taints)).copy()
-            patched_table.taint_counts[list(nodes)] = _taint_counts(
-                list(nodes.values()), patched_table.taints
-            )
+            patched_table.taint_counts[list(nodes)] = _taint_counts(list(nodes.values()), patched_table.taints)
         if field_differs(lambda node: node.status.images):
             patched_table._image_table = []
             patched_table._image_sizes = self._retained_image_sizes(patched_table)
@@ -154,13 +150,9 @@ class NodeTable:
 
     def _fill_allocatable(self, previous_table: NodeTable | None) -> None:
         row_by_node_id = (
-            {}
-            if previous_table is None
-            else {id(node): row for row, node in enumerate(previous_table.objects)}
+            {} if previous_table is None else {id(node): row for row, node in enumerate(previous_table.objects)}
         )
-        previous_rows = np.fromiter(
-            (row_by_node_id.get(id(node), -1) for node in self.objects), np.int64, self.count
-        )
+        previous_rows = np.fromiter((row_by_node_id.get(id(node), -1) for node in self.objects), np.int64, self.count)
         if previous_table is not None:
             self._allocatable = np.pad(previous_table.allocatable, ((0, 1), (0, 0)))[previous_rows]
             self.allowed_pods = np.append(previous_table.allowed_pods, 0)[previous_rows]
@@ -169,9 +161,7 @@ class NodeTable:
     def _read_allocatable(self, rows: Sequence[int]) -> None:
         """Parse `status.allocatable` for these rows."""
         allocatable_by_node = [node_allocatable(self.objects[row], self._resource_index) for row in rows]
-        self.allowed_pods[rows] = [
-            allocatable_amounts.pop("pods", 0) for allocatable_amounts in allocatable_by_node
-        ]
+        self.allowed_pods[rows] = [allocatable_amounts.pop("pods", 0) for allocatable_amounts in allocatable_by_node]
         allocatable_vectors = [
             self._resource_index.vector(allocatable_amounts) for allocatable_amounts in allocatable_by_node
         ]
@@ -220,11 +210,7 @@ class NodeTable:
     @property
     def images(self) -> Mapping[str, ImageSpread]:
         """Images by name, as the scheduler's possibly stale cache records them."""
-        return (
-            {**self.reported_images, **self._image_overrides}
-            if self._image_overrides
-            else self.reported_images
-        )
+        return {**self.reported_images, **self._image_overrides} if self._image_overrides else self.reported_images
 
     def with_image_overrides(self, images: Mapping[str, ImageSpread]) -> NodeTable:
         """Return a table in which `images` overrides what the nodes report."""
@@ -257,8 +243,7 @@ def node_allocatable(node: Node, resources: ResourceIndex | None = None) -> dict
     """Return a node's allocatable resources: millicores for cpu, whole units otherwise."""
     to_units = to_resource_units if resources is None else resources.units
     return {
-        name: to_units(name, parse_quantity(raw_quantity))
-        for name, raw_quantity in node.status.allocatable.items()
+        name: to_units(name, parse_quantity(raw_quantity)) for name, raw_quantity in node.status.allocatable.items()
     }
 
 

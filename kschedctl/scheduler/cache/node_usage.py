@@ -39,10 +39,7 @@ class NodeUsage:
         self.non_zero = np.zeros((node_count, 2), np.int64)
         np.add.at(self.non_zero, row, pods.classes.non_zero[pod_class])
         self.pod_count = np.bincount(row, minlength=node_count).astype(np.int64)
-        pod_ids_by_node, end_offsets = (
-            assigned_pod_ids[np.argsort(row, kind="stable")],
-            np.cumsum(self.pod_count),
-        )
+        pod_ids_by_node, end_offsets = (assigned_pod_ids[np.argsort(row, kind="stable")], np.cumsum(self.pod_count))
         pods.place[pod_ids_by_node] = np.arange(len(pod_ids_by_node)) - np.repeat(
             end_offsets - self.pod_count, self.pod_count
         )
@@ -88,9 +85,7 @@ class NodeUsage:
             pods = chain.from_iterable([self.pods[row] for row in rows.tolist()])
             return np.fromiter(pods, np.int64, int(pod_counts.sum())), pod_counts
         if self._all_pod_ids is None:
-            self._all_pod_ids = np.fromiter(
-                chain.from_iterable(self.pods), np.int64, int(self.pod_count.sum())
-            )
+            self._all_pod_ids = np.fromiter(chain.from_iterable(self.pods), np.int64, int(self.pod_count.sum()))
         start_offsets = (np.cumsum(self.pod_count) - self.pod_count)[rows]
         offsets = np.arange(pod_counts.sum()) - np.repeat(np.cumsum(pod_counts) - pod_counts, pod_counts)
         return self._all_pod_ids[np.repeat(start_offsets, pod_counts) + offsets], pod_counts

@@ -64,14 +64,9 @@ class Nominations(Mapping[str, list[int]]):
         """
         if self._row_of is not nodes.row_of:
             row_of = self._row_of = nodes.row_of
-            pods_by_row = sorted(
-                (row_of[node], pods) for node, pods in self._pods_by_node.items() if node in row_of
-            )
+            pods_by_row = sorted((row_of[node], pods) for node, pods in self._pods_by_node.items() if node in row_of)
             rows = np.array([row for row, pods in pods_by_row for _ in pods], np.int64)
-            self._rows_and_pod_ids = (
-                rows,
-                np.array([pod for _, pods in pods_by_row for pod in pods], np.int64),
-            )
+            self._rows_and_pod_ids = (rows, np.array([pod for _, pods in pods_by_row for pod in pods], np.int64))
         return self._rows_and_pod_ids
 
     def add_nominated_pod(self, pod: PodRecord, node: str) -> None:

@@ -94,9 +94,7 @@ class NewObjectAdmitter:
             yield replica_set
         for volume in pod.spec.volumes:
             if volume.persistent_volume_claim is not None:
-                yield find_object(
-                    PersistentVolumeClaim, volume.persistent_volume_claim.claim_name, pod.namespace
-                )
+                yield find_object(PersistentVolumeClaim, volume.persistent_volume_claim.claim_name, pod.namespace)
             elif volume.ephemeral is not None:
                 yield find_object(PersistentVolumeClaim, f"{pod.name}-{volume.name}", pod.namespace)
 
@@ -108,9 +106,6 @@ class NewObjectAdmitter:
     @cached_property
     def _objects_by_namespace(self) -> dict[str, list[TopLevel]]:
         objects_by_namespace: dict[str, list[TopLevel]] = {}
-        for api_object in (
-            *self.loaded.all(PersistentVolumeClaim).values(),
-            *self.loaded.all(ReplicaSet).values(),
-        ):
+        for api_object in (*self.loaded.all(PersistentVolumeClaim).values(), *self.loaded.all(ReplicaSet).values()):
             objects_by_namespace.setdefault(api_object.namespace, []).append(api_object)
         return objects_by_namespace

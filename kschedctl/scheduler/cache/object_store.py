@@ -23,9 +23,7 @@ class ObjectStore:
 
     def __iter__(self) -> Iterator[TopLevel]:
         """Yield all objects, by kind in input order."""
-        return chain.from_iterable(
-            objects_by_key.values() for objects_by_key in self._objects_by_type.values()
-        )
+        return chain.from_iterable(objects_by_key.values() for objects_by_key in self._objects_by_type.values())
 
     def with_object(self, api_object: TopLevel) -> ObjectStore:
         """Return a copy with `api_object` added or replaced."""

@@ -192,9 +192,7 @@ class PodClasses:
         """Return the classes whose group is in a mask bool (G,): bool (C,)."""
         return groups[self.group]
 
-    def matching_indexes(
-        self, selector: Selector, namespaces: Container[str], first_class: int = 0
-    ) -> list[int]:
+    def matching_indexes(self, selector: Selector, namespaces: Container[str], first_class: int = 0) -> list[int]:
         """Return the indexes, from `first_class` on, of the classes that a selector matches in some namespaces."""
         candidate_classes: range | list[int] = range(first_class, len(self._classes))
         for requirement in selector.requirements:
@@ -210,8 +208,7 @@ class PodClasses:
         return [
             class_index
             for class_index in candidate_classes
-            if (pod := self._classes[class_index].pod).namespace in namespaces
-            and selector.matches(pod.labels)
+            if (pod := self._classes[class_index].pod).namespace in namespaces and selector.matches(pod.labels)
         ]
 
     def _indexes_with_label(self, label_key: str, label_value: str) -> list[int]:
@@ -229,19 +226,13 @@ class PodClasses:
         if class_count > len(self._group):
             for name in ("_requests", "_non_zero", "_group", "_template", "_priority", "_has_ports"):
                 column = getattr(self, name)
-                setattr(
-                    self,
-                    name,
-                    np.concatenate([column, np.zeros((class_count, *column.shape[1:]), column.dtype)]),
-                )
+                setattr(self, name, np.concatenate([column, np.zeros((class_count, *column.shape[1:]), column.dtype)]))
         for pod_class in self.since(self._filled_rows):
             class_index, demand = pod_class.index, pod_class.demand
             if pod_class.terms.has_affinity:
                 self._with_affinity.append(pod_class)
                 self._templates_with_affinity.add(pod_class.template)
-            if (
-                first_with_demand := self._first_class_by_demand.setdefault(demand, class_index)
-            ) < class_index:
+            if (first_with_demand := self._first_class_by_demand.setdefault(demand, class_index)) < class_index:
                 self._requests[class_index], self._non_zero[class_index] = (
                     self._requests[first_with_demand],
                     self._non_zero[first_with_demand],

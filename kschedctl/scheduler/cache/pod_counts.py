@@ -86,9 +86,7 @@ class PodCount(Struct):
         has_few_classes = len(class_weights) <= _MAX_TRACKED_CLASSES
         self._moves_by_class, self._class_cursors = (
             moves,
-            [moves.log_for_class(class_index).cursor() for class_index in class_weights]
-            if has_few_classes
-            else None,
+            [moves.log_for_class(class_index).cursor() for class_index in class_weights] if has_few_classes else None,
         )
 
     def extend_from_dense(self, weights: Ints) -> None:
@@ -141,9 +139,7 @@ class PodCount(Struct):
         """Return the nodes whose topology domain has a positive sum, bool (N,)."""
         domain_sum = self._get_domain_sum(column, None)
         if domain_sum.in_nonempty_domain is None:
-            is_positive = np.append(
-                domain_sum.total > 0, False
-            )  # nodes without the label belong to no domain
+            is_positive = np.append(domain_sum.total > 0, False)  # nodes without the label belong to no domain
             domain_sum.in_nonempty_domain = is_positive[column.codes]
         return domain_sum.in_nonempty_domain.copy()
 
@@ -205,16 +201,10 @@ class PodCountCache:
 
     def get(self, cache_key: Hashable, weights: Callable[[], Ints], *, live_only: bool = False) -> PodCount:
         """Like `count`, but `weights` returns the weights of all classes, int64 (C,)."""
-        return self.count(
-            cache_key, lambda first_class: _sparse_weights(weights(), first_class), live_only=live_only
-        )
+        return self.count(cache_key, lambda first_class: _sparse_weights(weights(), first_class), live_only=live_only)
 
     def count(
-        self,
-        cache_key: Hashable,
-        weights_from: Callable[[int], Mapping[int, int]],
-        *,
-        live_only: bool = False,
+        self, cache_key: Hashable, weights_from: Callable[[int], Mapping[int, int]], *, live_only: bool = False
     ) -> PodCount:
         """Return the up-to-date count for `cache_key`.
 

@@ -52,8 +52,7 @@ class PodDemand(Struct, frozen=True, eq=False, dict=True):
         """`quantities` in scheduler units: millicores for cpu, whole units otherwise."""
         to_units = to_saturated_units if self.rules.saturates else to_resource_units
         return {
-            resource_name: to_units(resource_name, quantity)
-            for resource_name, quantity in self.quantities.items()
+            resource_name: to_units(resource_name, quantity) for resource_name, quantity in self.quantities.items()
         }
 
     @cached_property
@@ -76,9 +75,7 @@ class PodDemand(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def resize_growth(self) -> dict[str, int]:
         """The part of `requests` that an in-place resize asks for but the kubelet has not allocated."""
-        requests_before = PodDemand(
-            spec_before_resize(self.spec, self.status), self.status, self.rules
-        ).requests
+        requests_before = PodDemand(spec_before_resize(self.spec, self.status), self.status, self.rules).requests
         return {
             resource_name: amount - requests_before.get(resource_name, 0)
             for resource_name, amount in self.requests.items()
@@ -112,12 +109,7 @@ class DemandCache:
                 (container.resources.requests, container.restart_policy) for container in spec.init_containers
             ]
             demand_key, status = (
-                (
-                    _encode(
-                        (container_requests, init_requests, host_ports(spec), spec.overhead, spec.resources)
-                    ),
-                    b"",
-                ),
+                (_encode((container_requests, init_requests, host_ports(spec), spec.overhead, spec.resources)), b""),
                 _NO_STATUS,
             )
         else:
@@ -128,18 +120,14 @@ class DemandCache:
         demand = self._demand_by_key.get(demand_key)
         if demand is None:
             status = _NO_STATUS if self._resize_rules is None else status
-            demand = self._demand_by_key[demand_key] = PodDemand(
-                spec, status, self._resize_rules or ResizeRules()
-            )
+            demand = self._demand_by_key[demand_key] = PodDemand(spec, status, self._resize_rules or ResizeRules())
         return demand
 
 
 def resize_key(pod: AdmittedPod) -> bytes:
     """Encode the status fields that affect a pod's requests. The key is empty if none is set."""
     status = pod.status
-    device_resources = (
-        status.extra_node_allocatable_resources or status.node_allocatable_resource_claim_statuses
-    )
+    device_resources = status.extra_node_allocatable_resources or status.node_allocatable_resource_claim_statuses
     if (
         not device_resources
         and status.resources is None
@@ -148,13 +136,7 @@ def resize_key(pod: AdmittedPod) -> bytes:
     ):
         return b""
     return _encode(
-        (
-            status.resources,
-            status.allocated_resources,
-            _container_statuses(pod),
-            status.conditions,
-            device_resources,
-        )
+        (status.resources, status.allocated_resources, _container_statuses(pod), status.conditions, device_resources)
     )
 
 

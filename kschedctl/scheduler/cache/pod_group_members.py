@@ -95,7 +95,5 @@ class GroupMembers:
             return True
         was_queued = pod_id < self._loaded_pod_count or pod_id in self._added_ids
         return (
-            was_queued
-            and pod_id not in self._removed_ids
-            and self._cluster.queues(self._cluster.pods.records[pod_id])
+            was_queued and pod_id not in self._removed_ids and self._cluster.queues(self._cluster.pods.records[pod_id])
         )

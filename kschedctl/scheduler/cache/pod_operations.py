@@ -112,23 +112,14 @@ class PodOperations:
             last_bound is not None and last_bound[0] is metadata and last_bound[1] is labels
         ):  # binding follows assuming
             return last_bound[2]
-        copied_node_labels = {
-            label_key: labels[label_key] for label_key in self.copied_labels if label_key in labels
-        }
+        copied_node_labels = {label_key: labels[label_key] for label_key in self.copied_labels if label_key in labels}
         if copied_node_labels.items() <= metadata.labels.items():
             return metadata
-        self._last_bound = (
-            metadata,
-            labels,
-            replace(metadata, labels={**metadata.labels, **copied_node_labels}),
-        )
+        self._last_bound = (metadata, labels, replace(metadata, labels={**metadata.labels, **copied_node_labels}))
         return self._last_bound[2]
 
     def _copy_labels(self, pod: PodRecord, row: int) -> None:
-        if (
-            self.copied_labels
-            and (metadata := self.bound_metadata(pod.pod.metadata, row)) is not pod.pod.metadata
-        ):
+        if self.copied_labels and (metadata := self.bound_metadata(pod.pod.metadata, row)) is not pod.pod.metadata:
             labeled_pod = replace(pod.pod, metadata=metadata)
             pod_class = self.pods.classes.classify_relabeled(pod.pod_class, labeled_pod)
             self.pods.replace_record(PodRecord(pod.id, labeled_pod, pod_class))
@@ -250,6 +241,4 @@ class PodOperations:
         A pod that is not queued falls back on its `status.nominatedNodeName`, which other pods do not see.
         """
         node_in_status = record.pod.nominated_node_name
-        return self.nominated_node(record.id) or (
-            "" if self.nominations.was_cleared(record.id) else node_in_status
-        )
+        return self.nominated_node(record.id) or ("" if self.nominations.was_cleared(record.id) else node_in_status)

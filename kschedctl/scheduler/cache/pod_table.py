@@ -99,9 +99,7 @@ class PodTable:
         self._class_index = np.zeros(capacity, np.int64)
         self._class_index[: len(self.records)] = [pod_record.pod_class.index for pod_record in self.records]
         self._is_terminating = np.zeros(capacity, bool)
-        self._is_terminating[: len(self.records)] = [
-            pod_record.pod.is_terminating for pod_record in self.records
-        ]
+        self._is_terminating[: len(self.records)] = [pod_record.pod.is_terminating for pod_record in self.records]
 
     def __len__(self) -> int:
         return len(self.records)
@@ -150,9 +148,7 @@ class PodTable:
     def update_status(self, pod_id: int, updated_pod: AdmittedPod) -> PodRecord:
         """Replace a pod with a version that differs only in status fields that affect no column."""
         old_record = self.records[pod_id]
-        is_same_class = (
-            updated_pod.spec is old_record.pod.spec and updated_pod.labels == old_record.pod.labels
-        )
+        is_same_class = updated_pod.spec is old_record.pod.spec and updated_pod.labels == old_record.pod.labels
         assert is_same_class or old_record.pod_class is self.classes.classify(updated_pod), (
             "the pod's class has changed"
         )

@@ -52,9 +52,7 @@ class PodsByTemplate:
         pods: set[int] = set()
         for template_index in templates:
             if template_index < len(self._template_offsets) - 1:
-                start_offset, end_offset = self._template_offsets[
-                    template_index : template_index + 2
-                ].tolist()
+                start_offset, end_offset = self._template_offsets[template_index : template_index + 2].tolist()
                 if (
                     end_offset - start_offset > _FULL_SCAN_THRESHOLD + pod_count // _FULL_SCAN_THRESHOLD
                 ):  # one array operation over all pods is faster

@@ -34,9 +34,7 @@ class ResourceIndex:
     def __init__(self, *, saturates: bool = False) -> None:
         self.saturates, self.may_saturate = saturates, False
         self.names: list[str] = list(_FIXED_COLUMNS)
-        self._column_by_resource: dict[str, int] = {
-            resource_name: i for i, resource_name in enumerate(_FIXED_COLUMNS)
-        }
+        self._column_by_resource: dict[str, int] = {resource_name: i for i, resource_name in enumerate(_FIXED_COLUMNS)}
 
     def __len__(self) -> int:
         return len(self.names)

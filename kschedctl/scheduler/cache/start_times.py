@@ -40,8 +40,7 @@ class StartTimes:
         if removed_records or added_records:
             timestamps = [pod_record.pod.status.start_time for pod_record in added_records]
             time_by_text = {
-                timestamp_text: parse_start_time(timestamp_text)
-                for timestamp_text in dict.fromkeys(timestamps)
+                timestamp_text: parse_start_time(timestamp_text) for timestamp_text in dict.fromkeys(timestamps)
             }
             added_times = np.fromiter(map(time_by_text.__getitem__, timestamps), np.int64, len(timestamps))
             self._start_time_by_pod = np.append(
@@ -49,9 +48,7 @@ class StartTimes:
             )
         for pod in set(self._pod_table.status_update_log[self._status_updates_seen :]):
             if pod < len(self._start_time_by_pod):  # otherwise it was removed
-                self._start_time_by_pod[pod] = parse_start_time(
-                    self._pod_table.records[pod].pod.status.start_time
-                )
+                self._start_time_by_pod[pod] = parse_start_time(self._pod_table.records[pod].pod.status.start_time)
         self._status_updates_seen = len(self._pod_table.status_update_log)
         return self._start_time_by_pod
 

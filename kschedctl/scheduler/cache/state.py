@@ -141,11 +141,7 @@ class ClusterState(PodOperations, NodeOperations):
             self.counts = PodCountCache(self)  # counts may depend on namespace labels
 
         def undo() -> None:
-            self.objects, self._extensions, self._removal_listeners = (
-                old_objects,
-                old_extensions,
-                old_listeners,
-            )
+            self.objects, self._extensions, self._removal_listeners = (old_objects, old_extensions, old_listeners)
             self.counts = old_counts
 
         self.journal.record(undo)

@@ -11,9 +11,7 @@ from kschedctl.scheduler.cache.node_labels import LabelColumn
 def domain_sums(column: LabelColumn, per_node: Ints) -> Ints:
     """Sum a per-node value, int64 (N,), over each topology domain, giving int64 (D,)."""
     rows = per_node.nonzero()[0]
-    total_by_domain = np.zeros(
-        len(column.values) + 1, np.int64
-    )  # the last entry is for nodes without the label
+    total_by_domain = np.zeros(len(column.values) + 1, np.int64)  # the last entry is for nodes without the label
     np.add.at(total_by_domain, column.codes[rows], per_node[rows])
     return total_by_domain[:-1]
 

@@ -64,10 +64,7 @@ class UsageClasses:
         """For each unnumbered row whose last change was an added pod, that pod's class."""
         self._class_by_usage: dict[bytes, int] = {}
         vector_width = self._requested_start + self._resource_count
-        self._usage_vectors, self._example_rows = (
-            np.zeros((64, vector_width), np.int64),
-            np.zeros(64, np.int64),
-        )
+        self._usage_vectors, self._example_rows = (np.zeros((64, vector_width), np.int64), np.zeros(64, np.int64))
 
     def _catch_up(self) -> None:
         cluster = self._cluster
@@ -95,10 +92,7 @@ class UsageClasses:
             allocatable, requested = nodes.allocatable, usage.requested
             for position in np.flatnonzero(class_ids < 0).tolist():
                 row, usage_vector = int(rows[position]), np.empty(self._usage_vectors.shape[1], np.int64)
-                usage_vector[_ALLOWED_PODS], usage_vector[_POD_COUNT] = (
-                    nodes.allowed_pods[row],
-                    usage.pod_count[row],
-                )
+                usage_vector[_ALLOWED_PODS], usage_vector[_POD_COUNT] = (nodes.allowed_pods[row], usage.pod_count[row])
                 usage_vector[_NON_ZERO] = usage.non_zero[row]
                 usage_vector[_ALLOCATABLE_START : self._requested_start] = allocatable[row]
                 usage_vector[self._requested_start :] = requested[row]

@@ -31,9 +31,7 @@ def place_pod(decision: Decision) -> Status | None:
         None on success. Otherwise the rejecting plugin's status, with all changes undone.
     """
     undo_mark = decision.cluster.mark()
-    rejection = (
-        assume_and_reserve(decision) or run_permit_plugins(decision).status or run_pre_bind_plugins(decision)
-    )
+    rejection = assume_and_reserve(decision) or run_permit_plugins(decision).status or run_pre_bind_plugins(decision)
     if rejection is not None:
         decision.cluster.undo_to(undo_mark)
     return rejection
@@ -123,15 +121,11 @@ def run_permit_plugins(
         permit_outcome.pods_to_activate += permit_result.activates
         permit_outcome.rejected_pods += [(plugin.name, pod) for pod in permit_result.turns_away]
         if permit_result.status is not None:
-            permit_outcome.status = _plugin_failure_status(
-                ExtensionPoint.PERMIT, plugin.name, permit_result.status
-            )
+            permit_outcome.status = _plugin_failure_status(ExtensionPoint.PERMIT, plugin.name, permit_result.status)
             break
         if permit_result.wait is not None:
             permit_outcome.waits[plugin.name] = PermitWait(
-                min(permit_result.wait, MAX_PERMIT_WAIT_SECONDS),
-                permit_result.gives_up_with,
-                permit_result.reason,
+                min(permit_result.wait, MAX_PERMIT_WAIT_SECONDS), permit_result.gives_up_with, permit_result.reason
             )
     return permit_outcome
 

@@ -20,12 +20,7 @@ from kschedctl.scheduler.framework.scoring import run_score_plugins
 from kschedctl.scheduler.framework.status import Code
 from kschedctl.scheduler.framework.versions import VersionBehavior
 
-_SIGNATURE_POINTS = (
-    ExtensionPoint.PRE_FILTER,
-    ExtensionPoint.FILTER,
-    ExtensionPoint.PRE_SCORE,
-    ExtensionPoint.SCORE,
-)
+_SIGNATURE_POINTS = (ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE)
 """The extension points whose plugins must contribute to the pod signature."""
 ScoredNode = tuple[int, int]
 """`(total score, node)`, with a node number chosen by the caller."""
@@ -135,9 +130,7 @@ class OpportunisticBatch(Struct):
         """Return the plugins that contribute to the signature."""
         scheduler_name = framework.profile.scheduler_name
         if scheduler_name not in self._signing_plugins:
-            plugins = dict.fromkeys(
-                plugin for point in _SIGNATURE_POINTS for plugin in framework.plugins_at(point)
-            )
+            plugins = dict.fromkeys(plugin for point in _SIGNATURE_POINTS for plugin in framework.plugins_at(point))
             self._signing_plugins[scheduler_name] = tuple(plugins)
         return self._signing_plugins[scheduler_name]
 
@@ -163,21 +156,16 @@ class OpportunisticBatch(Struct):
         pre_filter_phase = framework.run_pre_filter_plugins(pod, cluster)
         if pre_filter_phase.status is not None:
             return ""
-        filter_code = framework.run_filter_plugins(
-            pod, pre_filter_phase, Rows(cluster, np.array([last_row]))
-        ).codes[0]
+        filter_code = framework.run_filter_plugins(pod, pre_filter_phase, Rows(cluster, np.array([last_row]))).codes[0]
         if filter_code == Code.ERROR:
             return ""
         if filter_code == Code.SUCCESS and not (
-            self.facts.batches_score_the_last_node_again
-            and _rescore_last_node(framework, pod, cluster, batch_state)
+            self.facts.batches_score_the_last_node_again and _rescore_last_node(framework, pod, cluster, batch_state)
         ):
             return ""
         return batch_state.batch.names[batch_state.batch.heap.pop()[1]]
 
-    def store_schedule_results(
-        self, decision: Decision, signature: bytes | None, node_hint: str, cycle: int
-    ) -> None:
+    def store_schedule_results(self, decision: Decision, signature: bytes | None, node_hint: str, cycle: int) -> None:
         """Store a successful cycle's result for the next cycle. `node_hint` is the hint that it was given, if any."""
         if not self.enabled or decision.outcome is not Outcome.SCHEDULED or decision.framework is None:
             return
@@ -201,10 +189,7 @@ def _batch_of_remaining_nodes(decision: Decision, signature: bytes) -> _Batch | 
     heap = NodeHeap(zip(scores.totals.tolist(), range(len(node_names)), strict=True))
     heap.pop()
     return _Batch(
-        signature,
-        heap,
-        node_names,
-        {score_column.plugin: score_column.raw for score_column in scores.columns},
+        signature, heap, node_names, {score_column.plugin: score_column.raw for score_column in scores.columns}
     )
 
 

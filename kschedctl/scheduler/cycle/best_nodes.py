@@ -39,9 +39,7 @@ class BestNodes:
         self.feasible = feasible_rows
         self._row_results = row_results
         feasible_scores = static_scores[feasible_rows]
-        self._static_scores = (
-            None if int(feasible_scores.min()) == int(feasible_scores.max()) else static_scores
-        )
+        self._static_scores = None if int(feasible_scores.min()) == int(feasible_scores.max()) else static_scores
         """The constant part of the score, or None if it is equal on all feasible nodes."""
         self._tie_break_ranks = np.full(len(static_scores), -1, np.int64)
         tie_break_ranks = preorder_rank(len(feasible_rows).bit_length())
@@ -51,9 +49,7 @@ class BestNodes:
         self._row_by_rank = array("q", rows_by_rank.tobytes())
         """The row for each rank in use."""
         self._rank_by_row = array("q", self._tie_break_ranks.tobytes())
-        self._static_score_by_row = (
-            None if self._static_scores is None else array("q", static_scores.tobytes())
-        )
+        self._static_score_by_row = None if self._static_scores is None else array("q", static_scores.tobytes())
         """A copy of `_static_scores` for fast access to single rows."""
         self._changed_rows_cursor = row_results.changed_rows.cursor()
         self._top_score = 0
@@ -91,9 +87,7 @@ class BestNodes:
 
     def _total_scores(self) -> Ints:
         total_scores: Ints = self._row_results.total[self.feasible]
-        return (
-            total_scores if self._static_scores is None else total_scores + self._static_scores[self.feasible]
-        )
+        return total_scores if self._static_scores is None else total_scores + self._static_scores[self.feasible]
 
     def _rescan(self) -> None:
         total_scores = self._total_scores()
@@ -117,19 +111,13 @@ class BestNodes:
         )
         top_score, queued_rows = self._top_score, self._queued_rows
         for row in changed_rows:
-            total_score = (
-                total_scores[row] if static_scores is None else total_scores[row] + static_scores[row]
-            )
+            total_score = total_scores[row] if static_scores is None else total_scores[row] + static_scores[row]
             if total_score < top_score:
                 queued_rows.discard(row)
             elif (tie_break_rank := tie_break_ranks[row]) < 0:
                 continue
             elif total_score > top_score:
-                self._top_score, self._last_queued_rank, self._queue = (
-                    total_score,
-                    _NO_RANK,
-                    [-tie_break_rank],
-                )
+                self._top_score, self._last_queued_rank, self._queue = (total_score, _NO_RANK, [-tie_break_rank])
                 top_score = total_score
                 queued_rows.clear()
                 queued_rows.add(row)
@@ -195,7 +183,5 @@ class BestNodesCache:
     def _build(self, search_order: Ints, feasible_mask: Mask) -> BestNodes:
         feasible_rows, static_scores = search_order[feasible_mask[search_order]], self._static_scores.copy()
         for plugin, weight, raw_scores in self._normalizing_plugins:
-            static_scores[feasible_rows] += weight * plugin.normalize(
-                None, raw_scores[feasible_rows], feasible_rows
-            )
+            static_scores[feasible_rows] += weight * plugin.normalize(None, raw_scores[feasible_rows], feasible_rows)
         return BestNodes(feasible_rows, self._row_results, static_scores)

@@ -134,9 +134,7 @@ class Decision(Struct, frozen=True):
     @property
     def absent_nodes_status(self) -> Status | None:
         """The status of the nodes that PreFilter excluded."""
-        return (
-            None if self.evaluation is None or self.examined is None else self.evaluation.absent_nodes_status
-        )
+        return None if self.evaluation is None or self.examined is None else self.evaluation.absent_nodes_status
 
     @property
     def filters(self) -> FilterPhase | None:
@@ -217,9 +215,7 @@ class Decision(Struct, frozen=True):
         node_name = self.cluster.nodes.names[row]
         extender_url = self.extender_result.silently_dropped.get(node_name)
         dropped_status = (
-            None
-            if extender_url is None
-            else Status(Code.UNRESOLVABLE, (REASON_DROPPED_BY_EXTENDER,), extender_url)
+            None if extender_url is None else Status(Code.UNRESOLVABLE, (REASON_DROPPED_BY_EXTENDER,), extender_url)
         )
         return self.extender_result.statuses.get(node_name, dropped_status)
 
@@ -267,16 +263,12 @@ class Decision(Struct, frozen=True):
             scored_rows = scored_rows[scored_rows < self.cluster.nodes.count]
         extension_points = (ExtensionPoint.FILTER, ExtensionPoint.SCORE)
         plugins = dict.fromkeys(
-            plugin
-            for extension_point in extension_points
-            for plugin in self.framework.plugins_at(extension_point)
+            plugin for extension_point in extension_points for plugin in self.framework.plugins_at(extension_point)
         )
         background_tables: list[Background] = []
         for plugin in plugins:
             plugin_state = (
-                None
-                if plugin.name in self.pre_filter_phase.skipped
-                else self.pre_filter_phase.states.get(plugin.name)
+                None if plugin.name in self.pre_filter_phase.skipped else self.pre_filter_phase.states.get(plugin.name)
             )
             background_tables += plugin.background(self.pod, self.cluster, plugin_state, scored_rows)
         return tuple(background_tables)

@@ -167,11 +167,7 @@ class TemplateEvaluation(Struct):
     @property
     def node_scores(self) -> list[tuple[AnyPlugin, int, Ints]]:
         """The node-only plugins that normalize, with their weights and raw scores, int64 (N,)."""
-        return (
-            self.taint_results.raw_scores
-            + self.scores.static.raw_scores
-            + self.scores.by_node_count.raw_scores
-        )
+        return self.taint_results.raw_scores + self.scores.static.raw_scores + self.scores.by_node_count.raw_scores
 
     def catch_up(self, cluster: ClusterState) -> bool:
         """Catch up with the cluster's changes. Return False if the entry must be rebuilt."""
@@ -180,10 +176,7 @@ class TemplateEvaluation(Struct):
         framework, scores = self.framework, self.scores
         if self.nodes is not cluster.nodes:
             # Any out-of-tree plugin may read taints.
-            if (
-                self.nodes.generation is not cluster.nodes.generation
-                or not framework.has_only_in_tree_plugins
-            ):
+            if self.nodes.generation is not cluster.nodes.generation or not framework.has_only_in_tree_plugins:
                 return False
             self.nodes, self.taint_results = (
                 cluster.nodes,
@@ -284,20 +277,14 @@ class TemplateEvaluation(Struct):
                 passing_mask &= passing_rows(verdicts)
                 self.needs_full_evaluation = self.needs_full_evaluation or has_error(verdicts)
         if cluster.nominations:
-            rejections = self.framework.nominated_pod_rejections(
-                pod, phase, Rows(cluster), row_mask=passing_mask
-            )
+            rejections = self.framework.nominated_pod_rejections(pod, phase, Rows(cluster), row_mask=passing_mask)
             if rejections is not None:
                 passing_mask[rejections.rows] = False
                 self.needs_full_evaluation = self.needs_full_evaluation or rejections.filters.has_errors
         return phase, _FeasibleNodes.from_mask(passing_mask, self.search_order)
 
     def _cached_best_nodes(
-        self,
-        active_plugins: _ActivePodPlugins,
-        pod: PodRecord,
-        cluster: ClusterState,
-        feasible: _FeasibleNodes,
+        self, active_plugins: _ActivePodPlugins, pod: PodRecord, cluster: ClusterState, feasible: _FeasibleNodes
     ) -> BestNodes | None:
         """Return the highest-scoring nodes if the totals are cached and the search covers all nodes."""
         node_count = cluster.present.count
@@ -320,9 +307,7 @@ class TemplateEvaluation(Struct):
         for plugin, weight, raw_scores in self.node_scores:
             total_scores += weight * plugin.normalize(None, raw_scores[feasible], feasible)
         self._scored_by_pods = False
-        for plugin, weight, plugin_result in self._active_plugins(pod, cluster).run_pre_scores(
-            pod, cluster, feasible
-        ):
+        for plugin, weight, plugin_result in self._active_plugins(pod, cluster).run_pre_scores(pod, cluster, feasible):
             if plugin_result.status is not None:
                 return run_score_plugins(self.framework, pod, cluster, feasible)
             if not plugin_result.skip:
@@ -343,11 +328,7 @@ class EvaluationCache:
 
     def evaluate(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
         """Evaluate a schedulable pod from the cache, or return None if it needs a full evaluation."""
-        return (
-            lookup_result
-            if isinstance(lookup_result := self.lookup(framework, pod, cluster), Evaluation)
-            else None
-        )
+        return lookup_result if isinstance(lookup_result := self.lookup(framework, pod, cluster), Evaluation) else None
 
     def lookup(
         self, framework: Framework, pod: PodRecord, cluster: ClusterState
@@ -360,9 +341,7 @@ class EvaluationCache:
             else template_evaluation.lookup(pod, cluster)
         )
 
-    def _get_entry(
-        self, framework: Framework, pod: PodRecord, cluster: ClusterState
-    ) -> TemplateEvaluation | None:
+    def _get_entry(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> TemplateEvaluation | None:
         """Return the up-to-date entry for the pod's template, or None if it cannot be cached."""
         if pod.pod.node_name:
             return None
@@ -376,14 +355,10 @@ class EvaluationCache:
         if is_current:
             return template_evaluation
         new_entry = self._build_entry(framework, pod, cluster)
-        self._evaluation_by_template.put(
-            template_key, new_entry, 0 if new_entry is None else new_entry.nbytes
-        )
+        self._evaluation_by_template.put(template_key, new_entry, 0 if new_entry is None else new_entry.nbytes)
         return new_entry
 
-    def _build_entry(
-        self, framework: Framework, pod: PodRecord, cluster: ClusterState
-    ) -> TemplateEvaluation | None:
+    def _build_entry(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> TemplateEvaluation | None:
         """Build a cache entry, or return None if a plugin's result cannot be cached."""
         phase = framework.run_pre_filter_plugins(pod, cluster)
         if phase.status is not None:
@@ -403,9 +378,7 @@ class EvaluationCache:
             return None
         for plugin in filters:
             if plugin.spec.reads is Reads.NODES and not plugin.spec.reads_only_taints:
-                scores.static.add_filter(
-                    plugin, framework.filter_state(plugin, pod, phase, cluster), Rows(cluster)
-                )
+                scores.static.add_filter(plugin, framework.filter_state(plugin, pod, phase, cluster), Rows(cluster))
         taint_results = self._shared_results.taint_results(framework, pod, cluster)
         row_filters = [
             (filter_plugin, framework.filter_state(filter_plugin, pod, phase, cluster))
@@ -414,9 +387,7 @@ class EvaluationCache:
         ]
         pod_filters = [filter_plugin for filter_plugin in filters if filter_plugin.spec.reads is Reads.PODS]
         plugin_states = (
-            phase.states
-            | taint_results.states
-            | dict.fromkeys(filter_plugin.name for filter_plugin in pod_filters)
+            phase.states | taint_results.states | dict.fromkeys(filter_plugin.name for filter_plugin in pod_filters)
         )
         return TemplateEvaluation(
             framework=framework,

@@ -36,11 +36,7 @@ class FailureCache:
         """Return the failed decision of a pod in the same class, if it is still valid."""
         if self._cluster_revision != cluster.journal.revision or not self._failed_decisions:
             return None
-        return (
-            self._failed_decisions.get(_class_key(framework, pod))
-            if _is_interchangeable(pod, cluster)
-            else None
-        )
+        return self._failed_decisions.get(_class_key(framework, pod)) if _is_interchangeable(pod, cluster) else None
 
     def find_by_filter_state(
         self, framework: Framework, pod: PodRecord, pre_filter_phase: PreFilterPhase, cluster: ClusterState

@@ -34,9 +34,7 @@ class NodeSearch(Struct, frozen=True):
         """Return a copy without `rows`, int64 (k,), as if they had not been examined."""
         if not len(rows):
             return self
-        return NodeSearch(
-            self.examined[~np.isin(self.examined, rows)], self.feasible[~np.isin(self.feasible, rows)]
-        )
+        return NodeSearch(self.examined[~np.isin(self.examined, rows)], self.feasible[~np.isin(self.feasible, rows)])
 
 
 def num_feasible_nodes_to_find(node_count: int, percentage: int) -> int:

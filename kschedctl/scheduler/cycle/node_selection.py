@@ -66,12 +66,8 @@ def score_extender_nodes(
     if changed_nodes:
         removed_rows = np.flatnonzero(~cluster.present.mask).tolist()
         unknown_nodes = [node for row, node in changed_nodes.items() if row >= node_table.count]
-        cluster_nodes = [
-            changed_nodes.get(row, node_table.objects[row]) for row in node_table.insertion_order
-        ]
-        cluster.set_nodes(
-            cluster_nodes + unknown_nodes, [*node_table.names, *(node.name for node in unknown_nodes)]
-        )
+        cluster_nodes = [changed_nodes.get(row, node_table.objects[row]) for row in node_table.insertion_order]
+        cluster.set_nodes(cluster_nodes + unknown_nodes, [*node_table.names, *(node.name for node in unknown_nodes)])
         cluster.lose_nodes([*removed_rows, *range(node_table.count, node_table.count + len(unknown_nodes))])
     try:
         return run_score_plugins(framework, pod, cluster, feasible_rows, make_rows=EmptiedRows)
@@ -80,11 +76,7 @@ def score_extender_nodes(
 
 
 def _is_same_node(node: Node, other_node: Node) -> bool:
-    return (node.metadata, node.spec, node.status) == (
-        other_node.metadata,
-        other_node.spec,
-        other_node.status,
-    )
+    return (node.metadata, node.spec, node.status) == (other_node.metadata, other_node.spec, other_node.status)
 
 
 def finish_cycle(
@@ -134,17 +126,13 @@ class _Cycle(Struct, frozen=True):
         status = self.evaluation.phase.status
         if status is not None and status.code is Code.ERROR:
             return self._error_decision(status.message)
-        if self.evaluation.best_nodes is not None and self.policy.can_use_best_nodes_cache(
-            self.framework, self.pod
-        ):
+        if self.evaluation.best_nodes is not None and self.policy.can_use_best_nodes_cache(self.framework, self.pod):
             return self._select_cached_best(self.evaluation.best_nodes)
         node_search, extender_result = self._find_nodes_that_fit_pod()
         if extender_result.error is not None:
             return self._error_decision(extender_result.error)
         if self.policy.extenders.is_enabled:
-            node_search = node_search.without(
-                _silently_dropped_rows(node_search, extender_result, self.cluster)
-            )
+            node_search = node_search.without(_silently_dropped_rows(node_search, extender_result, self.cluster))
         if len(extender_result.feasible):
             return self._select_host(node_search, extender_result)
         return (
@@ -226,11 +214,7 @@ class _Cycle(Struct, frozen=True):
             scores = self.evaluation.score(self.pod, self.cluster, extender_result.feasible)
         else:
             scores = score_extender_nodes(
-                self.framework,
-                self.pod,
-                self.cluster,
-                extender_result.feasible,
-                extender_result.returned_nodes,
+                self.framework, self.pod, self.cluster, extender_result.feasible, extender_result.returned_nodes
             )
         extenders = self.policy.extenders
         if scores.error is not None or not extenders.interested_clients(self.pod.pod):
@@ -299,9 +283,7 @@ class _Cycle(Struct, frozen=True):
         examined_mask = self._examined_mask(node_search.examined)
         default_status = pre_filter_phase.status or self.evaluation.absent_nodes_status
         status_codes = np.full(
-            self.cluster.nodes.count,
-            Code.UNRESOLVABLE if default_status is None else default_status.code,
-            np.uint8,
+            self.cluster.nodes.count, Code.UNRESOLVABLE if default_status is None else default_status.code, np.uint8
         )
         reason_counts: dict[str, int] = {}
         reported_count = len(node_search.examined)
@@ -334,10 +316,7 @@ class _Cycle(Struct, frozen=True):
             feasible=extender_filter_result.feasible,
             evaluated=len(node_search.examined),
             event=fit_error_message(
-                total_node_count,
-                reason_counts,
-                pre_filter=pre_filter_message,
-                post_filter=post_filter_result.message,
+                total_node_count, reason_counts, pre_filter=pre_filter_message, post_filter=post_filter_result.message
             ),
             preemption=post_filter_result.preemption,
             keeps_nomination=post_filter_result.keeps_nomination,
@@ -348,12 +327,7 @@ class _Cycle(Struct, frozen=True):
         """Run PostFilter, given each node's status code, uint8 (N,)."""
         if not self.policy.options.preemption or not self.post_filter.enabled:
             return PostFilterResult(keeps_nomination=not self.post_filter.enabled)
-        pod, cluster, framework, pre_filter_phase = (
-            self.pod,
-            self.cluster,
-            self.framework,
-            self.evaluation.phase,
-        )
+        pod, cluster, framework, pre_filter_phase = (self.pod, self.cluster, self.framework, self.evaluation.phase)
         nominated_row = None if self.evaluation.is_batch_hint else self.evaluation.nominated
         nominated_node = "" if nominated_row is None else cluster.nodes.names[nominated_row]
 

@@ -72,8 +72,8 @@ class SchedulingPolicy(Struct, frozen=True):
 
     def can_use_best_nodes_cache(self, framework: Framework, pod: PodRecord) -> bool:
         """Return whether `BestNodes` applies: all nodes are searched and only search position breaks ties."""
-        ties_are_random = (
-            self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(pod.pod)
+        ties_are_random = self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(
+            pod.pod
         )
         return (
             self.options.sampling is Sampling.OFF
@@ -93,8 +93,8 @@ class SchedulingPolicy(Struct, frozen=True):
             node_names: Node names by row.
         """
         tie_break_rule = self.options.tie_break
-        ties_are_random = (
-            self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(pod.pod)
+        ties_are_random = self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(
+            pod.pod
         )
 
         def make_rng() -> random.Random:
@@ -102,9 +102,7 @@ class SchedulingPolicy(Struct, frozen=True):
 
         return int(
             feasible_rows[
-                break_tie(
-                    tied_positions, feasible_rows, node_names, tie_break_rule, bool(ties_are_random), make_rng
-                )
+                break_tie(tied_positions, feasible_rows, node_names, tie_break_rule, bool(ties_are_random), make_rng)
             ]
         )
 

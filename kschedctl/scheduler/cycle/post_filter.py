@@ -60,9 +60,7 @@ def run_post_filter_plugins(
     plugin_names = framework.profile.plugins(ExtensionPoint.POST_FILTER)
     if framework.is_resize(pod):
         plugin_names = tuple(
-            plugin_name
-            for plugin_name in plugin_names
-            if framework.plugin(plugin_name).spec.judges_deferred_pods
+            plugin_name for plugin_name in plugin_names if framework.plugin(plugin_name).spec.judges_deferred_pods
         )
     reasons: list[str] = []
     preemption_result: PreemptionResult | None = None
@@ -86,9 +84,7 @@ def run_post_filter_plugins(
             return PostFilterResult(status.message, preemption_result or empty_result, keeps_nomination=True)
         reasons += status.reasons
     ran_preemption = (
-        preemption_result is not None
-        and preemption_result.eligible
-        and not preemption_result.keeps_nomination
+        preemption_result is not None and preemption_result.eligible and not preemption_result.keeps_nomination
     )
     return PostFilterResult(
         ", ".join(reasons), preemption_result, keeps_nomination=bool(plugin_names) and not ran_preemption
@@ -105,7 +101,5 @@ def _preemption_success_message(
         cluster.nodes.names[preemption_result.nominated],
         preemption_result.candidates[preemption_result.nominated].victims,
     )
-    found_text = (
-        "potential victims for pod resize" if framework.is_resize(pod) else "a potential placement for pod"
-    )
+    found_text = "potential victims for pod resize" if framework.is_resize(pod) else "a potential placement for pod"
     return f"{PREEMPTION_PREFIX}found {found_text} on node {node}, preempting {len(victims)} victims"

@@ -27,12 +27,7 @@ from kschedctl.scheduler.framework.plugin_spec import Reads
 from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE, score_without_error
 from kschedctl.scheduler.framework.status import Code
 from kschedctl.scheduler.framework.verdicts import Verdicts
-from kschedctl.scheduler.plugins.resource_fast_path import (
-    ARRAY_OPS,
-    SCALAR_OPS,
-    ResourceFormula,
-    ResourceTable,
-)
+from kschedctl.scheduler.plugins.resource_fast_path import ARRAY_OPS, SCALAR_OPS, ResourceFormula, ResourceTable
 
 MAX_CHANGED_ROWS: Final = 128
 """Above this many entries in `RowResults.changed_rows`, a full scan is cheaper for its readers."""
@@ -109,17 +104,14 @@ class RowResults(Struct, eq=False):
     def is_reusable_for(self, cluster: ClusterState) -> bool:
         """Return whether the answers can be brought up to date for a cluster."""
         return (
-            self.cursor.log is cluster.changes
-            and self.objects is cluster.objects
-            and not self.needs_full_evaluation
+            self.cursor.log is cluster.changes and self.objects is cluster.objects and not self.needs_full_evaluation
         )
 
     def catch_up(self, cluster: ClusterState) -> None:
         """Reevaluate the rows whose pods or Node object changed since the last call."""
         cursor, old_nodes, self.nodes = self.cursor, self.nodes, cluster.nodes
         is_stale = (
-            cursor.log.end - cursor.position
-            > _MAX_SCALAR_UPDATES + len(self.passes) // _NODES_PER_MOVE_FOR_FULL_SCAN
+            cursor.log.end - cursor.position > _MAX_SCALAR_UPDATES + len(self.passes) // _NODES_PER_MOVE_FOR_FULL_SCAN
         )
         pod_moves = None if is_stale else cursor.read_new()
         if pod_moves is None:
@@ -160,11 +152,7 @@ class RowResults(Struct, eq=False):
         )
         if formula is not None and resource_table is not None:
             passing_mask, total_scores = formula.evaluate(resource_table.terms.take(rows, axis=1), ARRAY_OPS)
-        elif (
-            self.needs_full_evaluation
-            or not self._reads_only_usage
-            or not usage_class_results.is_worth_trying()
-        ):
+        elif self.needs_full_evaluation or not self._reads_only_usage or not usage_class_results.is_worth_trying():
             passing_mask, total_scores = self._run_plugins(Rows(cluster, rows))
         else:
             passing_mask, total_scores = usage_class_results.lookup(self._run_plugins, cluster, rows)
@@ -217,10 +205,7 @@ class _ResultsByUsageClass:
         if self._generation is not usage_classes.generation:
             self._generation = usage_classes.generation
             self._results.clear()
-        passing_mask, total_scores = self._results.get(evaluate_rows) or (
-            np.zeros(0, bool),
-            np.zeros(0, np.int64),
-        )
+        passing_mask, total_scores = self._results.get(evaluate_rows) or (np.zeros(0, bool), np.zeros(0, np.int64))
         if class_ids[class_ids.argmax()] >= len(passing_mask):
             new_results = evaluate_rows(usage_classes.synthetic_rows(len(passing_mask)))
             passing_mask, total_scores = (

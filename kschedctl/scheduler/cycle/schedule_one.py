@@ -111,9 +111,7 @@ class Scheduler:
             outcome_message = f"skip schedule deleting pod: {pod.full_name}"
             return Decision(pod, cluster, Outcome.TERMINATING, outcome_message, framework)
         if not (cluster.present.count if scope is None else len(scope)):
-            return Decision(
-                pod, cluster, Outcome.UNSCHEDULABLE, framework=framework, event=ERR_NO_NODES_AVAILABLE
-            )
+            return Decision(pod, cluster, Outcome.UNSCHEDULABLE, framework=framework, event=ERR_NO_NODES_AVAILABLE)
         if pod.pod.node_name and framework.is_resize(pod):
             policy = structs.replace(self._policy, extenders=Extenders((), None))
             evaluation = evaluate_filters(framework, pod, cluster, None, run_all=self._runs_all_filters)
@@ -123,9 +121,7 @@ class Scheduler:
         has_extenders = bool(self.extenders.interested_clients(pod.pod))
         if first_node or hint is not None or scope is not None or has_extenders or not self.options.reuse:
             row = cluster.row_of(first_node or "")
-            evaluation = evaluate_filters(
-                framework, pod, cluster, row, run_all=self._runs_all_filters, scope=scope
-            )
+            evaluation = evaluate_filters(framework, pod, cluster, row, run_all=self._runs_all_filters, scope=scope)
             if hint and not nominated_node:
                 evaluation = structs.replace(evaluation, is_batch_hint=True)
             return finish_cycle(self._policy, framework, pod, cluster, evaluation, post_filter=post_filter)
@@ -138,9 +134,7 @@ class Scheduler:
         if self._cached_cluster is not cluster:
             self._cached_cluster, self._evaluation_cache, self._failure_cache = cluster, None, FailureCache()
         is_cacheable = post_filter is RUN_POST_FILTER
-        same_class_failure = (
-            self._failure_cache.find_by_class(framework, pod, cluster) if is_cacheable else None
-        )
+        same_class_failure = self._failure_cache.find_by_class(framework, pod, cluster) if is_cacheable else None
         if same_class_failure is not None and same_class_failure.evaluation is not None:
             return finish_cycle(
                 self._policy, framework, pod, cluster, same_class_failure.evaluation, same_class_failure
@@ -158,16 +152,9 @@ class Scheduler:
             evaluation = None if equivalent_failure is None else equivalent_failure.evaluation
             if evaluation is None:
                 evaluation = evaluate_filters(
-                    framework,
-                    pod,
-                    cluster,
-                    None,
-                    run_all=self._runs_all_filters,
-                    pre_filter_phase=pre_filter_phase,
+                    framework, pod, cluster, None, run_all=self._runs_all_filters, pre_filter_phase=pre_filter_phase
                 )
-        decision = finish_cycle(
-            self._policy, framework, pod, cluster, evaluation, equivalent_failure, post_filter
-        )
+        decision = finish_cycle(self._policy, framework, pod, cluster, evaluation, equivalent_failure, post_filter)
         if is_cacheable:
             self._failure_cache.store(framework, decision)
         return decision
@@ -203,17 +190,11 @@ class Scheduler:
         """
         framework = self._frameworks[pod.pod.spec.scheduler_name]
         if not (cluster.present.count if scope is None else len(scope)):
-            return Decision(
-                pod, cluster, Outcome.UNSCHEDULABLE, framework=framework, event=ERR_NO_NODES_AVAILABLE
-            )
+            return Decision(pod, cluster, Outcome.UNSCHEDULABLE, framework=framework, event=ERR_NO_NODES_AVAILABLE)
         nominated = cluster.row_of(cluster.node_to_try_first(pod))
-        evaluation = evaluate_filters(
-            framework, pod, cluster, nominated, run_all=self._runs_all_filters, scope=scope
-        )
+        evaluation = evaluate_filters(framework, pod, cluster, nominated, run_all=self._runs_all_filters, scope=scope)
         return fail_if_unknown_node(
-            finish_cycle(
-                self._policy, framework, pod, cluster, evaluation, post_filter=post_filter, ranks=ranks
-            )
+            finish_cycle(self._policy, framework, pod, cluster, evaluation, post_filter=post_filter, ranks=ranks)
         )
 
     @property

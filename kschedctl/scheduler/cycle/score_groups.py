@@ -41,10 +41,7 @@ def group_score_plugins(
 ) -> ScoreGroups | None:
     """Group the Score plugins by how they are cached. Return None if one cannot be cached."""
     score_groups, rows = ScoreGroups(pod), Rows(cluster)
-    pre_scorers, scorers = (
-        framework.plugins_at(ExtensionPoint.PRE_SCORE),
-        framework.plugins_at(ExtensionPoint.SCORE),
-    )
+    pre_scorers, scorers = (framework.plugins_at(ExtensionPoint.PRE_SCORE), framework.plugins_at(ExtensionPoint.SCORE))
     if any(
         pre_score_plugin.pre_score(pod, cluster, rows.index).status is not None
         for pre_score_plugin in pre_scorers
@@ -53,9 +50,7 @@ def group_score_plugins(
         return None
     for plugin in scorers:
         weight, plugin_reads = framework.profile.weight(plugin.name), plugin.spec.reads
-        if plugin not in pre_scorers and (
-            plugin_reads is Reads.PODS or plugin.score_state_missing is not None
-        ):
+        if plugin not in pre_scorers and (plugin_reads is Reads.PODS or plugin.score_state_missing is not None):
             return None
         if plugin_reads is Reads.PODS:
             score_groups.by_pods.append((plugin, weight))

@@ -38,10 +38,7 @@ class SharedResults:
         """Return the results of the taint plugins for a pod's tolerations."""
         cached_taint_results = self._taint_results.get(cache_key := (framework, pod.pod.spec.tolerations))
         if cached_taint_results is None or cached_taint_results[0] is not cluster.nodes:
-            cached_taint_results = (
-                cluster.nodes,
-                StaticNodeResults.from_taint_plugins(framework, pod, cluster),
-            )
+            cached_taint_results = (cluster.nodes, StaticNodeResults.from_taint_plugins(framework, pod, cluster))
             self._taint_results.put(cache_key, cached_taint_results, cached_taint_results[1].nbytes)
         return cached_taint_results[1]
 
@@ -65,20 +62,14 @@ class SharedResults:
         return new_row_results
 
     def best_nodes_cache(
-        self,
-        row_results: RowResults,
-        static_total: Ints | int,
-        raw_scores: Sequence[tuple[AnyPlugin, int, Ints]],
+        self, row_results: RowResults, static_total: Ints | int, raw_scores: Sequence[tuple[AnyPlugin, int, Ints]]
     ) -> BestNodesCache:
         """Return the leaders for these scores."""
         static_scores = np.zeros_like(row_results.total) + static_total
         cache_key = (
             row_results,
             static_scores.tobytes(),
-            *(
-                (plugin, weight, plugin_raw_scores.tobytes())
-                for plugin, weight, plugin_raw_scores in raw_scores
-            ),
+            *((plugin, weight, plugin_raw_scores.tobytes()) for plugin, weight, plugin_raw_scores in raw_scores),
         )
         cached_best_nodes = self._best_nodes.get(cache_key) or self._live_best_nodes.get(cache_key)
         if cached_best_nodes is None:

@@ -37,9 +37,7 @@ class StaticNodeResults(Struct):
     needs_full_evaluation: bool = False
 
     @classmethod
-    def from_taint_plugins(
-        cls, framework: Framework, pod: PodRecord, cluster: ClusterState
-    ) -> StaticNodeResults:
+    def from_taint_plugins(cls, framework: Framework, pod: PodRecord, cluster: ClusterState) -> StaticNodeResults:
         """Run the plugins that compare tolerations with taints."""
         scorers = (
             score_plugin
@@ -66,11 +64,7 @@ class StaticNodeResults(Struct):
     @property
     def nbytes(self) -> int:
         """The size of its arrays."""
-        arrays = (
-            self.passes,
-            self.total,
-            *(plugin_raw_scores for _, _, plugin_raw_scores in self.raw_scores),
-        )
+        arrays = (self.passes, self.total, *(plugin_raw_scores for _, _, plugin_raw_scores in self.raw_scores))
         return sum(getattr(array, "nbytes", 0) for array in arrays)
 
     def add_filter(self, plugin: AnyPlugin, plugin_state: Any, rows: Rows) -> None:

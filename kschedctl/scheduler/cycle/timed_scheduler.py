@@ -76,6 +76,4 @@ class TimedTransport:
             CallError: The call failed.
         """
         extension_point = f"Extender{str(call.verb).capitalize()}"
-        return self._timings.wrap(extension_point, call.extender.url_prefix, self._wrapped_transport.send)(
-            call
-        )
+        return self._timings.wrap(extension_point, call.extender.url_prefix, self._wrapped_transport.send)(call)

@@ -4,12 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.objects.dra import (
-    AllocationResult,
-    DeviceAllocation,
-    DeviceAllocationResult,
-    ResourceClaim,
-)
+from kschedctl.objects.dra import AllocationResult, DeviceAllocation, DeviceAllocationResult, ResourceClaim
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, RawQuantity
 from kschedctl.objects.node import Node
 from kschedctl.scheduler.dra.capacity import format_nano
@@ -40,18 +35,13 @@ def build_allocation_result(
     selector = create_node_selector(claim, slice_devices, node, rules)
     device_results = tuple(
         _device_result(claim, placement, result_index, slice_entry, device, rules)
-        for result_index, (placement, (slice_entry, device)) in enumerate(
-            zip(placements, slice_devices, strict=True)
-        )
+        for result_index, (placement, (slice_entry, device)) in enumerate(zip(placements, slice_devices, strict=True))
     )
     return AllocationResult(devices=DeviceAllocation(results=device_results), node_selector=selector)
 
 
 def create_node_selector(
-    claim: ResourceClaim,
-    devices: Sequence[tuple[ParsedSlice, ParsedDevice]],
-    node: Node,
-    rules: AllocatorRules,
+    claim: ResourceClaim, devices: Sequence[tuple[ParsedSlice, ParsedDevice]], node: Node, rules: AllocatorRules
 ) -> NodeSelector | None:
     """Return a selector for the nodes that can use all these devices, or None for all nodes.
 
@@ -81,8 +71,7 @@ def create_node_selector(
 
 
 def _merge_requirements(
-    merged_requirements: dict[object, NodeSelectorRequirement],
-    requirements: Sequence[NodeSelectorRequirement],
+    merged_requirements: dict[object, NodeSelectorRequirement], requirements: Sequence[NodeSelectorRequirement]
 ) -> None:
     for requirement in requirements:
         merged_requirements.setdefault(
@@ -113,7 +102,5 @@ def _device_result(
         binding_failure_conditions=device.spec.binding_failure_conditions,
         share_id=f"{claim.metadata.uid or claim.full_name}/{result_index}" if is_shared else None,
         consumed_capacity=consumed_quantities if is_shared and consumed_quantities else None,
-        skip_node_operations=slice_entry.spec.spec.skip_node_operations
-        if rules.looks_at_node_operations
-        else (),
+        skip_node_operations=slice_entry.spec.spec.skip_node_operations if rules.looks_at_node_operations else (),
     )

@@ -64,9 +64,7 @@ class _ClaimSpecCache(Struct):
 class Allocator:
     """Finds devices in a cluster's ResourceSlices. Valid until ResourceSlices or DeviceClasses change."""
 
-    def __init__(
-        self, features: Features, slices: SliceIndex, usage: DeviceUsage, find_class: ClassLookup
-    ) -> None:
+    def __init__(self, features: Features, slices: SliceIndex, usage: DeviceUsage, find_class: ClassLookup) -> None:
         self.features = features
         self.slices = slices
         self.usage = usage
@@ -86,9 +84,7 @@ class Allocator:
             spec_cache = self._spec_caches[claim_specs_key] = _ClaimSpecCache(
                 selector_cache, NodeKeys(self.slices, self.usage, selector_cache)
             )
-        return AllocationCycle(
-            self, CycleContext(self.features, parsed_claims, spec_cache.selection), spec_cache
-        )
+        return AllocationCycle(self, CycleContext(self.features, parsed_claims, spec_cache.selection), spec_cache)
 
     def class_counts(self, device_class: DeviceClass, nodes: Sequence[Node]) -> ClassCounts:
         """Return per-node device counts for a DeviceClass.
@@ -98,9 +94,7 @@ class Allocator:
         """
         device_counts = self._class_counts.get(device_class.name)
         if device_counts is None or not (device_counts.nodes is nodes or device_counts.update_nodes(nodes)):
-            device_counts = ClassCounts(
-                device_class, nodes, self.slices.usable_slices, self.usage, self._selectors
-            )
+            device_counts = ClassCounts(device_class, nodes, self.slices.usable_slices, self.usage, self._selectors)
             self._class_counts[device_class.name] = device_counts
         return device_counts
 
@@ -143,9 +137,7 @@ class AllocationCycle:
             UnsupportedError: A selector uses an unsupported CEL feature.
         """
         cached_row_keys = self._spec_cache.row_keys
-        if cached_row_keys is None or not (
-            cached_row_keys.nodes is nodes or cached_row_keys.update_nodes(nodes)
-        ):
+        if cached_row_keys is None or not (cached_row_keys.nodes is nodes or cached_row_keys.update_nodes(nodes)):
             cached_row_keys = self._spec_cache.row_keys = RowKeys(
                 nodes, self._spec_cache.node_keys, self._allocator.usage
             )
@@ -163,9 +155,7 @@ class AllocationCycle:
             for claim, placements in zip(self.claims, solution.placements, strict=True)
         )
 
-    def placed_devices(
-        self, solution: DeviceSolution, node: Node
-    ) -> Iterator[tuple[DevicePlacement, DeviceId]]:
+    def placed_devices(self, solution: DeviceSolution, node: Node) -> Iterator[tuple[DevicePlacement, DeviceId]]:
         """Yield the devices on this node that correspond to a solution from an equivalent node."""
         pools = self._allocator.slices.pools_for_node(node)
         for placement in chain.from_iterable(solution.placements):

@@ -23,11 +23,7 @@ def claim_readiness(claim: ResourceClaim) -> Readiness:
         if not device_result.binding_conditions:
             continue
         status = next(
-            (
-                device_status
-                for device_status in claim.status.devices
-                if _is_same_device(device_status, device_result)
-            ),
+            (device_status for device_status in claim.status.devices if _is_same_device(device_status, device_result)),
             None,
         )
         if status is None:

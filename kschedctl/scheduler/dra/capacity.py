@@ -15,9 +15,7 @@ _NANOS_PER_MILLI = 10**6
 _MAX_INT64 = (1 << 63) - 1
 
 
-def consumed_capacity(
-    device: ParsedDevice, requested: Mapping[str, int], *, fractional: bool = False
-) -> Consumption:
+def consumed_capacity(device: ParsedDevice, requested: Mapping[str, int], *, fractional: bool = False) -> Consumption:
     """Return the amount that a request consumes from each of a device's capacities.
 
     `requested` maps capacity names to nano units. `fractional` allows steps smaller than 1.
@@ -29,10 +27,7 @@ def consumed_capacity(
 
 
 def shortage_reason(
-    device: ParsedDevice,
-    requested: Mapping[str, int],
-    *existing_usages: Mapping[str, int],
-    fractional: bool = False,
+    device: ParsedDevice, requested: Mapping[str, int], *existing_usages: Mapping[str, int], fractional: bool = False
 ) -> str:
     """Return why a device cannot satisfy a capacity request, or an empty string if it can.
 
@@ -54,14 +49,10 @@ def shortage_reason(
             sum(usage.get(capacity.name, 0) for usage in existing_usages) + consumed_amounts[capacity.name]
         )
         if total_consumed > capacity.value.nano:
-            free_quantity = format_nano(
-                max(0, capacity.value.nano - total_consumed + consumed_amounts[capacity.name])
-            )
+            free_quantity = format_nano(max(0, capacity.value.nano - total_consumed + consumed_amounts[capacity.name]))
             already_used = total_consumed - consumed_amounts[capacity.name]
             allocation_note = (
-                f" ({'partly' if already_used < capacity.value.nano else 'fully'} allocated)"
-                if already_used
-                else ""
+                f" ({'partly' if already_used < capacity.value.nano else 'fully'} allocated)" if already_used else ""
             )
             request = f"{format_nano(consumed_amounts[capacity.name])} device {capacity.name}"
             return f"requests {request}, {free_quantity} of {capacity.value} free{allocation_note}"
@@ -97,9 +88,7 @@ def request_problem(device: ParsedDevice, requested: Mapping[str, int]) -> str:
     )
 
 
-def arithmetic_problem(
-    device: ParsedDevice, requested: Mapping[str, int], *, fractional: bool = False
-) -> str:
+def arithmetic_problem(device: ParsedDevice, requested: Mapping[str, int], *, fractional: bool = False) -> str:
     """Return why a request's amounts are not representable, or an empty string."""
     if not all(_has_capacity(device, name) for name in requested):
         return ""
@@ -168,18 +157,12 @@ def _rounded_request(capacity: ParsedCapacity, requested: int | None, *, fractio
 
 def _step_unit(valid_range: CapacityRange, *, fractional: bool) -> int:
     """Return the granularity of a range's steps in nano units: either 1 or 1m."""
-    range_bounds = [
-        amount for amount in (valid_range.min, valid_range.max, valid_range.step) if amount is not None
-    ]
+    range_bounds = [amount for amount in (valid_range.min, valid_range.max, valid_range.step) if amount is not None]
     if not fractional or any(
         amount % _NANOS_PER_MILLI or amount > _MAX_INT64 * _NANOS_PER_MILLI for amount in range_bounds
     ):
         return _NANOS_PER_UNIT
-    return (
-        _NANOS_PER_MILLI
-        if valid_range.step is None or valid_range.step >= _NANOS_PER_MILLI
-        else _NANOS_PER_UNIT
-    )
+    return _NANOS_PER_MILLI if valid_range.step is None or valid_range.step >= _NANOS_PER_MILLI else _NANOS_PER_UNIT
 
 
 def _round_up_range(valid_range: CapacityRange, requested: int, nanos_per_unit: int) -> int:
@@ -189,10 +172,7 @@ def _round_up_range(valid_range: CapacityRange, requested: int, nanos_per_unit: 
         return minimum
     if not valid_range.step:
         return requested
-    min_units, step_units = (
-        _ceil_units(minimum, nanos_per_unit),
-        _ceil_units(valid_range.step, nanos_per_unit),
-    )
+    min_units, step_units = (_ceil_units(minimum, nanos_per_unit), _ceil_units(valid_range.step, nanos_per_unit))
     units_above_min = _ceil_units(requested, nanos_per_unit) - min_units
     step_count = truncating_div(units_above_min, step_units) + (1 if units_above_min % step_units else 0)
     return (min_units + step_units * step_count) * nanos_per_unit

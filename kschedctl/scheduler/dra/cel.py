@@ -161,9 +161,7 @@ class DeviceSelectors:
 
 
 def _selector_type_problem(type_name: str) -> str:
-    return (
-        "" if type_name in ("bool", "dyn") else f"must evaluate to bool or the unknown type, not {type_name}"
-    )
+    return "" if type_name in ("bool", "dyn") else f"must evaluate to bool or the unknown type, not {type_name}"
 
 
 def _evaluate_program(
@@ -173,13 +171,9 @@ def _evaluate_program(
     variables, expression = _device_variables(device), program.for_device(device)
     domains = [*program.rewritten.candidate_domains, device.driver]
     while True:
-        eval_result = _run_with_budget(
-            program, expression, variables | _domain_lookup_variables(variables, domains)
-        )
+        eval_result = _run_with_budget(program, expression, variables | _domain_lookup_variables(variables, domains))
         converted_result = eval_result if isinstance(eval_result, CelProblem) else convert_result(eval_result)
-        absent_key = (
-            missing_key(converted_result.message) if isinstance(converted_result, CelProblem) else None
-        )
+        absent_key = missing_key(converted_result.message) if isinstance(converted_result, CelProblem) else None
         if absent_key is None:
             return converted_result
         if program.rewritten.aliases_domain_map:
@@ -243,9 +237,7 @@ def _truncated(expression: str) -> str:
 
 def format_referenced_attributes(device: DeviceSelectorInput, expression: str) -> str:
     """Format the device's values for the attributes and capacities that an expression mentions."""
-    attribute_values: dict[str, object] = {
-        name: _scalar_value(value) for name, value in device.attributes.items()
-    }
+    attribute_values: dict[str, object] = {name: _scalar_value(value) for name, value in device.attributes.items()}
     attribute_values |= {name: str(quantity) for name, quantity in device.capacity.items()}
     referenced_values = {
         name: value for name, value in attribute_values.items() if name.rpartition("/")[2] in expression
@@ -261,8 +253,7 @@ def _new_environment() -> Any:
         from cel_expr_python.ext import ext_bindings, ext_optional, ext_strings
     except ImportError as error:
         raise UnsupportedError(
-            "device selectors require the CEL library, which is not installed",
-            hint="pip install cel-expr-python",
+            "device selectors require the CEL library, which is not installed", hint="pip install cel-expr-python"
         ) from error
     from kschedctl.scheduler.dra.cel_library import declarations
 
@@ -317,8 +308,7 @@ def _device_variables(device: DeviceSelectorInput) -> dict[str, Any]:
 def _domain_lookup_variables(variables: dict[str, Any], domains: Sequence[str]) -> dict[str, Any]:
     empty_domains: dict[str, dict[str, Any]] = {domain: {} for domain in domains}
     return {
-        variable: empty_domains | variables[f"device.{name}"]
-        for name, variable in DOMAIN_LOOKUP_VARIABLES.items()
+        variable: empty_domains | variables[f"device.{name}"] for name, variable in DOMAIN_LOOKUP_VARIABLES.items()
     }
 
 
@@ -352,12 +342,7 @@ def _encode_version(version_text: str) -> bytes:
 
 
 def _scalar_value(attribute: DeviceAttribute) -> object:
-    attribute_values = (
-        attribute.int_value,
-        attribute.bool_value,
-        attribute.string_value,
-        attribute.version_value,
-    )
+    attribute_values = (attribute.int_value, attribute.bool_value, attribute.string_value, attribute.version_value)
     return next((scalar_value for scalar_value in attribute_values if scalar_value is not None), None)
 
 

@@ -120,10 +120,7 @@ BUDGET: Final = CostBudget()
 def may_grow_beyond_memory(expression: str) -> bool:
     """Return whether an expression's strings or lists could exceed 64 MB. The library has no such limit."""
     code_tokens = [token for token in tokenize(expression) if token[0] not in ("space", "comment")]
-    has_loops, has_binds = (
-        _LOOP_PATTERN.search(expression) is not None,
-        _BIND_PATTERN.search(expression) is not None,
-    )
+    has_loops, has_binds = (_LOOP_PATTERN.search(expression) is not None, _BIND_PATTERN.search(expression) is not None)
     size_bits = math.log2(len(expression) + 1)
     for i, (token_kind, token_text) in enumerate(code_tokens):
         if token_kind == "name" and token_text == "replace":
@@ -140,7 +137,5 @@ def _replace_growth_bits(next_tokens: list[Token]) -> float:
     token_kinds = [token_kind for token_kind, _ in next_tokens]
     if token_kinds != ["other", "string", "other", "string"]:
         return _DEFAULT_GROWTH_BITS
-    old_length, new_length = (
-        len(token_text) for token_kind, token_text in next_tokens if token_kind == "string"
-    )
+    old_length, new_length = (len(token_text) for token_kind, token_text in next_tokens if token_kind == "string")
     return math.log2(max(new_length / max(old_length - 2, 1), 1))

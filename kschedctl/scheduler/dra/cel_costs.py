@@ -46,9 +46,7 @@ def _list_traversal_cost(values: Any, *_: Any) -> float:
 
 
 def _regex_cost(text: str, pattern: str, *_: Any) -> float:
-    return math.ceil((1 + len(text)) * _STRING_TRAVERSAL_FACTOR) * math.ceil(
-        len(pattern) * _REGEX_LENGTH_FACTOR
-    )
+    return math.ceil((1 + len(text)) * _STRING_TRAVERSAL_FACTOR) * math.ceil(len(pattern) * _REGEX_LENGTH_FACTOR)
 
 
 def _comparison_cost(operands: list[Any]) -> float:

@@ -21,9 +21,7 @@ _GO_TYPE_NAMES = {"double": "float64", "uint": "uint64", "null": "structpb.NullV
 
 def derived_type_problem(type_name: str) -> str:
     """Return an error if this CEL type is not valid for an attribute, or an empty string."""
-    element_type = (
-        type_name.removeprefix("list<").removesuffix(">") if type_name.startswith("list<") else type_name
-    )
+    element_type = type_name.removeprefix("list<").removesuffix(">") if type_name.startswith("list<") else type_name
     if type_name in _SCALAR_TYPES or element_type in _SCALAR_TYPES:
         return ""
     allowed_types_text = "a primitive scalar (string, integer, boolean, semver) or a list of these scalars"
@@ -38,9 +36,7 @@ def as_attribute(cel_result: Any) -> DeviceAttribute | CelProblem:
     if type_name in _ATTRIBUTE_FIELDS:
         return DeviceAttribute(**{_ATTRIBUTE_FIELDS[type_name][0]: _native_value(cel_result, type_name)})
     if type_name != "list":
-        return CelProblem(
-            "runtime", f"unsupported CEL return type: {_GO_TYPE_NAMES.get(type_name, type_name)}"
-        )
+        return CelProblem("runtime", f"unsupported CEL return type: {_GO_TYPE_NAMES.get(type_name, type_name)}")
     list_elements = list(cel_result.value())
     if not list_elements:
         return DeviceAttribute(string_values=())
@@ -63,8 +59,7 @@ def as_attribute(cel_result: Any) -> DeviceAttribute | CelProblem:
             f"{'int64' if element_type == 'int' else element_type}"
         )
         return CelProblem(
-            "runtime",
-            f"{expectation}, got {_GO_TYPE_NAMES.get(first_type_mismatch[1], first_type_mismatch[1])}",
+            "runtime", f"{expectation}, got {_GO_TYPE_NAMES.get(first_type_mismatch[1], first_type_mismatch[1])}"
         )
     native_values: Any = tuple(_native_value(list_element, element_type) for list_element in list_elements)
     return DeviceAttribute(**{_ATTRIBUTE_FIELDS[element_type][1]: native_values})

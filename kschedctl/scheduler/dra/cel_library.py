@@ -43,12 +43,7 @@ def semver_value(version: semver.Semver) -> bytes:
 
 def declarations() -> list[Any]:
     """Return the declarations and implementations of all functions."""
-    return [
-        *_quantity_functions(),
-        *_semver_functions(),
-        *_list_functions(),
-        *_other_functions(),
-    ]
+    return [*_quantity_functions(), *_semver_functions(), *_list_functions(), *_other_functions()]
 
 
 def _declare(name: str, overloads: Overloads, *, is_member_function: bool = True) -> Any:
@@ -107,11 +102,7 @@ def _quantity_functions() -> list[Any]:
     def semver_overload(
         implementation: Callable[..., Any], result_type: Any = _Type.BOOL
     ) -> tuple[Any, Sequence[Any], Callable[..., Any]]:
-        return (
-            result_type,
-            [_SEMVER, _SEMVER],
-            lambda a, b: implementation(_decode_semver(a), _decode_semver(b)),
-        )
+        return (result_type, [_SEMVER, _SEMVER], lambda a, b: implementation(_decode_semver(a), _decode_semver(b)))
 
     def sum_overloads(sign: int) -> Overloads:
         return [
@@ -120,11 +111,7 @@ def _quantity_functions() -> list[Any]:
                 [_QUANTITY, _QUANTITY],
                 lambda a, b: {0: str(_decode_quantity(a) + sign * _decode_quantity(b))},
             ),
-            (
-                _QUANTITY,
-                [_QUANTITY, _Type.INT],
-                lambda a, b: {0: str(_decode_quantity(a) + sign * _to_nano(b))},
-            ),
+            (_QUANTITY, [_QUANTITY, _Type.INT], lambda a, b: {0: str(_decode_quantity(a) + sign * _to_nano(b))}),
         ]
 
     return [
@@ -132,32 +119,18 @@ def _quantity_functions() -> list[Any]:
         _declare("isQuantity", [(_Type.BOOL, [_Type.STRING], is_quantity)], is_member_function=False),
         _declare(
             "isInteger",
-            [
-                (
-                    _Type.BOOL,
-                    [_QUANTITY],
-                    lambda encoded_quantity: _decode_quantity(encoded_quantity) % 10**9 == 0,
-                )
-            ],
+            [(_Type.BOOL, [_QUANTITY], lambda encoded_quantity: _decode_quantity(encoded_quantity) % 10**9 == 0)],
         ),
         _declare("asInteger", [(_Type.INT, [_QUANTITY], _as_integer)]),
         _declare(
             "asApproximateFloat",
-            [
-                (
-                    _Type.DOUBLE,
-                    [_QUANTITY],
-                    lambda encoded_quantity: _decode_quantity(encoded_quantity) / 10**9,
-                )
-            ],
+            [(_Type.DOUBLE, [_QUANTITY], lambda encoded_quantity: _decode_quantity(encoded_quantity) / 10**9)],
         ),
         _declare_sign(),
         _declare("add", sum_overloads(1)),
         _declare("sub", sum_overloads(-1)),
         _declare("isLessThan", [quantity_overload(lambda a, b: a < b), semver_overload(lambda a, b: a < b)]),
-        _declare(
-            "isGreaterThan", [quantity_overload(lambda a, b: a > b), semver_overload(lambda a, b: a > b)]
-        ),
+        _declare("isGreaterThan", [quantity_overload(lambda a, b: a > b), semver_overload(lambda a, b: a > b)]),
         _declare("compareTo", [quantity_overload(_compare, _Type.INT), semver_overload(_compare, _Type.INT)]),
     ]
 
@@ -193,24 +166,16 @@ def _semver_functions() -> list[Any]:
     signatures: tuple[Sequence[Any], ...] = ([_Type.STRING], [_Type.STRING, _Type.BOOL])
     return [
         _declare(
-            "semver",
-            [(_SEMVER, parameter_types, _semver) for parameter_types in signatures],
-            is_member_function=False,
+            "semver", [(_SEMVER, parameter_types, _semver) for parameter_types in signatures], is_member_function=False
         ),
         _declare(
             "isSemver",
             [(_Type.BOOL, parameter_types, _is_semver) for parameter_types in signatures],
             is_member_function=False,
         ),
-        _declare(
-            "major", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).major)]
-        ),
-        _declare(
-            "minor", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).minor)]
-        ),
-        _declare(
-            "patch", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).patch)]
-        ),
+        _declare("major", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).major)]),
+        _declare("minor", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).minor)]),
+        _declare("patch", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).patch)]),
     ]
 
 
@@ -262,16 +227,12 @@ def _list_functions() -> list[Any]:
     """Declare the list functions. List elements are dynamically typed, so one overload covers all element types."""
     list_type = _Type.List(_Type.DYN)
     return [
-        _declare(
-            "isSorted", [(_Type.BOOL, [list_type], lambda list_value: list(list_value) == sorted(list_value))]
-        ),
+        _declare("isSorted", [(_Type.BOOL, [list_type], lambda list_value: list(list_value) == sorted(list_value))]),
         _declare("sum", [(_Type.DYN, [list_type], _sum)]),
         _declare("min", [(_Type.DYN, [list_type], _min_or_max(min, "min"))]),
         _declare("max", [(_Type.DYN, [list_type], _min_or_max(max, "max"))]),
         _declare("slice", [(list_type, [list_type, _Type.INT, _Type.INT], _slice)]),
-        _declare(
-            "flatten", [(list_type, [list_type], _flatten), (list_type, [list_type, _Type.INT], _flatten)]
-        ),
+        _declare("flatten", [(list_type, [list_type], _flatten), (list_type, [list_type, _Type.INT], _flatten)]),
         _declare("distinct", [(list_type, [list_type], _distinct)]),
         _declare("reverse", [(list_type, [list_type], lambda list_value: list(list_value)[::-1])]),
         _declare("sort", [(list_type, [list_type], sorted)]),
@@ -388,12 +349,8 @@ def _other_functions() -> list[Any]:
         cel.FunctionDecl(
             SIZE,
             [
-                cel.Overload(
-                    f"{SIZE}_{i}_{is_member_function}", _Type.INT, [operand_type], is_member_function, _size
-                )
-                for i, operand_type in enumerate(
-                    (_Type.STRING, _SEMVER, list_type, _Type.Map(_Type.DYN, _Type.DYN))
-                )
+                cel.Overload(f"{SIZE}_{i}_{is_member_function}", _Type.INT, [operand_type], is_member_function, _size)
+                for i, operand_type in enumerate((_Type.STRING, _SEMVER, list_type, _Type.Map(_Type.DYN, _Type.DYN)))
                 for is_member_function in (False, True)
             ],
         ),

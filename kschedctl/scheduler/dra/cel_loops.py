@@ -25,9 +25,7 @@ def with_counted_loops(expression: str) -> str:
         output_tokens.append(token_text)
         if token_text == "(" and previous_token in _MACROS:
             # The conditional has the lowest precedence, so the body needs no parentheses.
-            iteration_guard = (
-                f"{ITERATION_FUNCTION}({str(previous_token in _LIST_MACROS).lower()}) ? dyn(false) : "
-            )
+            iteration_guard = f"{ITERATION_FUNCTION}({str(previous_token in _LIST_MACROS).lower()}) ? dyn(false) : "
         elif token_text == ",":  # the first one follows the loop variable
             output_tokens.append(iteration_guard)
             iteration_guard = ""

@@ -26,23 +26,14 @@ def with_checked_operators(expression: str) -> str:
 
 def _merge_operators(raw_tokens: Sequence[Token]) -> Iterator[str]:
     """Yield the texts of tokens without comments; operators of two characters are one word."""
-    code_tokens = [
-        (token_kind, token_text) for token_kind, token_text in raw_tokens if token_kind != "comment"
-    ]
+    code_tokens = [(token_kind, token_text) for token_kind, token_text in raw_tokens if token_kind != "comment"]
     skip_next_token = False
     for i, (token_kind, token_text) in enumerate(code_tokens):
         if skip_next_token:
             skip_next_token = False
             continue
         next_text = code_tokens[i + 1][1] if i + 1 < len(code_tokens) else ""
-        skip_next_token = token_kind == "other" and token_text + next_text in (
-            "==",
-            "!=",
-            "<=",
-            ">=",
-            "&&",
-            "||",
-        )
+        skip_next_token = token_kind == "other" and token_text + next_text in ("==", "!=", "<=", ">=", "&&", "||")
         yield token_text + next_text if skip_next_token else token_text
 
 

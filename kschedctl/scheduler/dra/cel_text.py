@@ -79,12 +79,7 @@ _HAS_BUILTIN_FIELD = re.compile(
     r"\bhas\(\s*device\s*\.\s*(?:driver|attributes|capacity|allowMultipleAllocations)\s*\)"
 )
 _INDEX_ERROR = re.compile(r"Index error: index=(-?\d+) size=\d+")
-_UPSTREAM_TYPE_NAMES = {
-    "int64": "int",
-    "uint64": "uint",
-    "map": "kubernetes.Quantity",
-    "bytes": "kubernetes.Semver",
-}
+_UPSTREAM_TYPE_NAMES = {"int64": "int", "uint64": "uint", "map": "kubernetes.Quantity", "bytes": "kubernetes.Semver"}
 
 
 class AttributeReference(NamedTuple):
@@ -120,12 +115,8 @@ def tokenize(expression: str) -> list[Token]:
 def rewrite(expression: str) -> RewrittenExpression:
     """Redirect each domain lookup to the variable that contains every domain that might be requested."""
     all_tokens = tokenize(expression)
-    candidate_domains = [
-        _unquoted(token_text) for token_kind, token_text in all_tokens if token_kind == "string"
-    ]
-    code_indexes = [
-        i for i, (token_kind, _) in enumerate(all_tokens) if token_kind not in ("space", "comment")
-    ]
+    candidate_domains = [_unquoted(token_text) for token_kind, token_text in all_tokens if token_kind == "string"]
+    code_indexes = [i for i, (token_kind, _) in enumerate(all_tokens) if token_kind not in ("space", "comment")]
     token_texts = [token_text for _, token_text in all_tokens]
     aliases_domain_map = False
     references: set[AttributeReference | None] = set()
@@ -149,9 +140,7 @@ def rewrite(expression: str) -> RewrittenExpression:
             token_texts[code_indexes[position + 1]] = token_texts[code_indexes[position + 2]] = ""
             candidate_domains += [name for name in next_texts[4:6] if name.isidentifier()]
     known_references = (
-        None
-        if None in references
-        else frozenset(reference for reference in references if reference is not None)
+        None if None in references else frozenset(reference for reference in references if reference is not None)
     )
     return RewrittenExpression(
         "".join(token_texts), tuple(dict.fromkeys(candidate_domains)), aliases_domain_map, known_references
@@ -170,11 +159,7 @@ def _parse_reference(next_texts: list[str]) -> AttributeReference | None:
         return None
     if following_tokens[0] == "." and following_tokens[1].isidentifier() and following_tokens[2] != "(":
         return AttributeReference(kind, domain[1:-1], following_tokens[1])
-    if (
-        following_tokens[0] == "["
-        and following_tokens[2] == "]"
-        and _PLAIN_STRING.fullmatch(following_tokens[1])
-    ):
+    if following_tokens[0] == "[" and following_tokens[2] == "]" and _PLAIN_STRING.fullmatch(following_tokens[1]):
         return AttributeReference(kind, domain[1:-1], following_tokens[1][1:-1])
     return None
 

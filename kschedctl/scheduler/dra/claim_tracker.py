@@ -45,13 +45,7 @@ class DeviceInventory(Struct, frozen=True):
 class ClaimTracker:
     """All ResourceClaims, and an allocator that tracks the devices allocated to them."""
 
-    def __init__(
-        self,
-        devices: DeviceInventory,
-        claims: Iterable[ResourceClaim] = (),
-        *,
-        features: Features,
-    ) -> None:
+    def __init__(self, devices: DeviceInventory, claims: Iterable[ResourceClaim] = (), *, features: Features) -> None:
         self.features = features
         self.in_flight: set[ClaimKey] = set()
         self.classes = devices.classes
@@ -62,19 +56,13 @@ class ClaimTracker:
         self._usage = DeviceUsage.from_claims(features, self._claims.values())
         checks_negative = features.consumable_capacity and features.allocator_rules.rejects_negative_amounts
         self._negative_claim_keys = (
-            [
-                claim_key
-                for claim_key, stored_claim in self._claims.items()
-                if negative_consumption_error(stored_claim)
-            ]
+            [claim_key for claim_key, stored_claim in self._claims.items() if negative_consumption_error(stored_claim)]
             if checks_negative
             else []
         )
         slice_compiler = SliceCompiler(features, tuple(devices.taint_rules))
         sorted_slices = sorted(devices.slices, key=lambda resource_slice: resource_slice.name)
-        slices = SliceIndex(
-            features, [slice_compiler.compile(resource_slice) for resource_slice in sorted_slices]
-        )
+        slices = SliceIndex(features, [slice_compiler.compile(resource_slice) for resource_slice in sorted_slices])
         self.allocator = Allocator(features, slices, self._usage, self.classes.find)
 
     @property
@@ -110,9 +98,7 @@ class ClaimTracker:
     def reserve(self, claim: ResourceClaim, consumer: ResourceClaimConsumer) -> Undo:
         """Add a consumer to `status.reservedFor`, unless it is already listed."""
         stored_claim = self._claims[claim.namespace, claim.name]
-        if any(
-            existing_consumer.uid == consumer.uid for existing_consumer in stored_claim.status.reserved_for
-        ):
+        if any(existing_consumer.uid == consumer.uid for existing_consumer in stored_claim.status.reserved_for):
             return _noop
         return self._update_status(claim, reserved_for=(*stored_claim.status.reserved_for, consumer))
 
@@ -120,9 +106,7 @@ class ClaimTracker:
         """Remove a consumer from `status.reservedFor`, keeping the allocation."""
         stored_claim = self._claims[claim.namespace, claim.name]
         remaining_consumers = tuple(
-            existing_consumer
-            for existing_consumer in stored_claim.status.reserved_for
-            if existing_consumer.uid != uid
+            existing_consumer for existing_consumer in stored_claim.status.reserved_for if existing_consumer.uid != uid
         )
         return self._update_status(claim, reserved_for=remaining_consumers)
 
@@ -154,9 +138,7 @@ class ClaimTracker:
             remaining_consumers = tuple(consumer for consumer in consumers if consumer.uid != pod.uid)
             owner = claim.metadata.controller
             if owner is not None and owner.uid == pod.uid:
-                undo_steps.append(
-                    self.delete(claim) if is_extended_resource_claim(claim) else self.deallocate(claim)
-                )
+                undo_steps.append(self.delete(claim) if is_extended_resource_claim(claim) else self.deallocate(claim))
             elif remaining_consumers != consumers:
                 undo_steps.append(
                     self._update_status(claim, reserved_for=remaining_consumers)
@@ -186,10 +168,7 @@ class ClaimTracker:
         usage_snapshots = []
         old_results, new_results = _allocation_results(old_claim), _allocation_results(new_claim)
         if old_results != new_results:
-            usage_snapshots = [
-                self._usage.apply_results(old_results, -1),
-                self._usage.apply_results(new_results, 1),
-            ]
+            usage_snapshots = [self._usage.apply_results(old_results, -1), self._usage.apply_results(new_results, 1)]
         self._store(claim_key, new_claim)
 
         def undo() -> None:

@@ -49,9 +49,7 @@ class CompatibilityTracker:
         self._groups_by_counter_set: dict[tuple[Hashable, str], CounterSetGroups] = {}
         self._undo_stack: list[dict[tuple[Hashable, str], CounterSetGroups]] = []
 
-    def add_device(
-        self, counter_pool: CounterPool, device: ParsedDevice, allocated_groups: GroupsInUse
-    ) -> str:
+    def add_device(self, counter_pool: CounterPool, device: ParsedDevice, allocated_groups: GroupsInUse) -> str:
         """Add a device to its counter sets. Return why it is incompatible, or an empty string."""
         updated_groups = dict(self._groups_by_counter_set)
         for counter_set_name, groups in device.compatibility_groups.items():

@@ -56,9 +56,7 @@ class Constraint:
     def rejection_reason(self, request: str, device_value: AttributeValue | None) -> str:
         """Explain why `add` returned False."""
         return (
-            f"no attribute {self.attribute}"
-            if device_value is None
-            else self._conflict_message(request, device_value)
+            f"no attribute {self.attribute}" if device_value is None else self._conflict_message(request, device_value)
         )
 
     def applies_to(self, request: str, subrequest: str) -> bool:
@@ -124,11 +122,7 @@ class MatchListAttribute(Constraint):
         self._intersections.pop()
 
     def _intersection_with(self, device_value: AttributeValue) -> AttributeValueSet:
-        return (
-            self._intersections[-1] & _value_set(device_value)
-            if self._intersections
-            else _value_set(device_value)
-        )
+        return self._intersections[-1] & _value_set(device_value) if self._intersections else _value_set(device_value)
 
     def _conflict_message(self, request: str, device_value: AttributeValue) -> str:
         return f"{self.attribute} is {device_value[1]}, which shares no value with the devices already chosen"
@@ -181,8 +175,7 @@ class DistinctListAttribute(DistinctPerDevice):
 
     def _accepts(self, request: str, device_value: AttributeValue) -> bool:
         return all(
-            _value_set(device_value).isdisjoint(_value_set(placed_value))
-            for placed_value in self._placed_values
+            _value_set(device_value).isdisjoint(_value_set(placed_value)) for placed_value in self._placed_values
         )
 
 
@@ -215,9 +208,7 @@ def new_constraint(spec: DeviceConstraint, features: Features) -> Constraint | N
     return constraint_type(spec, spec.distinct_attribute)
 
 
-def new_constraints(
-    constraint_specs: Sequence[DeviceConstraint], features: Features
-) -> list[Constraint | None]:
+def new_constraints(constraint_specs: Sequence[DeviceConstraint], features: Features) -> list[Constraint | None]:
     """Return the constraints of a claim, for one search."""
     return [new_constraint(spec, features) for spec in constraint_specs]
 
@@ -241,12 +232,7 @@ def typed_value(attribute: DeviceAttribute) -> AttributeValue:
         return ("bool", attribute.bool_value)
     if attribute.version_value is not None:
         return ("version", attribute.version_value)
-    value_lists = (
-        attribute.int_values,
-        attribute.bool_values,
-        attribute.string_values,
-        attribute.version_values,
-    )
+    value_lists = (attribute.int_values, attribute.bool_values, attribute.string_values, attribute.version_values)
     return (NON_SCALAR, value_lists)
 
 
@@ -258,10 +244,7 @@ def without_build_metadata(device_value: AttributeValue) -> AttributeValue:
     if value_type != NON_SCALAR:
         return device_value
     *non_version_lists, versions = cast("tuple[Any, ...]", raw_value)
-    return value_type, (
-        *non_version_lists,
-        versions and tuple(version.partition("+")[0] for version in versions),
-    )
+    return value_type, (*non_version_lists, versions and tuple(version.partition("+")[0] for version in versions))
 
 
 def _value_set(device_value: AttributeValue) -> AttributeValueSet:
@@ -271,6 +254,5 @@ def _value_set(device_value: AttributeValue) -> AttributeValueSet:
         return frozenset({device_value})
     value_lists = zip(("int", "bool", "string", "version"), cast("tuple[Any, ...]", raw_value), strict=True)
     return next(
-        (frozenset((name, item) for item in list_items) for name, list_items in value_lists if list_items),
-        frozenset(),
+        (frozenset((name, item) for item in list_items) for name, list_items in value_lists if list_items), frozenset()
     )

@@ -32,11 +32,7 @@ def available_counters(counter_pool: CounterPool, usage: PoolUsage, rules: Alloc
 
 
 def competing_device_indexes(
-    device: ParsedDevice,
-    pool: PoolView,
-    remaining_counters: Counters,
-    usage: PoolUsage,
-    rules: AllocatorRules,
+    device: ParsedDevice, pool: PoolView, remaining_counters: Counters, usage: PoolUsage, rules: AllocatorRules
 ) -> tuple[int, ...]:
     """Return the indexes of a pool's allocated devices that consume a counter of which `device` needs more."""
     exhausted_counters = {
@@ -75,9 +71,7 @@ class AvailableCounters:
         """Return the available counters for a book."""
         counters = self._available_by_pool.get(counter_pool.key)
         if counters is None:
-            counters = self._available_by_pool[counter_pool.key] = available_counters(
-                counter_pool, usage, rules
-            )
+            counters = self._available_by_pool[counter_pool.key] = available_counters(counter_pool, usage, rules)
         return counters
 
     def compatibility_groups(self, counter_pool: CounterPool, usage: PoolUsage) -> GroupsInUse:

@@ -21,9 +21,7 @@ class DeviceClassIndex:
         build_index = _index_by_single_name if rules.explicit_name_hides_implicit else _index_by_both_names
         self._by_resource = build_index(sorted_classes)
         if rules.losing_class_keeps_implicit_name:
-            self._by_resource |= {
-                IMPLICIT_PREFIX + device_class.name: device_class for device_class in sorted_classes
-            }
+            self._by_resource |= {IMPLICIT_PREFIX + device_class.name: device_class for device_class in sorted_classes}
 
     def find(self, name: str) -> DeviceClass | None:
         """Return a class by name."""

@@ -31,8 +31,7 @@ def without_domain(values: Mapping[str, T], driver: str) -> dict[str, T]:
     """Remove the driver's domain from the names. If both spellings are present, the qualified one wins."""
     driver_prefix = f"{driver}/"
     return {
-        name.removeprefix(driver_prefix): values.get(driver_prefix + name, value)
-        for name, value in values.items()
+        name.removeprefix(driver_prefix): values.get(driver_prefix + name, value) for name, value in values.items()
     }
 
 
@@ -150,9 +149,7 @@ class ParsedSlice(Struct, frozen=True, eq=False):
         """
         if self.node_matcher.matches(node):
             return True
-        return self.per_device_node_selection and any(
-            device.node_matcher.matches(node) for device in self.devices
-        )
+        return self.per_device_node_selection and any(device.node_matcher.matches(node) for device in self.devices)
 
 
 class Interner(Struct):
@@ -194,11 +191,7 @@ class SliceCompiler(Struct):
             )
             for counter_set in spec.shared_counters
         )
-        node_selection = (
-            spec.node_name is not None,
-            _encode(spec.node_selector),
-            spec.per_device_node_selection,
-        )
+        node_selection = (spec.node_name is not None, _encode(spec.node_selector), spec.per_device_node_selection)
         layout_signature = (spec.driver, node_selection, bool(spec.skip_node_operations))
         return ParsedSlice(
             name=resource_slice.name,
@@ -215,9 +208,7 @@ class SliceCompiler(Struct):
     def _parse_device(self, pool: PoolId, device: Device) -> ParsedDevice:
         if self.features.allocator_rules.driver_domain_is_implied:
             attributes = without_domain(device.attributes, pool.driver)
-            device = replace(
-                device, attributes=attributes, capacity=without_domain(device.capacity, pool.driver)
-            )
+            device = replace(device, attributes=attributes, capacity=without_domain(device.capacity, pool.driver))
         taints = device.taints + tuple(self._rule_taints(pool, device.name))
         nameless_device = replace(device, name="", taints=taints)
         return ParsedDevice(
@@ -252,15 +243,12 @@ class SliceCompiler(Struct):
         )
 
     def _cached_selector_input(self, driver: str, device: Device) -> DeviceSelectorInput:
-        allows_sharing = (
-            device.allow_multiple_allocations and self.features.allocator_rules.selectors_see_sharing
-        )
+        allows_sharing = device.allow_multiple_allocations and self.features.allocator_rules.selectors_see_sharing
         cache_key = _encode([driver, device.attributes, device.capacity, allows_sharing])
         selector_input = self._selector_inputs.get(cache_key)
         if selector_input is None:
             capacity = {
-                name: parse_quantity(device_capacity.value)
-                for name, device_capacity in device.capacity.items()
+                name: parse_quantity(device_capacity.value) for name, device_capacity in device.capacity.items()
             }
             selector_input = DeviceSelectorInput(driver, device.attributes, capacity, allows_sharing)
             self._selector_inputs[cache_key] = selector_input
@@ -291,9 +279,7 @@ def _parse_policy(policy: CapacityRequestPolicy | None) -> CapacityPolicy:
         tuple(parse_quantity(value).nano for value in policy.valid_values),
         None
         if valid_range is None
-        else CapacityRange(
-            _parse_nano(valid_range.min), _parse_nano(valid_range.max), _parse_nano(valid_range.step)
-        ),
+        else CapacityRange(_parse_nano(valid_range.min), _parse_nano(valid_range.max), _parse_nano(valid_range.step)),
     )
 
 

@@ -60,9 +60,7 @@ def explain_rejection(
     explanations = tuple(
         ClaimExplanation(
             describe_request(request_trace, _format_device_count, _in_use_text),
-            describe_request(
-                request_trace, partial(_format_names_on_node, node), _holder_formatter(device_holders)
-            ),
+            describe_request(request_trace, partial(_format_names_on_node, node), _holder_formatter(device_holders)),
             _blocking_devices(request_trace),
         )
         for request_trace in (rejection.cycle.explain(node) if rejection.cycle is not None else ())
@@ -73,9 +71,9 @@ def explain_rejection(
 def _blocking_devices(request_trace: RequestTrace) -> tuple[DeviceId, ...]:
     """List the allocated devices that block a request, unless the node has too few devices even without them."""
     potential_devices = {*request_trace.placed, *(device for device, _ in request_trace.blocked_by)}
-    if not request_trace.request.all_devices and not len(
-        request_trace.placed
-    ) < request_trace.request.count <= len(potential_devices):
+    if not request_trace.request.all_devices and not len(request_trace.placed) < request_trace.request.count <= len(
+        potential_devices
+    ):
         return ()
     return tuple(dict.fromkeys(blocker for _, blocker in request_trace.blocked_by))
 
@@ -111,9 +109,7 @@ def describe_request(
     `format_devices` formats a list of devices, and `format_users` describes their current users.
     """
     request = request_trace.request
-    clauses = [
-        f"ResourceClaim {request.claim_name}, request {request.result_name}: needs {_describe_demand(request)}"
-    ]
+    clauses = [f"ResourceClaim {request.claim_name}, request {request.result_name}: needs {_describe_demand(request)}"]
     if request_trace.required:
         clauses[0] += f" ({format_devices(request_trace.required)})"
     if request_trace.placed:
@@ -138,12 +134,8 @@ def describe_request(
             if blocker != device and device in rejection.devices
         }
         if blockers:  # only shared counters let one device block another
-            overlap_text = (
-                f"part of the same hardware is already allocated as {format_devices(list(blockers))}"
-            )
-            sentences.append(
-                f"Cannot use {format_devices(rejection.devices)}: {overlap_text} ({rejection.reason})"
-            )
+            overlap_text = f"part of the same hardware is already allocated as {format_devices(list(blockers))}"
+            sentences.append(f"Cannot use {format_devices(rejection.devices)}: {overlap_text} ({rejection.reason})")
         else:
             sentences.append(f"Cannot use {_describe_rejection(rejection, format_devices, format_users)}")
     return ". ".join(sentences)
@@ -186,9 +178,7 @@ def _in_use_text(devices: Sequence[DeviceId]) -> str:
 
 def _holder_formatter(device_holders: ClaimsByDevice) -> Callable[[Sequence[DeviceId]], str]:
     def describe(devices: Sequence[DeviceId]) -> str:
-        claim_names = list(
-            dict.fromkeys(name for device in devices for name in device_holders.get(device, ()))
-        )
+        claim_names = list(dict.fromkeys(name for device in devices for name in device_holders.get(device, ())))
         return (
             f"in use by claim{'s' if len(claim_names) > 1 else ''} {format_names(claim_names, _MAX_NAMES_SHOWN)}"
             if claim_names
@@ -237,9 +227,7 @@ def _explain_unavailable(
         reason = "they are not ready"
         if allocated_claim.node_terms is not None and not allocated_claim.is_available_on(node):
             reason = f"usable from nodes with {_format_terms(allocated_claim.node_terms)}"
-        consumer_names = (
-            ", ".join(consumer.name for consumer in allocated_claim.claim.status.reserved_for) or "no pod"
-        )
+        consumer_names = ", ".join(consumer.name for consumer in allocated_claim.claim.status.reserved_for) or "no pod"
         devices = [
             DeviceId(device_result.driver, device_result.pool, device_result.device)
             for device_result in allocation.devices.results

@@ -13,13 +13,7 @@ from msgspec import Struct
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.containers import Container
-from kschedctl.objects.dra import (
-    DeviceClaim,
-    DeviceRequest,
-    ExactDeviceRequest,
-    ResourceClaim,
-    ResourceClaimSpec,
-)
+from kschedctl.objects.dra import DeviceClaim, DeviceRequest, ExactDeviceRequest, ResourceClaim, ResourceClaimSpec
 from kschedctl.objects.meta import ObjectMeta, OwnerReference
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.scheduler.dra.claims import DeviceClaimProblem, unresolvable
@@ -52,9 +46,7 @@ def device_backed_resources(
     return frozenset(device_backed_names)
 
 
-def extended_resource_requests(
-    requests: Mapping[str, int], rules: ExtendedResourceRules
-) -> Mapping[str, int]:
+def extended_resource_requests(requests: Mapping[str, int], rules: ExtendedResourceRules) -> Mapping[str, int]:
     """Return the requests that devices could back, in whole units."""
     return {
         name: amount
@@ -102,10 +94,7 @@ def with_requests(
         request_counts = (
             _shared_request_counts(container_requests)
             if rules.init_containers_reuse_devices
-            else [
-                (container_request.name, container_request.quantity)
-                for container_request in container_requests
-            ]
+            else [(container_request.name, container_request.quantity) for container_request in container_requests]
         )
         requests += [_device_request(name, count, device_class.name) for name, count in request_counts]
     if rules.init_containers_reuse_devices:
@@ -147,9 +136,7 @@ def _shared_request_counts(container_requests: Sequence[_ContainerRequest]) -> l
 
 
 def _device_request(name: str, count: int, class_name: str) -> DeviceRequest:
-    exact_request = ExactDeviceRequest(
-        device_class_name=class_name, allocation_mode=MODE_EXACT_COUNT, count=count
-    )
+    exact_request = ExactDeviceRequest(device_class_name=class_name, allocation_mode=MODE_EXACT_COUNT, count=count)
     return DeviceRequest(name=name, exactly=exact_request)
 
 

@@ -59,8 +59,6 @@ def features_from_gates(enabled: Callable[[str], bool], rules: DeviceRules) -> F
         workload_claims=enabled("DRAWorkloadResourceClaims"),
         rules=rules,
         allocator_rules=next(
-            allocator.rules
-            for allocator in rules.allocators
-            if not any(map(enabled, allocator.unsupported_gates))
+            allocator.rules for allocator in rules.allocators if not any(map(enabled, allocator.unsupported_gates))
         ),
     )

@@ -44,9 +44,7 @@ class GroupClaims(Struct, frozen=True):
             claim_name = group_claim.resource_claim_name or generated_names.get(group_claim.name)
             claim = None if claim_name is None else ledger.find(self.group.namespace, claim_name)
             owner = None if claim is None else claim.metadata.controller
-            if claim is None or (
-                group_claim.resource_claim_name is None and (owner is None or owner.uid != self.uid)
-            ):
+            if claim is None or (group_claim.resource_claim_name is None and (owner is None or owner.uid != self.uid)):
                 continue
             yield claim
 

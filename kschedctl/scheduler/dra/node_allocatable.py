@@ -20,11 +20,7 @@ from kschedctl.objects.dra import (
 )
 from kschedctl.objects.meta import RawQuantity
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod import (
-    NodeAllocatableClaimStatus,
-    NodeAllocatableMapped,
-    NodeAllocatableOverheadOfClaim,
-)
+from kschedctl.objects.pod import NodeAllocatableClaimStatus, NodeAllocatableMapped, NodeAllocatableOverheadOfClaim
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.scheduler.dra.claims import DeviceClaimProblem, unresolvable
 from kschedctl.scheduler.dra.devices import ParsedSlice, without_domain
@@ -63,9 +59,7 @@ class NodeAllocatable(Struct, frozen=True):
                 continue
             error_text = self._sharing_error(claims, allocated_claim.claim, pods)
             if error_text:
-                return unresolvable(
-                    f"node allocatable resource claim {allocated_claim.claim.name} {error_text}"
-                )
+                return unresolvable(f"node allocatable resource claim {allocated_claim.claim.name} {error_text}")
         return None
 
     def _sharing_error(self, claims: PodClaims, claim: ResourceClaim, node_pods: list[AdmittedPod]) -> str:
@@ -73,9 +67,7 @@ class NodeAllocatable(Struct, frozen=True):
         if self.rules.mapped_claims_have_overhead:
             own_uids = {pod.uid, *([claims.group.uid] if claims.group is not None else [])}
             consumers = {consumer.uid for consumer in claim.status.reserved_for}
-            if self.rules.node_costs_by_container and any(
-                _refers_to(other_pod, claim) for other_pod in node_pods
-            ):
+            if self.rules.node_costs_by_container and any(_refers_to(other_pod, claim) for other_pod in node_pods):
                 own_uids = set()
             if not consumers or consumers & own_uids or not self._has_mapped_device(claim):
                 return ""
@@ -92,9 +84,7 @@ class NodeAllocatable(Struct, frozen=True):
     def _has_mapped_device(self, claim: ResourceClaim) -> bool:
         device_results = _allocation_results(claim.status.allocation)
         if self.rules.node_costs_by_container:
-            device_results = tuple(
-                device_result for device_result in device_results if not device_result.admin_access
-            )
+            device_results = tuple(device_result for device_result in device_results if not device_result.admin_access)
         devices = (self._find_device(device_result, None) for device_result in device_results)
         return any(
             node_resource.mapping is not None
@@ -103,9 +93,7 @@ class NodeAllocatable(Struct, frozen=True):
             for node_resource in device.node_allocatable_resources.values()
         )
 
-    def claim_statuses(
-        self, claims: PodClaims, node_fit: NodeFit, node: Node
-    ) -> ClaimStatuses | DeviceClaimProblem:
+    def claim_statuses(self, claims: PodClaims, node_fit: NodeFit, node: Node) -> ClaimStatuses | DeviceClaimProblem:
         """Return the node resources that the pod would consume on a node, by claim or by device."""
         if self.rules.node_costs_by_container:
             return self._statuses_by_device(claims, node_fit, node)
@@ -125,12 +113,7 @@ class NodeAllocatable(Struct, frozen=True):
         statuses.sort(key=lambda status: status.resource_claim_name)
         if not self.rules.mapped_claims_have_overhead:
             unreferenced_claim = next(
-                (
-                    claim_status.resource_claim_name
-                    for claim_status in statuses
-                    if not claim_status.containers
-                ),
-                None,
+                (claim_status.resource_claim_name for claim_status in statuses if not claim_status.containers), None
             )
             if unreferenced_claim is not None:
                 error_text = "node-allocatable resource claim not referenced by any container within the pod"
@@ -155,9 +138,7 @@ class NodeAllocatable(Struct, frozen=True):
                         f"{device_result.driver}/{name}": amount for name, amount in consumed_capacity.items()
                     }
                 single_allocation = AllocationResult(
-                    devices=DeviceAllocation(
-                        results=(replace(device_result, consumed_capacity=consumed_capacity),)
-                    )
+                    devices=DeviceAllocation(results=(replace(device_result, consumed_capacity=consumed_capacity),))
                 )
                 if claim is node_fit.extended_claim:
                     containers = _extended_request_containers(claims.pod, device_result.request)
@@ -225,19 +206,13 @@ class NodeAllocatable(Struct, frozen=True):
             device = self._find_device(device_result, node)
             error_prefix = f"claim {claim.full_name}, device {device_result.device}"
             if device is None:
-                driver = (
-                    f" for driver {device_result.driver}" if self.rules.mapped_claims_have_overhead else ""
-                )
-                driver_suffix = (
-                    f", driver {device_result.driver}" if self.rules.mapped_claims_have_overhead else ""
-                )
+                driver = f" for driver {device_result.driver}" if self.rules.mapped_claims_have_overhead else ""
+                driver_suffix = f", driver {device_result.driver}" if self.rules.mapped_claims_have_overhead else ""
                 error_text = f"device {device_result.device} not found in pool {device_result.pool}{driver}"
                 return DeviceClaimProblem("error", f"{error_prefix}{driver_suffix}: {error_text}")
             for name, mapping in self._resource_mappings(device):
                 if mapping.capacity_key and device_result.consumed_capacity is None:
-                    field_suffix = (
-                        "Resources" if self.rules.mapped_claims_have_overhead else "ResourceMappings"
-                    )
+                    field_suffix = "Resources" if self.rules.mapped_claims_have_overhead else "ResourceMappings"
                     capacity_key_text = (
                         f"Capacity key '{mapping.capacity_key}' is set in NodeAllocatable{field_suffix}"
                     )
@@ -252,9 +227,7 @@ class NodeAllocatable(Struct, frozen=True):
                         overhead[name].append(node_resource.overhead)
         if not mapped_amounts and not overhead:
             return None
-        amounts: dict[str, RawQuantity] = {
-            name: str(amount) for name, amount in sorted(mapped_amounts.items())
-        }
+        amounts: dict[str, RawQuantity] = {name: str(amount) for name, amount in sorted(mapped_amounts.items())}
         if not self.rules.mapped_claims_have_overhead:
             return NodeAllocatableClaimStatus(claim.name, containers, resources=amounts)
         return NodeAllocatableClaimStatus(
@@ -288,18 +261,14 @@ def _mapped_amount(mapping: NodeAllocatableMapping, device_result: DeviceAllocat
     """Return the node resource amount for one device, or None if the mapping does not apply."""
     if not mapping.capacity_key:
         multiplier = (
-            mapping.device_multiplier
-            if mapping.allocation_multiplier is None
-            else mapping.allocation_multiplier
+            mapping.device_multiplier if mapping.allocation_multiplier is None else mapping.allocation_multiplier
         )
         return None if multiplier is None else parse_quantity(multiplier)
     consumed_capacity = (device_result.consumed_capacity or {}).get(mapping.capacity_key)
     if consumed_capacity is None:
         return None
     capacity_multiplier = (
-        mapping.capacity_multiplier
-        if mapping.allocation_multiplier is None
-        else mapping.allocation_multiplier
+        mapping.capacity_multiplier if mapping.allocation_multiplier is None else mapping.allocation_multiplier
     )
     return (
         parse_quantity(consumed_capacity)
@@ -337,8 +306,7 @@ def _allocation_results(allocation: AllocationResult | None) -> tuple[DeviceAllo
 
 def _claim_names(pod: AdmittedPod) -> dict[str, str | None]:
     generated_names = {
-        claim_status.name: claim_status.resource_claim_name
-        for claim_status in pod.status.resource_claim_statuses
+        claim_status.name: claim_status.resource_claim_name for claim_status in pod.status.resource_claim_statuses
     }
     return {
         pod_claim.name: pod_claim.resource_claim_name or generated_names.get(pod_claim.name)
@@ -365,8 +333,5 @@ def _containers_by_claim(claims: PodClaims, request: str | None = None) -> Mappi
         for container_claim in container.resources.claims:
             claim_name = claim_names.get(container_claim.name)
             if claim_name is not None and (request is None or container_claim.request in ("", request)):
-                container_names_by_claim[claim_name] = (
-                    *container_names_by_claim.get(claim_name, ()),
-                    container.name,
-                )
+                container_names_by_claim[claim_name] = (*container_names_by_claim.get(claim_name, ()), container.name)
     return container_names_by_claim

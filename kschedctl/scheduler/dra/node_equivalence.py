@@ -51,10 +51,7 @@ class NodeKeys:
             for pool_view in pools:
                 self._nodes_by_pool[pool_view.id].add(node.name)
             node_signature = self._node_signature(node, pools)
-            cached_node_key = (
-                node,
-                None if node_signature is None else self._interner.intern(node_signature),
-            )
+            cached_node_key = (node, None if node_signature is None else self._interner.intern(node_signature))
             self._key_by_node[node.name] = cached_node_key
         return cached_node_key[1]
 
@@ -134,8 +131,7 @@ class NodeKeys:
             consumed_capacity,
             remaining_counters,
             tuple(
-                tuple(groups_in_use(counter_pool, usage).items())
-                for counter_pool in pool_view.distinct_counter_pools
+                tuple(groups_in_use(counter_pool, usage).items()) for counter_pool in pool_view.distinct_counter_pools
             ),
         )
 

@@ -35,9 +35,7 @@ class NodeMatcher(Struct, frozen=True):
         return any(term.matches(node.metadata.labels, node.name) for term in self.terms)
 
 
-def new_node_matcher(
-    node_name: str | None, all_nodes: bool | None, selector: NodeSelector | None
-) -> NodeMatcher:
+def new_node_matcher(node_name: str | None, all_nodes: bool | None, selector: NodeSelector | None) -> NodeMatcher:
     """Return the matcher for the three fields in which slices and devices name their nodes."""
     terms: tuple[NodeTerm, ...] = ()
     parse_error = ""

@@ -144,9 +144,7 @@ def pre_filter(
         group: The pod's group, if group claims are enabled.
         in_flight_anywhere: Do not restrict the pod to nodes that can reach in-flight allocations.
     """
-    claims = resolve_pod_claims(
-        pod, ledger.find, ledger.features.rules, () if group is None else (group.uid,)
-    )
+    claims = resolve_pod_claims(pod, ledger.find, ledger.features.rules, () if group is None else (group.uid,))
     if isinstance(claims, DeviceClaimProblem):
         return claims
     extended_claim = None
@@ -189,9 +187,7 @@ def _group_claim_indexes(pod: AdmittedPod, group: GroupClaims | None) -> frozens
     """Return the positions of the claims that belong to the group."""
     if group is None:
         return frozenset()
-    return frozenset(
-        i for i, pod_claim in enumerate(pod.spec.resource_claims) if group.shares_claim(pod_claim)
-    )
+    return frozenset(i for i, pod_claim in enumerate(pod.spec.resource_claims) if group.shares_claim(pod_claim))
 
 
 def filter_node(
@@ -224,8 +220,7 @@ def filter_node(
     unavailable_indexes = tuple(
         i
         for i, claim in claims.allocated
-        if not claim.is_available_on(node)
-        or not _binding_conditions_allow(claim.claim, ledger, now, binding_timeout)
+        if not claim.is_available_on(node) or not _binding_conditions_allow(claim.claim, ledger, now, binding_timeout)
     )
     for _, claim in claims.in_flight:
         if claim.needs_optional_operations and not declares_optional_operations(node):
@@ -274,9 +269,7 @@ def score(claims: PodClaims, fit: NodeFit, rules: DeviceRules) -> int | DeviceCl
         return DeviceClaimProblem("error", error_text, rules.results_are_paired_by_position)
     else:
         claims_with_results = zip(new_claims, new_result_names, strict=True)
-    return sum(
-        _subrequest_score(claim, frozenset(result_names)) for claim, result_names in claims_with_results
-    )
+    return sum(_subrequest_score(claim, frozenset(result_names)) for claim, result_names in claims_with_results)
 
 
 def _device_backed_resources(
@@ -330,9 +323,7 @@ def _request_problem(claim: ResourceClaim, ledger: ClaimTracker) -> DeviceClaimP
     return None
 
 
-def _binding_conditions_allow(
-    claim: ResourceClaim, ledger: ClaimTracker, now: int | None, timeout: int
-) -> bool:
+def _binding_conditions_allow(claim: ResourceClaim, ledger: ClaimTracker, now: int | None, timeout: int) -> bool:
     if not ledger.features.binding_conditions:
         return True
     readiness = claim_readiness(claim)
@@ -359,9 +350,7 @@ def _allocate(
     return NodeFit(cycle, allocation_outcome, cycle.claims[-1] if claims.extended_claim is not None else None)
 
 
-def _cached_cycle(
-    claims: PodClaims, device_backed_names: frozenset[str], ledger: ClaimTracker
-) -> AllocationCycle:
+def _cached_cycle(claims: PodClaims, device_backed_names: frozenset[str], ledger: ClaimTracker) -> AllocationCycle:
     cycle = claims.cycles.get(device_backed_names)
     if cycle is None:
         cycle = claims.cycles[device_backed_names] = ledger.allocator.start_cycle(
@@ -382,11 +371,7 @@ def _claims_to_allocate(
 
 
 def _result_names(allocation: AllocationResult | None) -> Iterable[str]:
-    return (
-        (device_result.request for device_result in allocation.devices.results)
-        if allocation is not None
-        else ()
-    )
+    return (device_result.request for device_result in allocation.devices.results) if allocation is not None else ()
 
 
 def _subrequest_score(claim: ResourceClaim, result_names: frozenset[str]) -> int:

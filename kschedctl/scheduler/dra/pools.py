@@ -143,13 +143,9 @@ class SliceIndex:
             for pool, parsed_slices in relevant_slices.items()
             if (pool_view := self._build_pool(pool, parsed_slices))
         ]
-        pool_views += [
-            pool_view for pool_view in self._broken_counter_pools() if pool_view.id not in relevant_slices
-        ]
+        pool_views += [pool_view for pool_view in self._broken_counter_pools() if pool_view.id not in relevant_slices]
         pool_views = [pool_view for pool_view in pool_views if pool_view.devices or not pool_view.is_usable]
-        return tuple(
-            sorted(pool_views, key=lambda pool_view: (pool_view.has_binding_conditions, pool_view.id))
-        )
+        return tuple(sorted(pool_views, key=lambda pool_view: (pool_view.has_binding_conditions, pool_view.id)))
 
     def _broken_counter_pools(self) -> tuple[PoolView, ...]:
         """Return the unusable pools as seen from nodes that see only their counter slices."""
@@ -192,9 +188,7 @@ class SliceIndex:
             node_slices.sort(key=lambda parsed_slice: parsed_slice.name)
         if not incomplete_reason or self._rules.uses_incomplete_pools:
             invalid_reason = self._invalid_reason(node_slices, other_slices)
-        devices = tuple(
-            (parsed_slice, device) for parsed_slice in node_slices for device in parsed_slice.devices
-        )
+        devices = tuple((parsed_slice, device) for parsed_slice in node_slices for device in parsed_slice.devices)
         is_searched = self._rules.uses_incomplete_pools or not (incomplete_reason or invalid_reason)
         return PoolView(
             id=pool,
@@ -202,8 +196,7 @@ class SliceIndex:
             invalid_reason=invalid_reason,
             devices=devices,
             counter_pools=self._build_counter_pools(pool, node_slices, other_slices),
-            has_binding_conditions=is_searched
-            and any(device.spec.binding_conditions for _, device in devices),
+            has_binding_conditions=is_searched and any(device.spec.binding_conditions for _, device in devices),
         )
 
     def _in_search_order(self, parsed_slices: Iterable[ParsedSlice]) -> list[ParsedSlice]:
@@ -211,9 +204,7 @@ class SliceIndex:
         ordered_slices = sorted(parsed_slices, key=self._input_order.__getitem__)
         if self._rules.conditional_slices_last:
             ordered_slices.sort(
-                key=lambda parsed_slice: any(
-                    device.spec.binding_conditions for device in parsed_slice.devices
-                )
+                key=lambda parsed_slice: any(device.spec.binding_conditions for device in parsed_slice.devices)
             )
         return ordered_slices
 
@@ -267,8 +258,7 @@ def _slice_matches_node(parsed_slice: ParsedSlice, node: Node) -> bool:
         return parsed_slice.matches_node(node)
     except NodeSelectionError as error:
         error_text = (
-            "gather pool information: failed to perform node selection "
-            f"for slice {parsed_slice.name}: {error}"
+            f"gather pool information: failed to perform node selection for slice {parsed_slice.name}: {error}"
         )
         raise AllocationError(error_text) from error
 

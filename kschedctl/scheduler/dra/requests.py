@@ -120,28 +120,16 @@ def compile_claims(
 def _compile_claim(claim: ResourceClaim, request_compiler: _RequestCompiler) -> ParsedClaim:
     constraint_specs = claim.spec.devices.constraints
     unknown_index = next(
-        (
-            i
-            for i, spec in enumerate(constraint_specs)
-            if new_constraint(spec, request_compiler.features) is None
-        ),
-        None,
+        (i for i, spec in enumerate(constraint_specs) if new_constraint(spec, request_compiler.features) is None), None
     )
     problem = ""
     if unknown_index is not None:
         problem = (
-            f"claim {claim.full_name}, constraint #{unknown_index}: empty "
-            "constraint (unsupported constraint type?)"
+            f"claim {claim.full_name}, constraint #{unknown_index}: empty constraint (unsupported constraint type?)"
         )
     features = request_compiler.features
-    distinct_index = next(
-        (i for i, spec in enumerate(constraint_specs) if spec.distinct_attribute is not None), None
-    )
-    if (
-        distinct_index is not None
-        and features.allocator_rules.strict_constraints
-        and not features.consumable_capacity
-    ):
+    distinct_index = next((i for i, spec in enumerate(constraint_specs) if spec.distinct_attribute is not None), None)
+    if distinct_index is not None and features.allocator_rules.strict_constraints and not features.consumable_capacity:
         error_text = "has distinctAttribute, but the DRAConsumableCapacity feature is disabled"
         problem = f"claim {claim.full_name}, constraint #{distinct_index}: {error_text}"
     requests = tuple(request_compiler.compile_request(request) for request in claim.spec.devices.requests)
@@ -177,16 +165,13 @@ class _RequestCompiler(Struct, frozen=True):
         if request.exactly is not None and request.exactly.capacity is not None:
             return f"{error_prefix}: {error_text}"
         subrequest_name = next(
-            (subrequest.name for subrequest in request.first_available if subrequest.capacity is not None),
-            None,
+            (subrequest.name for subrequest in request.first_available if subrequest.capacity is not None), None
         )
         if subrequest_name is None or rejection_mode is CapacityRejectionMode.BY_REQUEST:
             return f"{error_prefix}: {error_text}" if subrequest_name is not None else ""
         return f"claim {self.claim_name}, subrequest {subrequest_name}: {error_text}"
 
-    def _compile_exact(
-        self, request: str, spec: ExactDeviceRequest | DeviceSubRequest, index: int
-    ) -> ExactRequest:
+    def _compile_exact(self, request: str, spec: ExactDeviceRequest | DeviceSubRequest, index: int) -> ExactRequest:
         subrequest = spec.name if isinstance(spec, DeviceSubRequest) else ""
         admin_access = spec.admin_access if isinstance(spec, ExactDeviceRequest) else None
         device_class = self.find_class(spec.device_class_name)
@@ -208,8 +193,7 @@ class _RequestCompiler(Struct, frozen=True):
             capacity=self._parse_capacity(capacity),
             selectors=self._collect_selectors(spec.selectors, device_class),
             derived_attributes={
-                derived_attribute.name: derived_attribute.expression
-                for derived_attribute in spec.derived_attributes
+                derived_attribute.name: derived_attribute.expression for derived_attribute in spec.derived_attributes
             }
             if self.features.derived_attributes
             else {},
@@ -223,10 +207,7 @@ class _RequestCompiler(Struct, frozen=True):
             raise InputError(f"ResourceClaim {self.claim_name}: {error}") from error
 
     def _validation_error(
-        self,
-        spec: ExactDeviceRequest | DeviceSubRequest,
-        admin_access: bool | None,
-        device_class: DeviceClass | None,
+        self, spec: ExactDeviceRequest | DeviceSubRequest, admin_access: bool | None, device_class: DeviceClass | None
     ) -> str:
         has_derived_attributes = self.features.rules.alpha_fields_exist and bool(spec.derived_attributes)
         if has_derived_attributes and not self.features.derived_attributes:

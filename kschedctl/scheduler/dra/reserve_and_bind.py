@@ -44,9 +44,7 @@ class Deallocation(Struct, frozen=True):
         return any(change is not None for change in (self.to_deallocate, self.to_delete, self.to_unreserve))
 
 
-def post_filter(
-    claims: PodClaims | None, unavailable_indexes: Iterable[int], pod: AdmittedPod
-) -> Deallocation:
+def post_filter(claims: PodClaims | None, unavailable_indexes: Iterable[int], pod: AdmittedPod) -> Deallocation:
     """Choose the claim to deallocate, if any.
 
     Args:
@@ -103,9 +101,7 @@ def apply_deallocation(change: Deallocation, ledger: ClaimTracker) -> Undo:
 
 def reserve(claims: PodClaims, fit: NodeFit) -> DeviceClaimProblem | None:
     """Return Reserve's error if Filter found no devices for the pending claims."""
-    return (
-        DeviceClaimProblem("error", ALLOCATION_NOT_FOUND) if claims.pending and fit.solution is None else None
-    )
+    return DeviceClaimProblem("error", ALLOCATION_NOT_FOUND) if claims.pending and fit.solution is None else None
 
 
 def bind_claims(
@@ -164,13 +160,8 @@ def _assign_allocations(
             for claim, allocation_result in zip(claims.pending, new_results, strict=False)
         ]
     in_flight = dict(claims.in_flight)
-    in_flight_results = [
-        in_flight[i].claim.status.allocation for i, _ in claims.unallocated if i in in_flight
-    ]
-    allocation_results = [
-        *new_results,
-        *(allocation for allocation in in_flight_results if allocation is not None),
-    ]
+    in_flight_results = [in_flight[i].claim.status.allocation for i, _ in claims.unallocated if i in in_flight]
+    allocation_results = [*new_results, *(allocation for allocation in in_flight_results if allocation is not None)]
     return [
         ledger.allocate(claim, allocation_result)
         for (i, claim), allocation_result in zip(claims.unallocated, allocation_results, strict=False)
@@ -199,9 +190,7 @@ def _unused_claim_name(pod: AdmittedPod, ledger: ClaimTracker) -> str:
     """Return an unused name for a pod's extended resource claim. The real name is generated."""
     base_name = f"{pod.name}-extended-resources"
     numbered_names = (f"{base_name}-{name_suffix}" for name_suffix in count(1))
-    return next(
-        name for name in chain([base_name], numbered_names) if ledger.find(pod.namespace, name) is None
-    )
+    return next(name for name in chain([base_name], numbered_names) if ledger.find(pod.namespace, name) is None)
 
 
 def _is_reserved_only_for(claim: ResourceClaim, pod: AdmittedPod) -> bool:

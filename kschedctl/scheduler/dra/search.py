@@ -26,12 +26,7 @@ from kschedctl.scheduler.dra.node_match import NodeSelectionError
 from kschedctl.scheduler.dra.node_operations import declares_optional_operations
 from kschedctl.scheduler.dra.pools import PoolView
 from kschedctl.scheduler.dra.requests import MAX_DEVICES, ExactRequest, ParsedClaim, RequestSelector
-from kschedctl.scheduler.dra.search_state import (
-    CandidateDevice,
-    DevicePlacement,
-    SearchState,
-    candidate_devices,
-)
+from kschedctl.scheduler.dra.search_state import CandidateDevice, DevicePlacement, SearchState, candidate_devices
 from kschedctl.scheduler.dra.selector_cache import SelectorCache
 from kschedctl.scheduler.dra.trace import SearchTrace, SelectorMismatch
 from kschedctl.scheduler.dra.usage import PoolUsage
@@ -41,23 +36,17 @@ MAX_STEPS = 2_000_000
 """The number of placements after which the search gives up. kube-scheduler times out after ten seconds."""
 
 
-def is_pruning_safe(
-    claims: Sequence[ParsedClaim], devices: Iterable[CandidateDevice], rules: AllocatorRules
-) -> bool:
+def is_pruning_safe(claims: Sequence[ParsedClaim], devices: Iterable[CandidateDevice], rules: AllocatorRules) -> bool:
     """Return whether symmetry pruning is safe for these claims and devices."""
     has_constraints = False
     loses_distinct_values = rules.distinct_values is DistinctValues.LAST_OF_EACH_REQUEST
     for claim in claims:
-        all_mode_requests = [
-            alternative for alternative in _all_alternatives(claim) if alternative.all_devices
-        ]
+        all_mode_requests = [alternative for alternative in _all_alternatives(claim) if alternative.all_devices]
         if loses_distinct_values and any(spec.distinct_attribute is not None for spec in claim.constraints):
             return False  # the allocator loses the values of devices that are still placed
         if all_mode_requests and claim.constraints:
             return False  # error or plain failure, depending on which device comes first
-        if rules.confuses_all_mode_subrequests and any(
-            alternative.index for alternative in all_mode_requests
-        ):
+        if rules.confuses_all_mode_subrequests and any(alternative.index for alternative in all_mode_requests):
             return False  # after the first device, the allocator continues with the first alternative
         has_constraints |= bool(claim.constraints)
     if rules.refusals_leave_no_trace:
@@ -122,9 +111,7 @@ class DeviceSearch:
         self._all_mode_devices: dict[ExactRequest, list[CandidateDevice]] = {}
         self._search_state = SearchState(cycle.claims, cycle.features, cycle.counters, cycle.selection, trace)
         depends_on_order = self._rules.checks_nth_device_capacity and self._features.consumable_capacity
-        self._prunes_equivalent = not depends_on_order and is_pruning_safe(
-            cycle.claims, self._candidates, self._rules
-        )
+        self._prunes_equivalent = not depends_on_order and is_pruning_safe(cycle.claims, self._candidates, self._rules)
         self._step_count = 0
 
     def run(self) -> tuple[tuple[DevicePlacement, ...], ...] | None:
@@ -139,9 +126,7 @@ class DeviceSearch:
         try:
             return self._search_state.placements if self._allocate_request(0, 0) else None
         except RecursionError as error:
-            raise UnsupportedError(
-                f"the claims on node {self._node.name} request too many devices"
-            ) from error
+            raise UnsupportedError(f"the claims on node {self._node.name} request too many devices") from error
 
     def _validate_claim(self, claim: ParsedClaim) -> None:
         """Validate a claim's requests and list the devices for those with `allocationMode: All`."""
@@ -153,14 +138,10 @@ class DeviceSearch:
             if self._rules.limit_names_the_request and total_devices + min_count > MAX_DEVICES:
                 error_text = f"adding {min_count} devices exceeds the claim limit of {MAX_DEVICES}"
                 error_prefix = f"claim {claim.claim.full_name}, request {request.asks[0].request_name}"
-                raise AllocationError(
-                    f"{error_prefix}: {error_text}, with {total_devices} already accounted for"
-                )
+                raise AllocationError(f"{error_prefix}: {error_text}, with {total_devices} already accounted for")
             total_devices += min_count
         if total_devices > MAX_DEVICES:
-            error_text = (
-                f"number of requested devices {total_devices} exceeds the claim limit of {MAX_DEVICES}"
-            )
+            error_text = f"number of requested devices {total_devices} exceeds the claim limit of {MAX_DEVICES}"
             raise AllocationError(f"claim {claim.claim.full_name}: {error_text}")
         if claim.problem:
             raise AllocationError(claim.problem)
@@ -185,9 +166,7 @@ class DeviceSearch:
             )
             if pool_problem:
                 error_text = f"asks for all devices, but resource pool {pool.id} is {pool_problem}"
-                error_type = (
-                    AllocationError if self._rules.broken_pools_fail_the_cycle else NodeAllocationError
-                )
+                error_type = AllocationError if self._rules.broken_pools_fail_the_cycle else NodeAllocationError
                 raise error_type(f"{request.error_prefix}: {error_text}")
             for candidate in self._candidates[pool_offset : pool_offset + len(pool.devices)]:
                 if self._is_selectable(selecting_request, candidate) and self._search_state.has_capacity(
@@ -215,17 +194,14 @@ class DeviceSearch:
         if request_index >= len(requests):
             return self._allocate_request(claim_index + 1, 0)
         return any(
-            self._allocate_devices(request_index, alternative, 0, 0)
-            for alternative in requests[request_index].asks
+            self._allocate_devices(request_index, alternative, 0, 0) for alternative in requests[request_index].asks
         )
 
     def _allocate_devices(
         self, request_index: int, alternative: ExactRequest, placed_count: int, start_index: int
     ) -> bool:
         """Allocate a request's remaining devices, starting at number `placed_count`, then all later requests."""
-        device_count = (
-            len(self._all_mode_devices[alternative]) if alternative.all_devices else alternative.count
-        )
+        device_count = len(self._all_mode_devices[alternative]) if alternative.all_devices else alternative.count
         if alternative.all_devices and not device_count:
             return False
         if placed_count >= device_count:
@@ -236,9 +212,7 @@ class DeviceSearch:
             return self._allocate_next_all_mode(request_index, alternative, placed_count)
         return self._allocate_next_exact_count(request_index, alternative, placed_count, start_index)
 
-    def _allocate_next_all_mode(
-        self, request_index: int, alternative: ExactRequest, placed_count: int
-    ) -> bool:
+    def _allocate_next_all_mode(self, request_index: int, alternative: ExactRequest, placed_count: int) -> bool:
         if self._trace is not None and not placed_count:
             self._trace.record_required(
                 alternative, [candidate.location for candidate in self._all_mode_devices[alternative]]
@@ -323,9 +297,7 @@ class DeviceSearch:
             describe_mismatch = partial(_describe_mismatch, request.selectors[selector_result.failed_index])
             self._search_state.record_rejection(request, candidate, SelectorMismatch(describe_mismatch))
 
-    def _selector_error(
-        self, selector: RequestSelector, problem: CelProblem, candidate: CandidateDevice
-    ) -> str:
+    def _selector_error(self, selector: RequestSelector, problem: CelProblem, candidate: CandidateDevice) -> str:
         selector_source, error_text = selector.source, problem.message
         if self._rules.selector_errors_name_the_device and problem.kind == "runtime":
             selector_source, error_text = (

@@ -156,9 +156,7 @@ class SearchState:
             return False
         return True
 
-    def has_capacity(
-        self, request: ExactRequest, candidate: CandidateDevice, *, ignore_usage: bool = False
-    ) -> bool:
+    def has_capacity(self, request: ExactRequest, candidate: CandidateDevice, *, ignore_usage: bool = False) -> bool:
         """Return whether the device has enough capacity. With `ignore_usage`, ignore what others consume.
 
         Raises:
@@ -167,10 +165,7 @@ class SearchState:
         if not self._features.consumable_capacity:
             return True
         fractional = self._features.fractional_capacity
-        capacity, consumes_capacity = (
-            self._requested_capacity(request, candidate),
-            self._consumes_capacity(request),
-        )
+        capacity, consumes_capacity = (self._requested_capacity(request, candidate), self._consumes_capacity(request))
         problem = (
             request_problem(candidate.device, request.capacity)
             if capacity and self._rules.rejects_negative_amounts
@@ -189,9 +184,7 @@ class SearchState:
         else:
             problem = exceeds_total_reason(candidate.device, capacity)
         if problem and self._trace is not None:
-            fits_alone = not shortage_reason(
-                candidate.device, capacity, tentative_usage, fractional=fractional
-            )
+            fits_alone = not shortage_reason(candidate.device, capacity, tentative_usage, fractional=fractional)
             self.record_rejection(
                 request, candidate, Contention(problem, (candidate.location[1],)) if fits_alone else problem
             )
@@ -214,9 +207,7 @@ class SearchState:
             self.record_rejection(request, candidate, IN_USE)
             return False
         if candidate.device.consumes_counters and not self._features.partitionable_devices:
-            self.record_rejection(
-                request, candidate, "uses shared counters, but DRAPartitionableDevices is disabled"
-            )
+            self.record_rejection(request, candidate, "uses shared counters, but DRAPartitionableDevices is disabled")
             return False
         consumes_counters = self._needs_counters(candidate) and self._consumes_capacity(request)
         if consumes_counters and not self._consume_counters(request, candidate):
@@ -224,9 +215,7 @@ class SearchState:
         is_accepted = self._tolerates_taints(request, candidate) and self._add_to_constraints(
             request, candidate, required
         )
-        if not is_accepted or not self.has_capacity(
-            request, self._capacity_checked_device(request, candidate)
-        ):
+        if not is_accepted or not self.has_capacity(request, self._capacity_checked_device(request, candidate)):
             self._roll_back_partial(
                 request, candidate, consumes_counters=consumes_counters, added_to_constraints=is_accepted
             )
@@ -287,12 +276,7 @@ class SearchState:
         return not problem
 
     def _roll_back_partial(
-        self,
-        request: ExactRequest,
-        candidate: CandidateDevice,
-        *,
-        consumes_counters: bool,
-        added_to_constraints: bool,
+        self, request: ExactRequest, candidate: CandidateDevice, *, consumes_counters: bool, added_to_constraints: bool
     ) -> None:
         """Roll back a partly placed device, in versions that do so."""
         if not self._rules.refusals_leave_no_trace:
@@ -302,9 +286,7 @@ class SearchState:
         if consumes_counters:
             self._release_counters(candidate)
 
-    def _record_placement(
-        self, request: ExactRequest, candidate: CandidateDevice, *, consumes_counters: bool
-    ) -> None:
+    def _record_placement(self, request: ExactRequest, candidate: CandidateDevice, *, consumes_counters: bool) -> None:
         """Record a successful placement."""
         consumed_amounts: Consumption | None = None
         previous_consumption = self._consumed_capacity.get(candidate.index)
@@ -344,9 +326,7 @@ class SearchState:
             if claim_constraint.add(request.request_name, request.subrequest_name, attribute_value):
                 continue
             if required:
-                error_text = (
-                    f"cannot add device {candidate.id} because a claim constraint would not be satisfied"
-                )
+                error_text = f"cannot add device {candidate.id} because a claim constraint would not be satisfied"
                 raise AllocationError(f"{request.error_prefix}: {error_text}")
             self.record_rejection(
                 request, candidate, claim_constraint.rejection_reason(request.request_name, attribute_value)
@@ -390,9 +370,7 @@ class SearchState:
         if placement.consumed_capacity is None:
             self._holders_by_device.get(candidate.index, set()).discard(self._holder_id(request))
         elif placement.consumed_capacity or full_rollback:
-            self._release_share(
-                candidate, placement, drop_entry=placement.is_first_share or not full_rollback
-            )
+            self._release_share(candidate, placement, drop_entry=placement.is_first_share or not full_rollback)
 
     def _remove_from_constraints(self, request: ExactRequest) -> None:
         for claim_constraint in self._constraints[request.claim_index]:
@@ -405,9 +383,7 @@ class SearchState:
             if self._features.compatibility_groups:
                 self._compatibility.undo_last()
 
-    def _release_share(
-        self, candidate: CandidateDevice, placement: DevicePlacement, *, drop_entry: bool
-    ) -> None:
+    def _release_share(self, candidate: CandidateDevice, placement: DevicePlacement, *, drop_entry: bool) -> None:
         """Release a share's capacity, and drop the device's entry once nothing is consumed.
 
         Other shares that consume zero capacity also rely on that entry. `drop_entry` drops it regardless.
@@ -420,15 +396,11 @@ class SearchState:
         if drop_entry and not any(consumed_amounts.values()):
             del self._consumed_capacity[candidate.index]
 
-    def record_rejection(
-        self, request: ExactRequest, candidate: CandidateDevice, reason: RejectionReason
-    ) -> None:
+    def record_rejection(self, request: ExactRequest, candidate: CandidateDevice, reason: RejectionReason) -> None:
         """Record why a device was rejected."""
         if self._trace is not None:
             self._trace.record_rejected(request, candidate.location, reason)
 
 
 def _known_constraints(claim: ParsedClaim, features: Features) -> list[Constraint]:
-    return [
-        constraint for constraint in new_constraints(claim.constraints, features) if constraint is not None
-    ]
+    return [constraint for constraint in new_constraints(claim.constraints, features) if constraint is not None]

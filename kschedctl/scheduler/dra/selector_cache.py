@@ -77,9 +77,7 @@ class SelectorCache:
         if expression is None:
             return attribute_value(device, name)
         derived_attribute = self._selectors.derived_attribute(expression, device)
-        return (
-            derived_attribute if isinstance(derived_attribute, CelProblem) else typed_value(derived_attribute)
-        )
+        return derived_attribute if isinstance(derived_attribute, CelProblem) else typed_value(derived_attribute)
 
     def equivalence_id(self, device: ParsedDevice) -> int:
         """Return a number that is equal for devices that are interchangeable for these claims.

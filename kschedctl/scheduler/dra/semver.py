@@ -36,8 +36,7 @@ class Semver(Struct, frozen=True, eq=False):
 
     def _sort_key(self) -> tuple[object, ...]:
         prerelease_part = tuple(
-            (0, int(identifier), "") if identifier.isdigit() else (1, 0, identifier)
-            for identifier in self.prerelease
+            (0, int(identifier), "") if identifier.isdigit() else (1, 0, identifier) for identifier in self.prerelease
         )
         return (self.major, self.minor, self.patch, not self.prerelease, prerelease_part)
 

@@ -92,9 +92,7 @@ class SearchTrace(Struct):
 
     _tried_by_request: dict[ExactRequest, _TriedDevices] = field(default_factory=dict)
 
-    def record_rejected(
-        self, request: ExactRequest, location: DeviceLocation, reason: RejectionReason
-    ) -> None:
+    def record_rejected(self, request: ExactRequest, location: DeviceLocation, reason: RejectionReason) -> None:
         """Record why a device was rejected."""
         self._tried_by_request.setdefault(request, _TriedDevices()).rejected.setdefault(location, reason)
 
@@ -116,8 +114,7 @@ class SearchTrace(Struct):
             )
             # The other reasons are selector mismatches and pool problems, which prove no match.
             any_device_matched = bool(placed_devices) or any(
-                isinstance(rejection_reason, str | Contention)
-                for rejection_reason in tried_devices.rejected.values()
+                isinstance(rejection_reason, str | Contention) for rejection_reason in tried_devices.rejected.values()
             )
             unselected_locations = (
                 device_location

@@ -88,11 +88,7 @@ class Extenders:
         """Call `filter` on each extender for the rows that passed the plugins, int64 (F,)."""
         if not self._clients:
             return ExtenderFilterResult(feasible)
-        status_by_node, silently_dropped, unknown_nodes = (
-            dict[str, Status](),
-            dict[str, str](),
-            dict[str, str](),
-        )
+        status_by_node, silently_dropped, unknown_nodes = (dict[str, Status](), dict[str, str](), dict[str, str]())
         row_of = cluster.nodes.row_of
         nodes = tuple(cluster.nodes.objects[row] for row in feasible.tolist())
         has_node_objects, was_called = False, False
@@ -113,9 +109,7 @@ class Extenders:
             status_by_node |= _failure_statuses(filter_reply, extender_url)
             accepted_names = {node.name for node in accepted_nodes}
             silently_dropped |= {
-                node.name: extender_url
-                for node in nodes
-                if node.name not in accepted_names | status_by_node.keys()
+                node.name: extender_url for node in nodes if node.name not in accepted_names | status_by_node.keys()
             }
             unknown_nodes = {
                 node.name: unknown_nodes.get(node.name, extender_url)
@@ -128,8 +122,7 @@ class Extenders:
             return ExtenderFilterResult(feasible)
         unknown_rows = {node_name: len(row_of) + i for i, node_name in enumerate(unknown_nodes)}
         rows = np.array(
-            [row_of.get(accepted_node.name, unknown_rows.get(accepted_node.name)) for accepted_node in nodes],
-            np.int64,
+            [row_of.get(accepted_node.name, unknown_rows.get(accepted_node.name)) for accepted_node in nodes], np.int64
         )
         node_count_changed = len(rows) != len(feasible)
         return ExtenderFilterResult(
@@ -153,15 +146,11 @@ class Extenders:
             score_by_node: dict[str, int] = {}
             for host, score in host_scores:
                 score_by_node[host] = score_by_node.get(host, 0) + score
-            raw_scores = np.array(
-                [wrap_int64(score_by_node.get(node_name, 0)) for node_name in node_names], np.int64
-            )
+            raw_scores = np.array([wrap_int64(score_by_node.get(node_name, 0)) for node_name in node_names], np.int64)
             was_scored = np.array([node_name in score_by_node for node_name in node_names], bool)
             extender = client.extender
             score_columns.append(
-                ScoreColumn(
-                    extender.url_prefix, extender.weight, raw_scores, raw_scores * _SCORE_SCALE, was_scored
-                )
+                ScoreColumn(extender.url_prefix, extender.weight, raw_scores, raw_scores * _SCORE_SCALE, was_scored)
             )
         return score_columns
 

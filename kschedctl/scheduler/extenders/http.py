@@ -25,9 +25,7 @@ _NANOSECONDS_PER_SECOND: Final = 10**9
 _CHUNK_BYTES: Final = 2**16
 _HEADERS: Final = {"Content-Type": "application/json", "User-Agent": "kschedctl"}
 _HEADER_TIMEOUT_MESSAGE: Final = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
-_BODY_TIMEOUT_MESSAGE: Final = (
-    "context deadline exceeded (Client.Timeout or context cancellation while reading body)"
-)
+_BODY_TIMEOUT_MESSAGE: Final = "context deadline exceeded (Client.Timeout or context cancellation while reading body)"
 
 
 class HttpTransport:
@@ -57,9 +55,7 @@ class HttpTransport:
         try:
             return connection.post(urlsplit(call.url), request_body)
         except TimeoutError as error:
-            timeout_message = (
-                _BODY_TIMEOUT_MESSAGE if str(error) == _BODY_TIMEOUT_MESSAGE else _HEADER_TIMEOUT_MESSAGE
-            )
+            timeout_message = _BODY_TIMEOUT_MESSAGE if str(error) == _BODY_TIMEOUT_MESSAGE else _HEADER_TIMEOUT_MESSAGE
             raise ExtenderCallError(
                 timeout_message
                 if timeout_message is _BODY_TIMEOUT_MESSAGE
@@ -185,9 +181,7 @@ def _tls_context(tls_config: TlsConfig, *, insecure: bool) -> ssl.SSLContext:
     elif tls_config.ca_data or tls_config.ca_file:
         ssl_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         ca_certificates = (
-            _decode_base64(tls_config.ca_data)
-            if tls_config.ca_data
-            else Path(tls_config.ca_file).read_bytes()
+            _decode_base64(tls_config.ca_data) if tls_config.ca_data else Path(tls_config.ca_file).read_bytes()
         )
         ssl_context.load_verify_locations(cadata=ca_certificates.decode())
     if tls_config.cert_data or tls_config.cert_file:

@@ -55,10 +55,7 @@ class RecordingTransport:
         if isinstance(call_outcome, ExtenderCallError):
             recorded_call["error"] = str(call_outcome)
         else:
-            recorded_call |= {
-                "code": call_outcome.code,
-                "body": call_outcome.body.decode("utf-8", "surrogateescape"),
-            }
+            recorded_call |= {"code": call_outcome.code, "body": call_outcome.body.decode("utf-8", "surrogateescape")}
         lines = [recorded_call] if self._outcome_by_request else [_HEADER, recorded_call]
         try:
             with self._recording_path.open(
@@ -128,14 +125,10 @@ def _read_recording(path: Path) -> dict[str, CallOutcome]:
                 outcome_by_request[recorded_call["request"]] = ExtenderCallError(recorded_call["error"])
             else:
                 reply_body = recorded_call["body"].encode("utf-8", "surrogateescape")
-                outcome_by_request[recorded_call["request"]] = HttpReply(
-                    int(recorded_call["code"]), reply_body
-                )
+                outcome_by_request[recorded_call["request"]] = HttpReply(int(recorded_call["code"]), reply_body)
         except (ValueError, KeyError, TypeError, AttributeError, OverflowError) as error:
             source_location = Place(file=str(path), line=line_number)
-            raise InputError(
-                "not an extender recording", place=source_location, hint=_RECORDING_HINT
-            ) from error
+            raise InputError("not an extender recording", place=source_location, hint=_RECORDING_HINT) from error
     return outcome_by_request
 
 

@@ -36,9 +36,7 @@ def decode_first_value(reply_body: bytes) -> Any:
         position = error.pos + len(reply_text[error.pos :]) - len(reply_text[error.pos :].lstrip(_WHITESPACE))
         if position >= len(reply_text) or error.msg.startswith("Unterminated"):
             raise ExtenderCallError("unexpected EOF") from None
-        raise ExtenderCallError(
-            f"invalid character {reply_text[position]!r} in the reply: {error.msg}"
-        ) from None
+        raise ExtenderCallError(f"invalid character {reply_text[position]!r} in the reply: {error.msg}") from None
     except RecursionError:
         raise ExtenderCallError("exceeded max depth") from None
 
@@ -68,9 +66,7 @@ def get_field(
     if field_value is None or (type(field_value) is expected_type and fits_int64):
         return field_value
     go_field_text = f"Go struct field {struct_name}.{field_name} of type {go_type}"
-    raise ExtenderCallError(
-        f"json: cannot unmarshal {_JSON_TYPE_NAMES[type(field_value)]} into {go_field_text}"
-    )
+    raise ExtenderCallError(f"json: cannot unmarshal {_JSON_TYPE_NAMES[type(field_value)]} into {go_field_text}")
 
 
 class FilterReply(Struct, frozen=True):
@@ -130,9 +126,7 @@ def decode_preemption_reply(reply_body: bytes) -> dict[str, MetaVictims]:
     """Decode a `preempt` response into victims by node name. Raise CallError if it is malformed."""
     struct_name = "ExtenderPreemptionResult"
     json_value = expect_type(decode_first_value(reply_body), dict, f"v1.{struct_name}") or {}
-    victims = (
-        get_field(json_value, "NodeNameToMetaVictims", dict, struct_name, "map[string]*v1.MetaVictims") or {}
-    )
+    victims = get_field(json_value, "NodeNameToMetaVictims", dict, struct_name, "map[string]*v1.MetaVictims") or {}
     return {node: _decode_victims(node_victims) for node, node_victims in victims.items()}
 
 
@@ -146,10 +140,7 @@ def _decode_victims(json_value: Any) -> MetaVictims:
 
 def _decode_failed_nodes(json_value: Mapping[str, Any], field_name: str, struct_name: str) -> dict[str, str]:
     reason_by_node = get_field(json_value, field_name, dict, struct_name, "map[string]string") or {}
-    return {
-        node: expect_type(failure_reason, str, "string") or ""
-        for node, failure_reason in reason_by_node.items()
-    }
+    return {node: expect_type(failure_reason, str, "string") or "" for node, failure_reason in reason_by_node.items()}
 
 
 def _decode_nodes(raw_nodes: Any) -> tuple[Node, ...]:

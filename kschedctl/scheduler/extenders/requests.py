@@ -18,9 +18,7 @@ def pod_json(pod: AdmittedPod) -> Json:
     """Encode an admitted pod. Fields that scheduling ignores come from its manifest, if that was kept."""
     source_pod = pod.source
     manifest = (
-        source_pod.spec.written
-        if source_pod is not None and isinstance(source_pod.spec, ManifestPodSpec)
-        else {}
+        source_pod.spec.written if source_pod is not None and isinstance(source_pod.spec, ManifestPodSpec) else {}
     )
     spec = msgspec.to_builtins(without_manifest(pod.spec))
     if pod.node_name:
@@ -66,9 +64,7 @@ def nodes_request(pod: Json, nodes: Sequence[Node], *, by_name: bool) -> Json:
     return {"Pod": pod, "Nodes": node_list, "NodeNames": node_names}
 
 
-def preemption_request(
-    pod: Json, victims: Mapping[str, tuple[Iterable[AdmittedPod], int]], *, by_uid: bool
-) -> Json:
+def preemption_request(pod: Json, victims: Mapping[str, tuple[Iterable[AdmittedPod], int]], *, by_uid: bool) -> Json:
     """Build a `preempt` request from each node's victims and PDB violation count."""
     victims_by_node = {}
     for node, (pods, pdb_violations) in victims.items():

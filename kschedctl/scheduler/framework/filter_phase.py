@@ -74,9 +74,7 @@ class FilterPhase:
         verdicts = [(plugin_verdicts.codes, plugin_verdicts.reasons) for _, plugin_verdicts in self.verdicts]
         own_bytes = array_bytes(self.codes, self.evaluated, self._first_failing_plugin, verdicts)
         return (
-            own_bytes
-            if self._nominated_rejections is None
-            else own_bytes + self._nominated_rejections.filters.nbytes
+            own_bytes if self._nominated_rejections is None else own_bytes + self._nominated_rejections.filters.nbytes
         )
 
     @property
@@ -87,9 +85,7 @@ class FilterPhase:
     def row_status(self, row: int) -> Status | None:
         """Return a row's status from the first failing plugin, as kube-scheduler does, or None if it passes."""
         if self._nominated_rejections is not None and row in self._nominated_rejections.position_by_row:
-            return self._nominated_rejections.filters.row_status(
-                self._nominated_rejections.position_by_row[row]
-            )
+            return self._nominated_rejections.filters.row_status(self._nominated_rejections.position_by_row[row])
         first_plugin_position = int(self._first_failing_plugin[row])
         if first_plugin_position < 0:
             return None
@@ -121,9 +117,7 @@ class FilterPhase:
             for detail in self._plugin_details(plugin, verdicts, plugin_states, np.array([row]))[0]
         )
         return details or (
-            ()
-            if self._nominated_rejections is None
-            else self._nominated_rejections.row_details(row, plugin_states)
+            () if self._nominated_rejections is None else self._nominated_rejections.row_details(row, plugin_states)
         )
 
     def _plugin_details(
@@ -161,9 +155,7 @@ class FilterPhase:
         key_bytes_by_row = np.column_stack(
             [*key_columns, unique_ids.astype("<i8").view(np.uint8).reshape(-1, 8)]
         ).astype(np.uint8)
-        return list(
-            np.ascontiguousarray(key_bytes_by_row).view(f"V{key_bytes_by_row.shape[1]}").ravel().tolist()
-        )
+        return list(np.ascontiguousarray(key_bytes_by_row).view(f"V{key_bytes_by_row.shape[1]}").ravel().tolist())
 
     def details_by_plugin(
         self, rows: Mask, plugin_states: Mapping[str, Any]
@@ -187,9 +179,7 @@ class FilterPhase:
             return self._rejecting_plugins
         plain_rows, nominated_rows = self._split_by_nominated_pass(rows)
         plugin_positions = set(self._first_failing_plugin[plain_rows].tolist()) - {-1}
-        plugin_names = {
-            self.verdicts[first_plugin_position][0].name for first_plugin_position in plugin_positions
-        }
+        plugin_names = {self.verdicts[first_plugin_position][0].name for first_plugin_position in plugin_positions}
         if self._nominated_rejections is not None:
             plugin_names |= self._nominated_rejections.filters.rejecting_plugins(nominated_rows)
         if is_all_rows:
@@ -221,10 +211,7 @@ class FilterPhase:
         """Split `rows` into a mask of those with their own status and a mask into the nominated-pod pass."""
         if self._nominated_rejections is None:
             return rows, np.zeros(0, bool)
-        plain_rows, nominated_rows = (
-            rows.copy(),
-            np.zeros(len(self._nominated_rejections.filters.codes), bool),
-        )
+        plain_rows, nominated_rows = (rows.copy(), np.zeros(len(self._nominated_rejections.filters.codes), bool))
         plain_rows[self._nominated_rejections.rows] = False
         nominated_rows[self._nominated_rejections.positions] = rows[self._nominated_rejections.rows]
         return plain_rows, nominated_rows

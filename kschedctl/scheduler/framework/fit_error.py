@@ -7,9 +7,7 @@ from collections.abc import Mapping
 ERR_NO_NODES_AVAILABLE = "no nodes available to schedule pods"
 
 
-def fit_error_message(
-    nodes: int, reasons: Mapping[str, int], *, pre_filter: str = "", post_filter: str = ""
-) -> str:
+def fit_error_message(nodes: int, reasons: Mapping[str, int], *, pre_filter: str = "", post_filter: str = "") -> str:
     """Build the message for an unschedulable pod (upstream `FitError.Error`).
 
     Args:
@@ -24,8 +22,7 @@ def fit_error_message(
     elif reasons:
         # kube-scheduler sorts the formatted strings bytewise, so "10 x" comes before "2 y".
         counted_reasons = sorted(
-            (f"{rejected_node_count} {reason}" for reason, rejected_node_count in reasons.items()),
-            key=str.encode,
+            (f"{rejected_node_count} {reason}" for reason, rejected_node_count in reasons.items()), key=str.encode
         )
         message += f" {', '.join(counted_reasons)}."
     return f"{message} {post_filter}" if post_filter else message

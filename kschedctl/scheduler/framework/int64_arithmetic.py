@@ -10,9 +10,7 @@ from kschedctl.scheduler.cache.arrays import Ints
 
 def saturating_add(left: Ints, right: Ints | int) -> Ints:
     """Add, stopping at the int64 limits. Shapes broadcast."""
-    return np.asarray(
-        np.clip(left.astype(object) + np.asarray(right, object), INT64_MIN, INT64_MAX), np.int64
-    )
+    return np.asarray(np.clip(left.astype(object) + np.asarray(right, object), INT64_MIN, INT64_MAX), np.int64)
 
 
 def truncated_divide(dividend: Ints, divisor: Ints | int) -> Ints:

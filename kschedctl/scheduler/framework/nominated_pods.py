@@ -48,9 +48,7 @@ def find_nominated_pods(pod: PodRecord, rows: Rows, row_mask: Mask | None = None
     row_columns = column_by_node[rows.index]
     positions = np.flatnonzero(row_columns >= 0 if row_mask is None else (row_columns >= 0) & row_mask)
     selected_columns = row_columns[positions]
-    stacked_pod_ids = _stack_by_column(
-        node_position[counts_in_full], pods[counts_in_full], len(nominated_nodes)
-    )
+    stacked_pod_ids = _stack_by_column(node_position[counts_in_full], pods[counts_in_full], len(nominated_nodes))
     return NominatedPods(
         positions,
         stacked_pod_ids[:, selected_columns],
@@ -86,9 +84,7 @@ def _is_same_pod(pod: PodRecord, nominated_pod_ids: Ints, cluster: ClusterState)
 def _stack_by_column(columns: Ints, pods: Ints, column_count: int) -> Ints:
     """Stack pods into their columns, int64 (depth, count). `columns`, int64 (K,), must be ascending."""
     column_starts = np.flatnonzero(np.diff(columns, prepend=-1))
-    depth_in_column = np.arange(len(columns)) - np.repeat(
-        column_starts, np.diff(column_starts, append=len(columns))
-    )
+    depth_in_column = np.arange(len(columns)) - np.repeat(column_starts, np.diff(column_starts, append=len(columns)))
     stacked_pod_ids = np.full((int(depth_in_column.max(initial=-1)) + 1, column_count), -1, np.int64)
     stacked_pod_ids[depth_in_column, columns] = pods
     return stacked_pod_ids

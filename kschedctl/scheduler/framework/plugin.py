@@ -21,12 +21,7 @@ from msgspec import Struct
 from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.placement import (
-    GroupPostFilterResult,
-    Placement,
-    PlacementTrial,
-    PodGroupInfo,
-)
+from kschedctl.scheduler.framework.placement import GroupPostFilterResult, Placement, PlacementTrial, PodGroupInfo
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec
 from kschedctl.scheduler.framework.rejection_cause import Cause
 from kschedctl.scheduler.framework.status import Background, Detail, Status
@@ -200,9 +195,7 @@ class Plugin(Generic[FilterState, ScoreState]):
             sign: +1 or -1.
         """
 
-    def post_filter(
-        self, pod: PodRecord, state: FilterState | NoState, cluster: ClusterState
-    ) -> Status | None:
+    def post_filter(self, pod: PodRecord, state: FilterState | NoState, cluster: ClusterState) -> Status | None:
         """Run PostFilter and return its status, if any. DefaultPreemption is handled separately.
 
         `state` is MISSING if another plugin ended PreFilter before this one ran.
@@ -242,12 +235,7 @@ class Plugin(Generic[FilterState, ScoreState]):
         """
 
     def permit(
-        self,
-        pod: PodRecord,
-        state: FilterState,
-        cluster: ClusterState,
-        row: int,
-        waiting: Sequence[PodRecord],
+        self, pod: PodRecord, state: FilterState, cluster: ClusterState, row: int, waiting: Sequence[PodRecord]
     ) -> PermitResult:
         """Allow, delay or reject the binding of a reserved pod.
 
@@ -304,20 +292,14 @@ class Plugin(Generic[FilterState, ScoreState]):
         """Explain why `filter` rejects one row. Called only for rows that appear in a report."""
         return ()
 
-    def details_of(
-        self, state: FilterState, rows: Rows, index: npt.NDArray[np.int64]
-    ) -> list[tuple[Detail, ...]]:
+    def details_of(self, state: FilterState, rows: Rows, index: npt.NDArray[np.int64]) -> list[tuple[Detail, ...]]:
         """Return `details` for the rows at `index`, int64 (k,). Equal details share one tuple."""
         interned_details: dict[tuple[Detail, ...], tuple[Detail, ...]] = {}
         row_details = [self.details(state, rows, row) for row in index.tolist()]
         return [interned_details.setdefault(details, details) for details in row_details]
 
     def background(
-        self,
-        pod: PodRecord,
-        cluster: ClusterState,
-        state: FilterState | None,
-        feasible: npt.NDArray[np.int64] | None,
+        self, pod: PodRecord, cluster: ClusterState, state: FilterState | None, feasible: npt.NDArray[np.int64] | None
     ) -> tuple[Background, ...]:
         """Return the cluster-wide data behind the plugin's results. Called once per reported decision.
 

@@ -29,10 +29,7 @@ def guarded_plugin_class(plugin: type[AnyPlugin]) -> type[AnyPlugin]:
 
 
 def _build_guarded_class(plugin: type[AnyPlugin]) -> type[AnyPlugin]:
-    class_members: dict[str, Any] = {
-        "__module__": plugin.__module__,
-        "__init__": _guard_method(plugin, "__init__"),
-    }
+    class_members: dict[str, Any] = {"__module__": plugin.__module__, "__init__": _guard_method(plugin, "__init__")}
     for method_name, base_method in vars(Plugin).items():
         if method_name.startswith("_") or method_name in _UNGUARDED_METHODS or not callable(base_method):
             continue

@@ -29,8 +29,7 @@ class ParsedMessage(Struct, frozen=True):
 def recorded_scheduler_message(pod: Pod) -> str | None:
     """Return kube-scheduler's last message for an unschedulable pod, if any."""
     condition = next(
-        (pod_condition for pod_condition in pod.status.conditions if pod_condition.type == "PodScheduled"),
-        None,
+        (pod_condition for pod_condition in pod.status.conditions if pod_condition.type == "PodScheduled"), None
     )
     if condition is None or condition.status != "False" or condition.reason != "Unschedulable":
         return None
@@ -40,20 +39,14 @@ def recorded_scheduler_message(pod: Pod) -> str | None:
 def filter_reasons(message: str) -> list[str]:
     """Return the reasons for which a message rejects nodes, except one that is cut off."""
     parsed_message = parse_message(message)
-    return (
-        [reason for reason in parsed_message.reasons if not reason.endswith("..")]
-        if parsed_message.nodes
-        else []
-    )
+    return [reason for reason in parsed_message.reasons if not reason.endswith("..")] if parsed_message.nodes else []
 
 
 def has_same_reasons(recorded_message: str, simulated_message: str) -> bool:
     """Compare two messages, ignoring node counts, preemption and the taint names that older versions include."""
 
     def normalized_reasons(message: str) -> set[str]:
-        message_reasons = filter_reasons(message) or [
-            without_post_filter(_MESSAGE_PREFIX.sub("", message, 1))
-        ]
+        message_reasons = filter_reasons(message) or [without_post_filter(_MESSAGE_PREFIX.sub("", message, 1))]
         return {
             _TAINT_REASON if reason.startswith(_TAINT_REASON) else reason.partition(". ")[0]
             for reason in message_reasons
@@ -67,9 +60,7 @@ def parse_message(message_text: str) -> ParsedMessage:
     prefix_match = _MESSAGE_PREFIX.match(message_text)
     if prefix_match is None:
         return ParsedMessage(0, {message_text: 1} if message_text else {}, "")
-    filter_reasons_text, _, preemption_text = message_text[prefix_match.end() :].partition(
-        _PREEMPTION_SEPARATOR
-    )
+    filter_reasons_text, _, preemption_text = message_text[prefix_match.end() :].partition(_PREEMPTION_SEPARATOR)
     if filter_reasons_text.endswith(","):  # other PostFilter plugins add their messages before preemption's
         filter_reasons_text = filter_reasons_text.rpartition(". ")[0]
     count_by_reason = {}

@@ -54,9 +54,7 @@ class Cause(Struct, frozen=True):
             "StorageClass or CSI driver, depending on the code. Empty if none applies."
         ),
     ] = ""
-    kind: Annotated[
-        str, Meta(description="Kind of the object involved. Empty if there is no single one.")
-    ] = ""
+    kind: Annotated[str, Meta(description="Kind of the object involved. Empty if there is no single one.")] = ""
     namespace: Annotated[str, Meta(description="Namespace of that object.")] = ""
     name: Annotated[str, Meta(description="Name of that object.")] = ""
 

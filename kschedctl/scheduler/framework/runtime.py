@@ -63,24 +63,16 @@ class Framework:
     """
 
     def __init__(
-        self,
-        profile: Profile,
-        registry: Mapping[str, type[AnyPlugin]],
-        version: Version,
-        gates: FeatureGates,
+        self, profile: Profile, registry: Mapping[str, type[AnyPlugin]], version: Version, gates: FeatureGates
     ) -> None:
         self.profile = profile
         self.version = version
         self.preempts_pod_groups = gates.group_cycle is GroupCycle.OF_GROUPS
         self._resize_preemption_enabled = gates.enabled("InPlacePodVerticalScalingSchedulerPreemption")
-        plugin_names = dict.fromkeys(
-            plugin_name for point in ExtensionPoint for plugin_name in profile.plugins(point)
-        )
+        plugin_names = dict.fromkeys(plugin_name for point in ExtensionPoint for plugin_name in profile.plugins(point))
         self._plugins = {
             plugin_name: _class_to_instantiate(registry[plugin_name])(
-                PluginContext(
-                    version.facts, gates, profile.args(plugin_name), profile.enabled_points(plugin_name)
-                )
+                PluginContext(version.facts, gates, profile.args(plugin_name), profile.enabled_points(plugin_name))
             )
             for plugin_name in plugin_names
             if plugin_name in registry
@@ -107,9 +99,7 @@ class Framework:
 
     def _collect_plugins(self, point: ExtensionPoint) -> tuple[AnyPlugin, ...]:
         return tuple(
-            self._plugins[plugin_name]
-            for plugin_name in self.profile.plugins(point)
-            if plugin_name in self._plugins
+            self._plugins[plugin_name] for plugin_name in self.profile.plugins(point) if plugin_name in self._plugins
         )
 
     def plugins_at(self, point: ExtensionPoint) -> tuple[AnyPlugin, ...]:
@@ -145,9 +135,7 @@ class Framework:
         pre_filter_phase = PreFilterPhase()
         is_deferred_resize = self._resize_preemption_enabled and pod.pod.is_resize_deferred
         if is_deferred_resize and self._evaluates_resizes:
-            pre_filter_phase.skipped = {
-                plugin.name for plugin in self.plugins if not plugin.spec.judges_deferred_pods
-            }
+            pre_filter_phase.skipped = {plugin.name for plugin in self.plugins if not plugin.spec.judges_deferred_pods}
         for plugin in self.plugins_at(ExtensionPoint.PRE_FILTER):
             if is_deferred_resize and not plugin.spec.judges_deferred_pods:
                 pre_filter_phase.states[plugin.name] = None
@@ -206,9 +194,7 @@ class Framework:
         undecided_rows = np.ones(len(rows), bool) if row_mask is None else row_mask.copy()
         filter_phase = FilterPhase(rows, undecided_rows.copy())
         for plugin in self.plugins_at(ExtensionPoint.FILTER):
-            if plugin.name in pre_filter_phase.skipped or (
-                skip_node_filters and plugin.spec.reads is Reads.NODES
-            ):
+            if plugin.name in pre_filter_phase.skipped or (skip_node_filters and plugin.spec.reads is Reads.NODES):
                 continue
             rows.wanted = row_mask if run_all else undecided_rows
             rows.undecided = undecided_rows
@@ -224,11 +210,7 @@ class Framework:
         return filter_phase
 
     def filter_cache_key(
-        self,
-        pod: PodRecord,
-        pre_filter_phase: PreFilterPhase,
-        cluster: ClusterState,
-        reads: Collection[Reads],
+        self, pod: PodRecord, pre_filter_phase: PreFilterPhase, cluster: ClusterState, reads: Collection[Reads]
     ) -> Hashable | None:
         """Return a key of the pod's active filters and states. Pods with equal keys get equal verdicts.
 
@@ -241,9 +223,7 @@ class Framework:
         key_parts: list[Hashable] = [self, pod.priority]
         for plugin in self.plugins_at(ExtensionPoint.FILTER):
             plugin_reads = plugin.spec.reads
-            if plugin.name in pre_filter_phase.skipped or (
-                plugin_reads is Reads.NODES and plugin_reads not in reads
-            ):
+            if plugin.name in pre_filter_phase.skipped or (plugin_reads is Reads.NODES and plugin_reads not in reads):
                 continue
             if plugin_reads not in reads or not self.can_run_filter(plugin):
                 return None
@@ -285,9 +265,7 @@ class Framework:
         """
         rows.change(pods, sign)
         for plugin in self._plugins_with_row_state(pre_filter_phase):
-            plugin.change(
-                pre_filter_phase.states[plugin.name], rows.row_states[plugin.name], rows, pods, sign
-            )
+            plugin.change(pre_filter_phase.states[plugin.name], rows.row_states[plugin.name], rows, pods, sign)
 
     def has_additive_row_states(self, pre_filter_phase: PreFilterPhase) -> bool:
         """Return whether all row states are sums over pods, so that n copies can be added in one step."""
@@ -323,9 +301,7 @@ class Framework:
         A row with nominated pods of equal or higher priority must pass both. Other rows need only the plain
         pass.
         """
-        filter_phase = self.run_filter_plugins(
-            pod, pre_filter_phase, rows, row_mask=row_mask, run_all=run_all
-        )
+        filter_phase = self.run_filter_plugins(pod, pre_filter_phase, rows, row_mask=row_mask, run_all=run_all)
         rejections = self.nominated_pod_rejections(pod, pre_filter_phase, rows, row_mask=row_mask)
         if rejections is not None:
             filter_phase.apply_nominated_rejections(rejections)
@@ -338,9 +314,7 @@ class Framework:
 
         `row_mask`, bool (R,), restricts the rows to evaluate.
         """
-        if not rows.cluster.nominations or not len(
-            nominated_pods := find_nominated_pods(pod, rows, row_mask)
-        ):
+        if not rows.cluster.nominations or not len(nominated_pods := find_nominated_pods(pod, rows, row_mask)):
             return None
         if isinstance(rows, HypotheticalRows):
             nominated_rows = rows.take(nominated_pods.positions)

@@ -127,17 +127,13 @@ def run_score_plugins(
         raw_scores = plugin.score(state, rows)
         if isinstance(raw_scores, Status):
             error_message = f'plugin "{plugin.name}" failed with: {raw_scores.message}'
-            return replace(
-                _failed_phase(feasible, f"running Score plugins: {error_message}"), fault=raw_scores.fault
-            )
+            return replace(_failed_phase(feasible, f"running Score plugins: {error_message}"), fault=raw_scores.fault)
         if cached_scores is not None:
             raw_scores = np.append(
                 cached_scores.get(plugin.name, np.zeros(len(raw_scores) - 1, np.int64)), raw_scores[-1:]
             )
         weight = framework.profile.weight(plugin.name)
-        score_column = ScoreColumn(
-            plugin.name, weight, raw_scores, plugin.normalize(state, raw_scores, rows.index)
-        )
+        score_column = ScoreColumn(plugin.name, weight, raw_scores, plugin.normalize(state, raw_scores, rows.index))
         if (range_error := _out_of_range_error(score_column)) is not None:
             return _failed_phase(feasible, range_error)
         score_columns.append(score_column)
@@ -153,9 +149,7 @@ def score_without_error(plugin: AnyPlugin, state: Any, rows: Rows) -> Ints:
 
 
 def _out_of_range_error(score_column: ScoreColumn) -> str | None:
-    invalid_positions = np.flatnonzero(
-        (score_column.normalized < 0) | (score_column.normalized > MAX_NODE_SCORE)
-    )
+    invalid_positions = np.flatnonzero((score_column.normalized < 0) | (score_column.normalized > MAX_NODE_SCORE))
     if not len(invalid_positions):
         return None
     return (

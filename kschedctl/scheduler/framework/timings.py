@@ -94,9 +94,7 @@ class Timings:
                 own_seconds = elapsed_seconds - self._nested_seconds
                 self._nested_seconds = outer_seconds + elapsed_seconds
                 _get_histogram(self.plugins, (extension_point, plugin)).observe(own_seconds)
-                self._attempt_seconds[extension_point] = (
-                    self._attempt_seconds.get(extension_point, 0.0) + own_seconds
-                )
+                self._attempt_seconds[extension_point] = self._attempt_seconds.get(extension_point, 0.0) + own_seconds
 
         return timed_call
 

@@ -53,10 +53,7 @@ class HierarchyResult(Struct, eq=False):
         """Return all members that were assigned a node, even if their group then failed."""
         group_results = (self.results.get(group) for group in self.root.in_verdict_order())
         return [
-            attempt
-            for group_result in group_results
-            if group_result is not None
-            for attempt in group_result.assigned
+            attempt for group_result in group_results if group_result is not None for attempt in group_result.assigned
         ]
 
     def plugin_states(self, plugin: str) -> list[tuple[PodRecord, Any]]:
@@ -80,9 +77,7 @@ class HierarchyResult(Struct, eq=False):
         for child in group.children or ():
             self._propagate_status(child, group_result)
 
-    def propagate_ancestor_failure(
-        self, group: QueuedGroup, failed_ancestor: GroupResult | None = None
-    ) -> None:
+    def propagate_ancestor_failure(self, group: QueuedGroup, failed_ancestor: GroupResult | None = None) -> None:
         """Complete the results below `group` like `propagate_statuses`, but name the failed ancestor."""
         group_result = self.results.setdefault(group, GroupResult(group, GroupStatus()))
         if (
@@ -131,9 +126,7 @@ def _place_group(context: GroupContext, group: QueuedGroup, scope: Ints | None) 
 
     rows = context.cluster.present.order if scope is None else scope
     best_result = find_best_placement(context, group, rows, try_placement, get_placed_members)
-    hierarchy_result = hierarchy_by_result.get(id(best_result)) or HierarchyResult(
-        group, {group: best_result}
-    )
+    hierarchy_result = hierarchy_by_result.get(id(best_result)) or HierarchyResult(group, {group: best_result})
     if best_result.status.code is Code.ERROR and not context.facts.groups.failure_messages_name_parent:
         hierarchy_result = HierarchyResult(group, {group: best_result})
     if context.is_gate_enabled("CompositePodGroup") and best_result.status.succeeded:
@@ -164,9 +157,7 @@ def _place_children(context: GroupContext, group: QueuedGroup, rows: Ints) -> Hi
         child_result = subtree.results[child]
         hierarchy_result.results |= subtree.results
         if child_result.status.code is Code.ERROR:
-            error_text = (
-                f"composite pod group evaluation failed due to child error: {child_result.status.cause}"
-            )
+            error_text = f"composite pod group evaluation failed due to child error: {child_result.status.cause}"
             if context.facts.groups.failure_messages_name_parent:
                 cause = f'child "{child.key[1]}" error: {child_result.status.cause}'
                 error_text = f'composite pod group "{group.key[1]}" evaluation failed due to {cause}'

@@ -133,11 +133,7 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
         row = int(self.cluster.pods.node[pod.id])
         for has_terms, known_rows, hidden_pod_ids in (
             (affinity_terms.has_affinity, self.affinity_rows[0], unlisted_pods.with_affinity),
-            (
-                bool(affinity_terms.required_anti),
-                self.affinity_rows[1],
-                unlisted_pods.with_required_anti_affinity,
-            ),
+            (bool(affinity_terms.required_anti), self.affinity_rows[1], unlisted_pods.with_required_anti_affinity),
         ):
             if has_terms and row not in known_rows:
                 hidden_pod_ids.add(pod.id)
@@ -153,8 +149,7 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
         pod_table = self.cluster.pods
         rows: tuple[set[int], set[int]] = (set(), set())
         has_anti_by_class = {
-            pod_class.index: bool(pod_class.terms.required_anti)
-            for pod_class in pod_table.classes.with_affinity
+            pod_class.index: bool(pod_class.terms.required_anti) for pod_class in pod_table.classes.with_affinity
         }
         for pod in np.flatnonzero(
             (pod_table.node >= 0) & np.isin(pod_table.pod_class, list(has_anti_by_class))

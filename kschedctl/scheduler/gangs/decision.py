@@ -118,17 +118,11 @@ class GroupDecision(Struct, frozen=True, eq=False):
 
     def lower_priority_nominated_pods(self) -> list[PodRecord]:
         """Return the lower-priority pods that lose their nominations to this group's preemption."""
-        if not (
-            self.victims
-            and self.framework
-            and self.framework.version.facts.groups.preemption_clears_nominations
-        ):
+        if not (self.victims and self.framework and self.framework.version.facts.groups.preemption_clears_nominations):
             return []
         nodes = sorted({member.nomination for member in self.members() if member.nomination})
         pod_records = self.cluster.pods.records
-        nominated_pods = (
-            pod_records[pod] for node in nodes for pod in self.cluster.nominations.get(node, ())
-        )
+        nominated_pods = (pod_records[pod] for node in nodes for pod in self.cluster.nominations.get(node, ()))
         return [pod for pod in nominated_pods if pod.priority < self.root.priority]
 
     def members(self) -> Iterator[MemberDecision]:

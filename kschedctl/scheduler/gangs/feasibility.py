@@ -8,11 +8,7 @@ from kschedctl.scheduler.gangs.status import GroupStatus, unschedulable_status
 
 
 def check_feasibility(
-    context: GroupContext,
-    group: QueuedGroup,
-    scheduled_count: int,
-    remaining_count: int,
-    rejected_count: int = 0,
+    context: GroupContext, group: QueuedGroup, scheduled_count: int, remaining_count: int, rejected_count: int = 0
 ) -> tuple[GroupStatus, bool]:
     """Return a group's status so far, and whether it can still succeed.
 
@@ -25,14 +21,9 @@ def check_feasibility(
     if scheduled_count >= min_count:
         return GroupStatus(), True
     failure_text = (
-        f"minCount ({min_count}) cannot be satisfied: {scheduled_count} "
-        f"scheduled, {remaining_count} remaining"
+        f"minCount ({min_count}) cannot be satisfied: {scheduled_count} scheduled, {remaining_count} remaining"
     )
     if context.facts.groups.failure_messages_name_parent:
-        counts_text = (
-            f"{scheduled_count} scheduled, {rejected_count} unschedulable, {remaining_count} not-evaluated"
-        )
-        failure_text = (
-            f"scheduling policy's minimum threshold ({min_count}) cannot be satisfied: {counts_text}"
-        )
+        counts_text = f"{scheduled_count} scheduled, {rejected_count} unschedulable, {remaining_count} not-evaluated"
+        failure_text = f"scheduling policy's minimum threshold ({min_count}) cannot be satisfied: {counts_text}"
     return unschedulable_status(failure_text), scheduled_count + remaining_count >= min_count

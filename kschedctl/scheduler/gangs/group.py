@@ -94,14 +94,10 @@ class QueuedGroup(Struct, frozen=True, eq=False):
             yield from leaf.members
 
 
-def build_group_hierarchy(
-    api_group: AnyGroup, pods: Sequence[PodRecord], cluster: ClusterState
-) -> QueuedGroup:
+def build_group_hierarchy(api_group: AnyGroup, pods: Sequence[PodRecord], cluster: ClusterState) -> QueuedGroup:
     """Build a group hierarchy and assign `pods` to their leaf groups, keeping their order."""
     group_key = (api_group.namespace, api_group.name)
     if isinstance(api_group, CompositePodGroup):
-        subgroups = tuple(
-            build_group_hierarchy(child, pods, cluster) for child in child_groups(cluster, api_group)
-        )
+        subgroups = tuple(build_group_hierarchy(child, pods, cluster) for child in child_groups(cluster, api_group))
         return QueuedGroup(group_key, api_group, children=subgroups)
     return QueuedGroup(group_key, api_group, tuple(pod for pod in pods if pod_group_key(pod) == group_key))

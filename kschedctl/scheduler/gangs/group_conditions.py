@@ -33,9 +33,7 @@ def condition_to_write(
     """Return the condition to write, or None if it is unchanged or would revert a True condition."""
     if not isinstance(group.api_object, PodGroup):
         return None
-    condition = (
-        replace(_condition_from_status(status), reason=reason) if reason else _condition_from_status(status)
-    )
+    condition = replace(_condition_from_status(status), reason=reason) if reason else _condition_from_status(status)
     current_condition = context.condition(group.api_object)
     if current_condition is not None and (
         current_condition == condition or (current_condition.status == "True" and condition.status != "True")
@@ -58,10 +56,7 @@ def validation_failure(
 
     Write group conditions only if `write_conditions`.
     """
-    status, reason = (
-        error_status(error_text),
-        "PodGroupError" if context.facts.groups.validates_hierarchy else "",
-    )
+    status, reason = (error_status(error_text), "PodGroupError" if context.facts.groups.validates_hierarchy else "")
     verdicts = tuple(
         GroupVerdict(
             group,

@@ -14,11 +14,7 @@ from kschedctl.scheduler.gangs.composite import HierarchyResult, try_place_hiera
 from kschedctl.scheduler.gangs.context import GroupContext
 from kschedctl.scheduler.gangs.decision import GroupDecision, GroupVerdict, MemberDecision
 from kschedctl.scheduler.gangs.group import QueuedGroup
-from kschedctl.scheduler.gangs.group_conditions import (
-    condition_to_write,
-    outcome_from_status,
-    validation_failure,
-)
+from kschedctl.scheduler.gangs.group_conditions import condition_to_write, outcome_from_status, validation_failure
 from kschedctl.scheduler.gangs.placements import NO_PLACEMENTS
 from kschedctl.scheduler.gangs.preemption import GroupPreemption, preempt_for_assignments, with_node_ranks
 from kschedctl.scheduler.gangs.result import GroupResult, MemberAttempt
@@ -50,9 +46,7 @@ def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
         hierarchy_result.propagate_ancestor_failure(root)
     else:
         hierarchy_result.propagate_statuses()
-    original_statuses = {
-        group: group_result.status.copy() for group, group_result in hierarchy_result.results.items()
-    }
+    original_statuses = {group: group_result.status.copy() for group, group_result in hierarchy_result.results.items()}
     runs_post_filter = root_code is Code.UNSCHEDULABLE and context.may_preempt
     preemption = _run_group_post_filter_plugins(context, root, hierarchy_result) if runs_post_filter else None
     if preemption is not None and (preemption.status.message or context.failure_prefix):
@@ -60,17 +54,12 @@ def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
     will_preempt = preemption is not None and preemption.status.succeeded
     verdicts = tuple(
         _group_verdict(
-            context,
-            hierarchy_result.results[group],
-            original_statuses[group],
-            preemption if will_preempt else None,
+            context, hierarchy_result.results[group], original_statuses[group], preemption if will_preempt else None
         )
         for group in root.in_verdict_order()
     )
     if context.facts.groups.failures_clear_nominations:
-        verdicts = tuple(
-            _with_nominations(verdict, root_failed=root_code is not Code.SUCCESS) for verdict in verdicts
-        )
+        verdicts = tuple(_with_nominations(verdict, root_failed=root_code is not Code.SUCCESS) for verdict in verdicts)
     return GroupDecision(
         root,
         context.cluster,
@@ -85,8 +74,7 @@ def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
 def _with_nominations(verdict: GroupVerdict, *, root_failed: bool) -> GroupVerdict:
     """Clear the nominations that preemption did not renew if the root group failed, and keep all otherwise."""
     members = (
-        replace(member, nomination=(member.nomination or "") if root_failed else None)
-        for member in verdict.members
+        replace(member, nomination=(member.nomination or "") if root_failed else None) for member in verdict.members
     )
     return replace(verdict, members=tuple(members))
 
@@ -118,9 +106,7 @@ def _run_group_post_filter_plugins(
         if plugin_result.status.code in (Code.SUCCESS, Code.UNRESOLVABLE):
             return replace(plugin_result, apply_side_effects=_chain_callbacks(side_effects))
         if plugin_result.status.code is Code.ERROR:
-            error_text = (
-                f'error in "{plugin_name}" PodGroupPostFilter plugins: {plugin_result.status.message}'
-            )
+            error_text = f'error in "{plugin_name}" PodGroupPostFilter plugins: {plugin_result.status.message}'
             return GroupPreemption(error_status(error_text))
         reasons += plugin_result.status.reasons
     return GroupPreemption(unschedulable_status(*reasons), apply_side_effects=_chain_callbacks(side_effects))
@@ -153,17 +139,12 @@ def _retry_placement(context: GroupContext, root: QueuedGroup) -> tuple[GroupSta
     hierarchy_result = try_place_hierarchy(context, root)
     return (
         hierarchy_result.results[root].status,
-        hierarchy_result.assigned_members()
-        if context.node_ranks is None
-        else hierarchy_result.placed_members(),
+        hierarchy_result.assigned_members() if context.node_ranks is None else hierarchy_result.placed_members(),
     )
 
 
 def _group_verdict(
-    context: GroupContext,
-    group_result: GroupResult,
-    original_status: GroupStatus,
-    preemption: GroupPreemption | None,
+    context: GroupContext, group_result: GroupResult, original_status: GroupStatus, preemption: GroupPreemption | None
 ) -> GroupVerdict:
     group, status = group_result.group, group_result.status
     members = tuple(
@@ -187,9 +168,7 @@ def _group_verdict(
         if group_result.chosen_placement is not None and status.succeeded
         else "",
         placements=[
-            placement_result
-            for placement_result in group_result.placements
-            if placement_result.placement.name
+            placement_result for placement_result in group_result.placements if placement_result.placement.name
         ],
         members=members,
     )
@@ -209,9 +188,7 @@ def _member_decision(
         group_message = f"{parent_text} encountered an error" if names_parent else status.message
         is_own_error = attempt is not None and attempt.code is Code.ERROR
         error_text = attempt.message if attempt is not None and is_own_error else group_message
-        return MemberDecision(
-            pod, attempt, message=error_text, is_own_failure=is_own_error, error=True, nomination=""
-        )
+        return MemberDecision(pod, attempt, message=error_text, is_own_failure=is_own_error, error=True, nomination="")
     nomination = _nominated_node(context, preemption, pod)
     fits_alone = attempt.fits if attempt is not None else original_status.message != NO_PLACEMENTS
     if names_parent and fits_alone and not status.succeeded:
@@ -221,16 +198,12 @@ def _member_decision(
     if not attempt.fits:
         keeps_nomination = attempt.reserve_rejection is None and attempt.decision.keeps_nomination
         new_nomination = nomination if nomination is not None or keeps_nomination else ""
-        return MemberDecision(
-            pod, attempt, message=attempt.message, is_own_failure=True, nomination=new_nomination
-        )
+        return MemberDecision(pod, attempt, message=attempt.message, is_own_failure=True, nomination=new_nomination)
     if status.succeeded:
         return MemberDecision(pod, attempt, selected_row=attempt.placed_row)
     if preemption is not None:
         return MemberDecision(pod, attempt, message=status.message, nomination=nomination)
-    return MemberDecision(
-        pod, attempt, message=f"{GROUP_UNSCHEDULABLE_MESSAGE}, {status.message}", nomination=""
-    )
+    return MemberDecision(pod, attempt, message=f"{GROUP_UNSCHEDULABLE_MESSAGE}, {status.message}", nomination="")
 
 
 def _nominated_node(context: GroupContext, preemption: GroupPreemption | None, pod: PodRecord) -> str | None:

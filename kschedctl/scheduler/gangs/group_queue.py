@@ -127,9 +127,7 @@ class GroupQueue:
                 queued_member.pod.name,
             ),
         )
-        return build_group_hierarchy(
-            next_entry.root, [member.pod for member in ordered_members], self._cluster
-        )
+        return build_group_hierarchy(next_entry.root, [member.pod for member in ordered_members], self._cluster)
 
     def requeue_failed(self, pod: PodRecord) -> None:
         """Requeue a failed pod. Group members are requeued together when their cycle ends."""

@@ -12,11 +12,7 @@ from kschedctl.scheduler.framework.status import Code
 from kschedctl.scheduler.gangs.context import GroupContext
 from kschedctl.scheduler.gangs.decision import GroupDecision, GroupVerdict, MemberDecision
 from kschedctl.scheduler.gangs.group import QueuedGroup
-from kschedctl.scheduler.gangs.group_conditions import (
-    condition_to_write,
-    outcome_from_status,
-    validation_failure,
-)
+from kschedctl.scheduler.gangs.group_conditions import condition_to_write, outcome_from_status, validation_failure
 from kschedctl.scheduler.gangs.member_placement import place_all_members
 from kschedctl.scheduler.gangs.placements import GROUP_NOT_FOUND_TEMPLATE, find_best_placement
 from kschedctl.scheduler.gangs.preemption import GroupPreemption, preempt_by_rescheduling
@@ -31,9 +27,7 @@ REASON_WORKLOAD_AWARE_PREEMPTION = "not eligible due to workload aware preemptio
 REASON_CONSTRAINTS_UNSUPPORTED = (
     "workload aware preemption is not supported for pod groups with scheduling constraints"
 )
-REASON_PREEMPTION_NOT_REGISTERED = (
-    "default preemption plugin is not registered, workload aware preemption is disabled"
-)
+REASON_PREEMPTION_NOT_REGISTERED = "default preemption plugin is not registered, workload aware preemption is disabled"
 
 
 def schedule_pod_group(context: GroupContext, root: QueuedGroup) -> GroupDecision:
@@ -61,42 +55,28 @@ def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
             group_result.status.reasons.append(preemption.status.message)
     members = tuple(
         _member_decision(
-            context,
-            group_result,
-            pod,
-            group_result.attempts[index] if index < len(group_result.attempts) else None,
+            context, group_result, pod, group_result.attempts[index] if index < len(group_result.attempts) else None
         )
         for index, pod in enumerate(root.members)
     )
     verdict = GroupVerdict(
         group=root,
-        outcome=outcome_from_status(
-            group_result.status, waits_for_preemption=group_result.waits_for_preemption
-        ),
+        outcome=outcome_from_status(group_result.status, waits_for_preemption=group_result.waits_for_preemption),
         message=group_result.status.message,
         condition=condition_to_write(context, root, group_result.status),
         placement=group_result.chosen_placement.name
         if group_result.chosen_placement is not None and group_result.feasible
         else "",
         placements=[
-            placement_result
-            for placement_result in group_result.placements
-            if placement_result.placement.name
+            placement_result for placement_result in group_result.placements if placement_result.placement.name
         ],
         members=members,
     )
     victims = list(preemption.victims) if preemption is not None else []
-    victims += (
-        pod for attempt in group_result.attempts if attempt.preempts for pod in _member_victims(attempt)
-    )
+    victims += (pod for attempt in group_result.attempts if attempt.preempts for pod in _member_victims(attempt))
     preemption_message = None if preemption is None else preemption.status.message
     return GroupDecision(
-        root,
-        context.cluster,
-        context.framework,
-        (verdict,),
-        preemption_message,
-        tuple(dict.fromkeys(victims)),
+        root, context.cluster, context.framework, (verdict,), preemption_message, tuple(dict.fromkeys(victims))
     )
 
 
@@ -153,9 +133,7 @@ def _member_decision(
     if status.code is Code.ERROR:
         is_own_error = attempt is not None and attempt.code is Code.ERROR
         error_text = attempt.message if attempt is not None and is_own_error else status.message
-        return MemberDecision(
-            pod, attempt, message=error_text, is_own_failure=is_own_error, error=True, nomination=""
-        )
+        return MemberDecision(pod, attempt, message=error_text, is_own_failure=is_own_error, error=True, nomination="")
     if attempt is None:
         return MemberDecision(pod, None, message=status.message)
     if attempt.fits:

@@ -29,16 +29,12 @@ REASON_NO_QUORUM = "waiting for minCount pods from a gang to be scheduled"
 _WAITS_ON_PERMIT = "one or more plugins asked to wait and no plugin rejected pod"
 
 
-def place_members_while_feasible(
-    context: GroupContext, leaf_group: QueuedGroup, scope: Ints | None
-) -> GroupResult:
+def place_members_while_feasible(context: GroupContext, leaf_group: QueuedGroup, scope: Ints | None) -> GroupResult:
     """Evaluate members until minCount is unreachable (1.37). `scope` restricts the rows, unless None."""
     scheduled_count, remaining_count = context.scheduled_count(leaf_group.key), len(leaf_group.members)
     status, can_succeed = check_feasibility(context, leaf_group, scheduled_count, remaining_count)
     if not can_succeed:
-        return GroupResult(
-            leaf_group, GroupStatus(Code.UNSCHEDULABLE, status.reasons, context.failure_prefix)
-        )
+        return GroupResult(leaf_group, GroupStatus(Code.UNSCHEDULABLE, status.reasons, context.failure_prefix))
     group_result, rejected_count = GroupResult(leaf_group, status), 0
     for pod in leaf_group.members:
         attempt = _attempt_member(context, pod, scope, SKIP_POST_FILTER)

@@ -58,11 +58,7 @@ class MemberQueue:
         """Return a group's queued members in `states`, longest waiting first."""
         members = map(self._queued_members.get, self._group_members.known_pod_ids(group_key))
         return sorted(
-            (
-                group_member
-                for group_member in members
-                if group_member is not None and group_member.state in states
-            ),
+            (group_member for group_member in members if group_member is not None and group_member.state in states),
             key=lambda group_member: group_member.timestamp,
         )
 
@@ -81,9 +77,7 @@ class MemberQueue:
 
     def pop(self) -> PodRecord | QueuedGroup | None:
         """Remove and return the next pod or group, or None if none is active."""
-        active_members = [
-            member for member in self._queued_members.values() if member.state is MemberState.ACTIVE
-        ]
+        active_members = [member for member in self._queued_members.values() if member.state is MemberState.ACTIVE]
         if not active_members:
             return None
         next_member = min(active_members, key=lambda member: (-member.pod.priority, member.timestamp))
@@ -91,9 +85,7 @@ class MemberQueue:
         if group_key is None:
             next_member.state = MemberState.OUT
             return next_member.pod
-        candidates = self._members_in_states(
-            group_key, MemberState.ACTIVE, MemberState.GATED, MemberState.BACKING_OFF
-        )
+        candidates = self._members_in_states(group_key, MemberState.ACTIVE, MemberState.GATED, MemberState.BACKING_OFF)
         members = [
             group_member
             for group_member in candidates
@@ -120,8 +112,7 @@ class MemberQueue:
     def on_permit_wait(self, group: QueuedGroup) -> None:
         """Activate the group's requeued members because a placed member is waiting at Permit."""
         self.activate(
-            member.pod
-            for member in self._members_in_states(group.key, MemberState.BACKING_OFF, MemberState.GATED)
+            member.pod for member in self._members_in_states(group.key, MemberState.BACKING_OFF, MemberState.GATED)
         )
 
     def on_cycle_end(self, *, succeeded: bool) -> None:

@@ -54,9 +54,7 @@ def find_best_placement(
             group_result = try_placement(placement)
         group_result.chosen_placement = placement if group_result.feasible else None
         group_results.append(group_result)
-        tried_placements.append(
-            PlacementResult(placement, group_result.feasible, group_result.status.message)
-        )
+        tried_placements.append(PlacementResult(placement, group_result.feasible, group_result.status.message))
         if group_result.status.code is Code.ERROR:
             group_result.placements = tried_placements
             return group_result
@@ -127,20 +125,12 @@ def _num_feasible_placements_to_find(context: GroupContext, placements: Sequence
     return max(1, len(placements) * (percentage or adaptive_percentage) // 100)
 
 
-def _no_placement_status(
-    context: GroupContext, placement_count: int, first_status: GroupStatus
-) -> GroupStatus:
-    failure_text = (
-        f"0/{placement_count} placements are available, first placement status: {first_status.cause}"
-    )
-    return unschedulable_status(
-        failure_text, error=context.failure_prefix if context.checks_feasibility else ""
-    )
+def _no_placement_status(context: GroupContext, placement_count: int, first_status: GroupStatus) -> GroupStatus:
+    failure_text = f"0/{placement_count} placements are available, first placement status: {first_status.cause}"
+    return unschedulable_status(failure_text, error=context.failure_prefix if context.checks_feasibility else "")
 
 
-def _generate_placements(
-    context: GroupContext, group: QueuedGroup, rows: Ints
-) -> tuple[Placement, ...] | Status:
+def _generate_placements(context: GroupContext, group: QueuedGroup, rows: Ints) -> tuple[Placement, ...] | Status:
     generator_plugins = context.framework.plugins_at(ExtensionPoint.PLACEMENT_GENERATE)
     if not generator_plugins:
         return (Placement("", rows),)
@@ -148,12 +138,9 @@ def _generate_placements(
         return Status(Code.ERROR, (GROUP_NOT_FOUND_TEMPLATE.format(group.key[1]),))
     if len(generator_plugins) > 1:
         raise UnsupportedError(
-            "cannot simulate more than one placementGenerate plugin",
-            hint="Disable all but one in the profile.",
+            "cannot simulate more than one placementGenerate plugin", hint="Disable all but one in the profile."
         )
-    placements = generator_plugins[0].generate_placements(
-        context.pod_group_info(group), context.cluster, rows
-    )
+    placements = generator_plugins[0].generate_placements(context.pod_group_info(group), context.cluster, rows)
     return placements or Status(Code.UNSCHEDULABLE, (NO_PLACEMENTS,))
 
 
@@ -166,27 +153,19 @@ def _placement_trial(
     assert group_result.chosen_placement is not None
     scheduled_count = sum(context.scheduled_count(leaf.key) for leaf in group.leaves())
     return PlacementTrial(
-        group_result.chosen_placement,
-        scheduled_count,
-        [attempt.pod for attempt in get_assigned(group_result)],
+        group_result.chosen_placement, scheduled_count, [attempt.pod for attempt in get_assigned(group_result)]
     )
 
 
-def placement_scores(
-    context: GroupContext, placement_trials: Sequence[PlacementTrial]
-) -> dict[str, Ints] | Status:
+def placement_scores(context: GroupContext, placement_trials: Sequence[PlacementTrial]) -> dict[str, Ints] | Status:
     """Return each plugin's weighted placement scores, int64 (P,), or the first error."""
     scores_by_plugin: dict[str, Ints] = {}
     plugin_weights = context.framework.profile.placement_weights
     for plugin in context.framework.plugins_at(ExtensionPoint.PLACEMENT_SCORE):
-        raw_scores = np.array(
-            [plugin.score_placement(trial, context.cluster) for trial in placement_trials], np.int64
-        )
+        raw_scores = np.array([plugin.score_placement(trial, context.cluster) for trial in placement_trials], np.int64)
         scores = plugin.normalize_placements(raw_scores)
         if isinstance(scores, Status):
             failure_text = f'plugin "{plugin.name}" failed with: {scores.message}'
-            return Status(
-                Code.ERROR, (f"running NormalizePlacementScore on PlacementScore plugins: {failure_text}",)
-            )
+            return Status(Code.ERROR, (f"running NormalizePlacementScore on PlacementScore plugins: {failure_text}",))
         scores_by_plugin[plugin.name] = scores * plugin_weights[plugin.name]
     return scores_by_plugin

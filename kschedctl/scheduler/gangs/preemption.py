@@ -39,17 +39,14 @@ _VictimCost = tuple[int, tuple[tuple[int, int], ...], tuple[tuple[int, int], ...
 class NodeRanks:
     """Ranks nodes during group preemption. Create it while the potential victims are still on their nodes."""
 
-    def __init__(
-        self, cluster: ClusterState, potential_victims: Sequence[VictimUnit], facts: VersionBehavior
-    ) -> None:
+    def __init__(self, cluster: ClusterState, potential_victims: Sequence[VictimUnit], facts: VersionBehavior) -> None:
         self._cluster = cluster
         ordered_units = sort_units_by_importance(potential_victims)
         _, _, self._pdb_violating_pods = filter_units_with_pdb_violation(
             cluster, ordered_units, stops_at_first=False, facts=facts
         )
         self._rows_by_unit = {
-            victim_unit: {int(cluster.pods.node[pod]) for pod in victim_unit.pods}
-            for victim_unit in ordered_units
+            victim_unit: {int(cluster.pods.node[pod]) for pod in victim_unit.pods} for victim_unit in ordered_units
         }
         self._units_by_row: list[list[VictimUnit]] = [[] for _ in range(cluster.nodes.count)]
         for victim_unit, rows in self._rows_by_unit.items():
@@ -71,12 +68,8 @@ class NodeRanks:
 
     def _victim_cost(self, units: Sequence[VictimUnit]) -> _VictimCost:
         """Return the sort key for victims that are ordered by importance (upstream `CompareVictimSets`)."""
-        pdb_violations = sum(
-            pod in self._pdb_violating_pods for victim_unit in units for pod in victim_unit.pods
-        )
-        pod_count_by_priority = Counter(
-            victim_unit.priority for victim_unit in units for _ in victim_unit.pods
-        )
+        pdb_violations = sum(pod in self._pdb_violating_pods for victim_unit in units for pod in victim_unit.pods)
+        pod_count_by_priority = Counter(victim_unit.priority for victim_unit in units for _ in victim_unit.pods)
         return (
             pdb_violations,
             tuple(pod_count_by_priority.items()),
@@ -150,9 +143,7 @@ def preempt_for_assignments(
     potential_victims = _potential_victims(context, root, by_root=True)
     if not potential_victims:
         is_resolvable = context.facts.groups.no_victims_is_resolvable
-        return _prefixed_result(
-            GroupStatus(Code.UNSCHEDULABLE if is_resolvable else Code.UNRESOLVABLE, [NO_VICTIMS])
-        )
+        return _prefixed_result(GroupStatus(Code.UNSCHEDULABLE if is_resolvable else Code.UNRESOLVABLE, [NO_VICTIMS]))
     with context.trial():
         rows = remove_victims(context, potential_victims)
         status, assigned_members = try_place_group()
@@ -167,18 +158,13 @@ def preempt_for_assignments(
             return False
 
         violating_units, non_violating_units, _ = filter_units_with_pdb_violation(
-            context.cluster,
-            sort_units_by_importance(potential_victims),
-            stops_at_first=False,
-            facts=context.facts,
+            context.cluster, sort_units_by_importance(potential_victims), stops_at_first=False, facts=context.facts
         )
         victims = _pod_ids(
             sort_units_by_importance(reprieve_units(violating_units, non_violating_units, try_reprieve))
         )
     success_text = f"found a placement for podgroup, preempting {len(victims)} victims"
-    nodes = {
-        attempt.pod.id: attempt.placed_row for attempt in assigned_members if attempt.placed_row is not None
-    }
+    nodes = {attempt.pod.id: attempt.placed_row for attempt in assigned_members if attempt.placed_row is not None}
     return _prefixed_result(GroupStatus(reasons=[success_text]), victims, nodes)
 
 
@@ -187,8 +173,7 @@ def with_node_ranks(context: GroupContext, root: QueuedGroup) -> GroupContext:
     if not context.facts.groups.ranks_nodes_by_victims:
         return context
     return replace(
-        context,
-        node_ranks=NodeRanks(context.cluster, _potential_victims(context, root, by_root=True), context.facts),
+        context, node_ranks=NodeRanks(context.cluster, _potential_victims(context, root, by_root=True), context.facts)
     )
 
 
@@ -239,9 +224,7 @@ def _prefixed_result(
 
 
 def _potential_victims(context: GroupContext, root: QueuedGroup, *, by_root: bool) -> list[VictimUnit]:
-    units = victim_units(
-        context.cluster, context.cluster.present.order.tolist(), by_root=by_root, facts=context.facts
-    )
+    units = victim_units(context.cluster, context.cluster.present.order.tolist(), by_root=by_root, facts=context.facts)
     return [victim_unit for victim_unit in units if victim_unit.priority < root.priority]
 
 

@@ -48,17 +48,13 @@ class QueueRun:
         inspect: Called with the decision for each unschedulable member.
     """
 
-    def __init__(
-        self, scheduler: Scheduler, cluster: ClusterState, inspect: DecisionInspector | None = None
-    ) -> None:
+    def __init__(self, scheduler: Scheduler, cluster: ClusterState, inspect: DecisionInspector | None = None) -> None:
         self._scheduler = scheduler
         self._cluster = cluster
         self._inspect = inspect
         queues_whole_groups = scheduler.configuration.gates.group_cycle is GroupCycle.OF_GROUPS
         self._queue = (GroupQueue if queues_whole_groups else MemberQueue)(scheduler, cluster)
-        self._decide_group = (
-            group_cycle.schedule_pod_group if queues_whole_groups else member_cycle.schedule_pod_group
-        )
+        self._decide_group = group_cycle.schedule_pod_group if queues_whole_groups else member_cycle.schedule_pod_group
         self._group_conditions: dict[GroupKey, GroupCondition] = {}
         self._retried_pod_ids: set[int] = set()
 
@@ -79,9 +75,7 @@ class QueueRun:
         first_pod = next(iter(pod_or_group.pods()))
         framework = self._scheduler.framework(first_pod.pod.spec.scheduler_name)
         assert framework is not None
-        context = GroupContext(
-            self._scheduler, framework, self._cluster, self._group_conditions, self._inspect
-        )
+        context = GroupContext(self._scheduler, framework, self._cluster, self._group_conditions, self._inspect)
         return self._decide_group(context, pod_or_group)
 
     def settle(self, decision: Decision | GroupDecision) -> DecisionEffects:

@@ -17,8 +17,7 @@ def scheduler_name_mismatch(root: QueuedGroup) -> str | None:
     pods = list(root.pods())
     first_scheduler_name = pods[0].pod.spec.scheduler_name
     return next(
-        (problem_text for pod in pods if (problem_text := _scheduler_problem(pod, first_scheduler_name))),
-        None,
+        (problem_text for pod in pods if (problem_text := _scheduler_problem(pod, first_scheduler_name))), None
     )
 
 
@@ -28,15 +27,11 @@ def validate_pod_group(context: GroupContext, root: QueuedGroup) -> str | None:
         return next(_hierarchy_problems(context, root, root, None), None)
     pod_records, group_members = context.cluster.pods.records, GroupMembers.for_cluster(context.cluster)
     queued_pods = list(root.pods())
-    running_pods = [
-        pod_records[pod] for leaf in root.leaves() for pod in group_members.scheduled_pod_ids(leaf.key)
-    ]
+    running_pods = [pod_records[pod] for leaf in root.leaves() for pod in group_members.scheduled_pod_ids(leaf.key)]
     first_pod = queued_pods[0].pod
     preemption_policy: str | None = None
     if context.is_gate_enabled("PodGroupPreemptionPolicy"):
-        preemption_policy = (
-            root.api_object and root.api_object.spec.preemption_policy
-        ) or DEFAULT_PREEMPTION_POLICY
+        preemption_policy = (root.api_object and root.api_object.spec.preemption_policy) or DEFAULT_PREEMPTION_POLICY
     for pod in (*queued_pods, *running_pods):
         problem_text = (
             _scheduler_problem(pod, first_pod.spec.scheduler_name)
@@ -67,14 +62,11 @@ def _hierarchy_problems(
     for pod in (record.pod for record in (*group.members, *running_pods)):
         if pod.spec.scheduler_name != first_pod.spec.scheduler_name:
             actual_text = " and ".join(
-                f'"{compared_pod.spec.scheduler_name}" ("{compared_pod.name}")'
-                for compared_pod in (pod, first_pod)
+                f'"{compared_pod.spec.scheduler_name}" ("{compared_pod.name}")' for compared_pod in (pod, first_pod)
             )
             yield f"{message_prefix} .spec.schedulerName set, got: {actual_text}"
         if pod.priority != root.priority:
-            actual_text = (
-                f'{pod.priority} ("{pod.name}") and {root.priority} ("{entity_key(root.api_object)}")'
-            )
+            actual_text = f'{pod.priority} ("{pod.name}") and {root.priority} ("{entity_key(root.api_object)}")'
             yield f"{message_prefix} priority as the root pod group's priority, got {actual_text}"
         if pod.preemption_policy != preemption_policy:
             yield (
@@ -83,9 +75,7 @@ def _hierarchy_problems(
             )
 
 
-def _child_problems(
-    child: AnyGroup, parent: AnyGroup, root: AnyGroup, preemption_policy: str
-) -> Iterator[str]:
+def _child_problems(child: AnyGroup, parent: AnyGroup, root: AnyGroup, preemption_policy: str) -> Iterator[str]:
     child_name, parent_name, root_name = (f'"{entity_key(group)}"' for group in (child, parent, root))
     workload_names = [
         compared_group.spec.workload_ref.workload_name if compared_group.spec.workload_ref else ""
@@ -107,8 +97,7 @@ def _child_problems(
         yield f"gang parent {parent_name} cannot have basic child {child_name}"
     if parent.spec.disrupted_together and not child.spec.disrupted_together:
         yield (
-            f"parent {parent_name} with All disruption mode cannot have child "
-            f"{child_name} with Single disruption mode"
+            f"parent {parent_name} with All disruption mode cannot have child {child_name} with Single disruption mode"
         )
 
 

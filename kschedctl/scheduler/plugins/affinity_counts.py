@@ -82,9 +82,7 @@ class TermCounter(Struct, frozen=True):
                 (pod_table.node >= 0) & (self.weights.to_dense() != 0)[pod_table.pod_class]
             )[::-1]
             domain_codes = self.column.codes[pod_table.node[matching_pods]]
-            self._example_pod_by_domain.update(
-                zip(domain_codes.tolist(), matching_pods.tolist(), strict=True)
-            )
+            self._example_pod_by_domain.update(zip(domain_codes.tolist(), matching_pods.tolist(), strict=True))
         return self._example_pod_by_domain.get(domain)
 
 

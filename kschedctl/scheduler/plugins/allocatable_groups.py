@@ -31,10 +31,7 @@ class AllocatableGroups:
     """
 
     def __init__(
-        self,
-        nodes: Sequence[Node],
-        resource_names: Sequence[str],
-        previous_groups: AllocatableGroups | None = None,
+        self, nodes: Sequence[Node], resource_names: Sequence[str], previous_groups: AllocatableGroups | None = None
     ) -> None:
         """Read the offers, reusing those in `previous_groups` for unchanged nodes."""
         rows = None if previous_groups is None else changed_rows(previous_groups.nodes, nodes)

@@ -10,8 +10,4 @@ from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
 class DefaultBinder(Plugin[None, None]):
     """A placeholder that lets profiles validate."""
 
-    spec = PluginSpec(
-        name="DefaultBinder",
-        points=frozenset({ExtensionPoint.BIND}),
-        reads=Reads.NODES,
-    )
+    spec = PluginSpec(name="DefaultBinder", points=frozenset({ExtensionPoint.BIND}), reads=Reads.NODES)

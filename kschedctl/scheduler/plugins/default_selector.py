@@ -54,10 +54,7 @@ def _build_selector(pod: ObjectMeta, objects: ObjectStore, service_selectors: _S
                 owner_requirements = _requirements(stateful_set.spec.selector if stateful_set else None)
     return Selector(
         (
-            *(
-                Requirement(label_key, "In", (label_value,))
-                for label_key, label_value in sorted(match_labels.items())
-            ),
+            *(Requirement(label_key, "In", (label_value,)) for label_key, label_value in sorted(match_labels.items())),
             *owner_requirements,
         )
     )

@@ -39,9 +39,7 @@ class DeferredPodScheduling(Plugin[str, None]):
     def interests(self) -> tuple[Interest, ...]:
         """Requeue when the pod's node starts to allow resize preemption."""
         return (
-            Interest(
-                Resource.NODE, Action.ADD | Action.UPDATE_NODE_PREEMPTION_POLICY, _node_now_allows_preemption
-            ),
+            Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_PREEMPTION_POLICY, _node_now_allows_preemption),
         )
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[str]:
@@ -51,18 +49,14 @@ class DeferredPodScheduling(Plugin[str, None]):
         ):
             return PreFilterResult("", skip=True)
         node = pod.pod.node_name
-        return PreFilterResult(
-            node, nodes=frozenset({node}) if self.context.facts.resizes_are_queued else None
-        )
+        return PreFilterResult(node, nodes=frozenset({node}) if self.context.facts.resizes_are_queued else None)
 
     def filter(self, state: str, rows: Rows) -> Verdicts:
         """Reject other nodes, and nodes that disable resize preemption."""
         if not state:  # the profile disables PreFilter, which would have skipped the pod
             return PASS
         nodes = rows.cluster.nodes
-        forbids_preemption = np.array(
-            [bool(node.spec.forbids_resize_preemption) for node in nodes.objects], bool
-        )
+        forbids_preemption = np.array([bool(node.spec.forbids_resize_preemption) for node in nodes.objects], bool)
         is_other_node = np.asarray(rows.index != nodes.row_of.get(state, -1))
         return first_failures(
             Verdicts.reject(is_other_node, Code.UNRESOLVABLE, REASON_OTHER_NODE),
@@ -73,17 +67,11 @@ class DeferredPodScheduling(Plugin[str, None]):
         """Name the pod's node, or the node setting that forbids preemption."""
         if rows.node(row).name != state:
             detail_text = f"The pod is waiting for a resize on {state}"
-            return (
-                Detail(self.name, REASON_OTHER_NODE, detail_text, detail_text, cause=Cause(CauseCode.RESIZE)),
-            )
+            return (Detail(self.name, REASON_OTHER_NODE, detail_text, detail_text, cause=Cause(CauseCode.RESIZE)),)
         detail_text = "Node sets spec.podPreemptionPolicy.disableResizePreemption"
-        return (
-            Detail(self.name, REASON_NO_PREEMPTION, detail_text, detail_text, cause=Cause(CauseCode.RESIZE)),
-        )
+        return (Detail(self.name, REASON_NO_PREEMPTION, detail_text, detail_text, cause=Cause(CauseCode.RESIZE)),)
 
 
 def _node_now_allows_preemption(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     was_forbidden = event.old is None or event.old.spec.forbids_resize_preemption
-    return bool(
-        event.new.name == pod.pod.node_name and was_forbidden and not event.new.spec.forbids_resize_preemption
-    )
+    return bool(event.new.name == pod.pod.node_name and was_forbidden and not event.new.spec.forbids_resize_preemption)

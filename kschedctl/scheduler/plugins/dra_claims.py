@@ -68,11 +68,7 @@ from kschedctl.scheduler.plugins.dra_node_selectors import NodeSelectorCache
 
 GROUP_CLAIMS_FREED = "deallocation and deletion of ResourceClaims completed"
 
-_CODE_BY_NAME = {
-    "unschedulable": Code.UNSCHEDULABLE,
-    "unresolvable": Code.UNRESOLVABLE,
-    "error": Code.ERROR,
-}
+_CODE_BY_NAME = {"unschedulable": Code.UNSCHEDULABLE, "unresolvable": Code.UNRESOLVABLE, "error": Code.ERROR}
 
 
 class DeviceClaims:
@@ -94,9 +90,7 @@ class DeviceClaims:
             return None
         group = self._group_claims(pod, cluster)
         owner_uids = () if group is None else (group.uid,)
-        claims = resolve_pod_claims(
-            pod.pod, self._claim_tracker(cluster).find, self._dra_features.rules, owner_uids
-        )
+        claims = resolve_pod_claims(pod.pod, self._claim_tracker(cluster).find, self._dra_features.rules, owner_uids)
         return claims.message if isinstance(claims, DeviceClaimProblem) else None
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[DeviceClaimState]:
@@ -133,9 +127,7 @@ class DeviceClaims:
         def row_reason(row: int) -> str:
             return state.rejection_reason(rows.node(row))
 
-        for row_group, node_result in state.evaluate_rows(
-            rows, wanted_rows(np.ones(len(rows), bool), rows.wanted)
-        ):
+        for row_group, node_result in state.evaluate_rows(rows, wanted_rows(np.ones(len(rows), bool), rows.wanted)):
             if isinstance(node_result, NodeFit):
                 continue
             if rows.undecided is None or rows.undecided[row_group].any():
@@ -177,9 +169,7 @@ class DeviceClaims:
         if node_fit is not node_result and self._dra_features.rules.node_costs_by_container:
             node_fit = None  # an unreachable claim is reported first
         device_usage = (
-            ()
-            if node_fit is None
-            else state.node_resource_accounting.claim_statuses(state.claims, node_fit, node)
+            () if node_fit is None else state.node_resource_accounting.claim_statuses(state.claims, node_fit, node)
         )
         if isinstance(device_usage, DeviceClaimProblem):
             return _CODE_BY_NAME[device_usage.code], (device_usage.message,)
@@ -194,25 +184,19 @@ class DeviceClaims:
             state.unavailable_claims.update(node_result.unavailable_claims)
         return _CODE_BY_NAME[node_result.problem.code], (node_result.problem.message,)
 
-    def post_filter(
-        self, pod: PodRecord, state: DeviceClaimState | NoState, cluster: ClusterState
-    ) -> Status | None:
+    def post_filter(self, pod: PodRecord, state: DeviceClaimState | NoState, cluster: ClusterState) -> Status | None:
         """Report whether an unused claim can be deallocated. `apply_deallocation` applies the change."""
         deallocation = self._deallocation(pod, state, cluster)
         has_message = deallocation.has_changes or self.context.facts.deallocation_is_told
         code = Code.UNSCHEDULABLE if deallocation.to_unreserve is None else Code.UNRESOLVABLE
         return Status(code, (deallocation.message,) if has_message else ())
 
-    def apply_deallocation(
-        self, pod: PodRecord, state: DeviceClaimState | NoState, cluster: ClusterState
-    ) -> bool:
+    def apply_deallocation(self, pod: PodRecord, state: DeviceClaimState | NoState, cluster: ClusterState) -> bool:
         """Deallocate the claim that PostFilter chose, one claim per call."""
         deallocation = state.post_filter_result if isinstance(state, DeviceClaimState) else None
         if deallocation is None or not deallocation.has_changes:
             return False
-        ClusterDevices.for_cluster(cluster).record_undo(
-            apply_deallocation(deallocation, self._claim_tracker(cluster))
-        )
+        ClusterDevices.for_cluster(cluster).record_undo(apply_deallocation(deallocation, self._claim_tracker(cluster)))
         return True
 
     def pre_score(
@@ -237,26 +221,18 @@ class DeviceClaims:
                 scores[row_group] = node_score
         return scores
 
-    def reserve(
-        self, pod: PodRecord, state: DeviceClaimState, cluster: ClusterState, row: int
-    ) -> Status | None:
+    def reserve(self, pod: PodRecord, state: DeviceClaimState, cluster: ClusterState, row: int) -> Status | None:
         """Check that Filter found devices for all claims."""
         if state is None:
             return None
         node_result = self._filter_result(state, cluster.nodes.objects[row])
-        problem = (
-            node_result.problem
-            if isinstance(node_result, NodeRejection)
-            else reserve(state.claims, node_result)
-        )
+        problem = node_result.problem if isinstance(node_result, NodeRejection) else reserve(state.claims, node_result)
         if problem is not None:
             return _problem_status(problem)
         if self._dra_features.node_allocatable and isinstance(node_result, NodeFit):
             self._add_device_usage(
                 pod,
-                state.node_resource_accounting.claim_statuses(
-                    state.claims, node_result, cluster.nodes.objects[row]
-                ),
+                state.node_resource_accounting.claim_statuses(state.claims, node_result, cluster.nodes.objects[row]),
                 cluster,
             )
         return None
@@ -273,11 +249,7 @@ class DeviceClaims:
         for claim in claim_tracker.claims_for_pod(cluster.pods.records[pod.id].pod):
             cluster_devices.record_undo(claim_tracker.unreserve(claim, pod.pod.uid))
             current_claim = claim_tracker.find(claim.namespace, claim.name)
-            if (
-                current_claim is not None
-                and claim.name in newly_allocated
-                and not current_claim.status.reserved_for
-            ):
+            if current_claim is not None and claim.name in newly_allocated and not current_claim.status.reserved_for:
                 cluster_devices.record_undo(claim_tracker.deallocate(current_claim))
 
     def _add_device_usage(
@@ -312,9 +284,7 @@ class DeviceClaims:
                 )
         return demand_by_row
 
-    def pre_bind(
-        self, pod: PodRecord, state: DeviceClaimState, cluster: ClusterState, row: int
-    ) -> Status | None:
+    def pre_bind(self, pod: PodRecord, state: DeviceClaimState, cluster: ClusterState, row: int) -> Status | None:
         """Allocate the claims and reserve them for the pod."""
         if state is None:
             return None
@@ -336,9 +306,7 @@ class DeviceClaims:
         group = None if group_key is None else cluster.objects.find(PodGroup, group_key[1], group_key[0])
         return None if group is None else GroupClaims(group)
 
-    def _deallocation(
-        self, pod: PodRecord, state: DeviceClaimState | NoState, cluster: ClusterState
-    ) -> Deallocation:
+    def _deallocation(self, pod: PodRecord, state: DeviceClaimState | NoState, cluster: ClusterState) -> Deallocation:
         """Return the PostFilter action, computing it only once."""
         if not isinstance(state, DeviceClaimState):
             return post_filter(None, (), pod.pod)
@@ -350,9 +318,7 @@ class DeviceClaims:
                 and group is not None
                 and not _has_scheduled_members(group, cluster)
             ):
-                state.post_filter_result = (
-                    plan_group_unreserve(group, state.ledger) or state.post_filter_result
-                )
+                state.post_filter_result = plan_group_unreserve(group, state.ledger) or state.post_filter_result
         return state.post_filter_result
 
     def group_post_filter(
@@ -374,9 +340,7 @@ class DeviceClaims:
 
         def apply_deallocations() -> None:
             for deallocation in deallocations:
-                ClusterDevices.for_cluster(cluster).record_undo(
-                    apply_deallocation(deallocation, claim_tracker)
-                )
+                ClusterDevices.for_cluster(cluster).record_undo(apply_deallocation(deallocation, claim_tracker))
 
         return GroupPostFilterResult(Status(code, (status_text,)), apply_deallocations)
 
@@ -430,15 +394,11 @@ class DeviceClaims:
             )
         return tuple(details)
 
-    def _describe_device_usage(
-        self, state: DeviceClaimState, node_result: NodeFilterResult, node: Node
-    ) -> str:
+    def _describe_device_usage(self, state: DeviceClaimState, node_result: NodeFilterResult, node: Node) -> str:
         """Describe the node resources that a pod's devices consume."""
         node_fit = node_result if isinstance(node_result, NodeFit) else node_result.fit
         device_usage = (
-            ()
-            if node_fit is None
-            else state.node_resource_accounting.claim_statuses(state.claims, node_fit, node)
+            () if node_fit is None else state.node_resource_accounting.claim_statuses(state.claims, node_fit, node)
         )
         if not device_usage or isinstance(device_usage, DeviceClaimProblem):
             return "The devices consume node resources, so only one pod can use them"
@@ -481,9 +441,7 @@ def _pod_requests(pod: PodRecord, cluster: ClusterState) -> Mapping[str, int]:
 def _has_scheduled_members(group: GroupClaims, cluster: ClusterState) -> bool:
     """Return whether any group member is on a node, excluding those in the current cycle."""
     group_key = (group.group.namespace, group.group.name)
-    return any(
-        pod not in cluster.in_flight for pod in GroupMembers.for_cluster(cluster).scheduled_pod_ids(group_key)
-    )
+    return any(pod not in cluster.in_flight for pod in GroupMembers.for_cluster(cluster).scheduled_pod_ids(group_key))
 
 
 def _problem_status(problem: DeviceClaimProblem) -> Status:

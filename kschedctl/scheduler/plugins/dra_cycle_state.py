@@ -111,16 +111,11 @@ class DeviceClaimState(Struct, dict=True):
         equivalence_keys = self._device_keys(rows, node_rows)
         for _, claim in (*self.claims.allocated, *self.claims.in_flight):
             if claim.node_terms is not None:
-                reachable_nodes = self.selector_cache.matching_nodes(
-                    rows.cluster.nodes.objects, claim.node_terms
-                )
-                equivalence_keys = _combine_keys(
-                    equivalence_keys, reachable_nodes[node_rows].astype(np.int64)
-                )
+                reachable_nodes = self.selector_cache.matching_nodes(rows.cluster.nodes.objects, claim.node_terms)
+                equivalence_keys = _combine_keys(equivalence_keys, reachable_nodes[node_rows].astype(np.int64))
             if claim.needs_optional_operations:
                 equivalence_keys = _combine_keys(
-                    equivalence_keys,
-                    np.array([declares_optional_operations(rows.node(r)) for r in positions]),
+                    equivalence_keys, np.array([declares_optional_operations(rows.node(r)) for r in positions])
                 )
         sort_order = np.argsort(equivalence_keys, kind="stable")
         group_starts = np.flatnonzero(np.diff(equivalence_keys[sort_order])) + 1
@@ -137,10 +132,7 @@ class DeviceClaimState(Struct, dict=True):
         if self.claims.extended_claim is None:
             return self._device_keys_for_allocatable(nodes, {})[node_rows]
         allocatable_groups = self.allocatable_cache.groups_for(nodes, self._extended_resource_names)
-        group_ids, equivalence_keys = (
-            allocatable_groups.group_by_row[node_rows],
-            np.zeros(len(node_rows), np.int64),
-        )
+        group_ids, equivalence_keys = (allocatable_groups.group_by_row[node_rows], np.zeros(len(node_rows), np.int64))
         for i in np.unique(group_ids).tolist():
             in_group = group_ids == i
             equivalence_keys[in_group] = self._device_keys_for_allocatable(

@@ -52,9 +52,7 @@ class DeviceBackedResources:
         requests: Callable[[PodDemand], Mapping[str, int]],
     ) -> tuple[ScoredResource, ...]:
         """Add the node resources that the pod's devices consume on each feasible node, if they consume any."""
-        demand_by_row = (
-            self._device_claims.demands_by_row(pod, cluster, feasible) if self._scores_node_costs else None
-        )
+        demand_by_row = self._device_claims.demands_by_row(pod, cluster, feasible) if self._scores_node_costs else None
         if not demand_by_row:
             return state
         resource_names = [cluster.resources.names[resource.column] for resource in state]
@@ -74,9 +72,7 @@ class DeviceBackedResources:
         if not self._is_gate_enabled:
             return frozenset()
         scalar_names = [
-            resource_name
-            for resource_name, amount in requests.items()
-            if amount and is_scalar_resource(resource_name)
+            resource_name for resource_name, amount in requests.items() if amount and is_scalar_resource(resource_name)
         ]
         if self._extended_rules.ignores_unlisted_scalars and not any(map(is_extended_resource, scalar_names)):
             return frozenset(scalar_names)
@@ -125,9 +121,7 @@ class DeviceBackedResources:
             UnsupportedError: A feature gate or a selector needs something that is not modeled.
         """
         if not (
-            self._is_gate_enabled
-            and self._extended_rules.scores_count_devices
-            and cluster.objects.all(DeviceClass)
+            self._is_gate_enabled and self._extended_rules.scores_count_devices and cluster.objects.all(DeviceClass)
         ):
             return None
         from kschedctl.scheduler.dra import device_classes

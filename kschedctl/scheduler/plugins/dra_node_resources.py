@@ -61,10 +61,7 @@ def _device_requests(pod: AdmittedPod, device_usage: ClaimStatuses) -> Resources
                 add_resources(
                     resource_amounts,
                     parse_quantities(
-                        {
-                            overhead_entry.name: overhead_entry.per_container or 0
-                            for overhead_entry in device.overhead
-                        }
+                        {overhead_entry.name: overhead_entry.per_container or 0 for overhead_entry in device.overhead}
                     ),
                 )
         return resource_amounts
@@ -75,9 +72,7 @@ def _device_requests(pod: AdmittedPod, device_usage: ClaimStatuses) -> Resources
         return resource_amounts
 
     spec = pod.spec
-    without_overhead = container_totals(
-        spec, lambda container: parse_quantities(container.resources.requests)
-    )
+    without_overhead = container_totals(spec, lambda container: parse_quantities(container.resources.requests))
     totals_with_overhead = container_totals(spec, with_overhead)
     sidecars = tuple(container for container in spec.init_containers if container.is_sidecar)
     long_running_overhead = container_totals(replace(spec, init_containers=sidecars), overhead)
@@ -100,12 +95,8 @@ def _device_requests(pod: AdmittedPod, device_usage: ClaimStatuses) -> Resources
 def describe_claim_usage(claim: NodeAllocatableClaimStatus) -> str:
     """Describe the node resources that one claim consumes."""
     resource_amounts = device_node_resources(PodStatus(node_allocatable_resource_claim_statuses=(claim,)))
-    amounts_text = ", ".join(
-        f"{resource_name} {amount}" for resource_name, amount in sorted(resource_amounts.items())
-    )
-    return (
-        f"ResourceClaim {claim.resource_claim_name} uses {amounts_text} in addition to the container requests"
-    )
+    amounts_text = ", ".join(f"{resource_name} {amount}" for resource_name, amount in sorted(resource_amounts.items()))
+    return f"ResourceClaim {claim.resource_claim_name} uses {amounts_text} in addition to the container requests"
 
 
 def check_node_resources(
@@ -145,9 +136,7 @@ def _pod_level_request_errors(pod: AdmittedPod, status: PodStatus, rules: Device
     pod_resources = pod.spec.resources
     if pod_resources is None:
         return
-    total_requests = container_totals(
-        pod.spec, lambda container: parse_quantities(container.resources.requests)
-    )
+    total_requests = container_totals(pod.spec, lambda container: parse_quantities(container.resources.requests))
     add_resources(total_requests, device_node_resources(status))
     pod_level_requests = parse_quantities(pod_resources.requests)
     overhead = {} if rules.mapped_claims_have_overhead else parse_quantities(pod.spec.overhead)
@@ -176,10 +165,7 @@ def _pod_level_limit_errors(
         ):
             uncovered_description = "the aggregated container and node-allocatable DRA limits"
             yield f"pod level limit for {resource_name} is insufficient to cover {uncovered_description}"
-    for container in (
-        *(pod.spec.init_containers if rules.node_costs_by_container else ()),
-        *pod.spec.containers,
-    ):
+    for container in (*(pod.spec.init_containers if rules.node_costs_by_container else ()), *pod.spec.containers):
         limits, device_overhead = (
             parse_quantities(container.resources.limits),
             _container_device_usage(container, status),
@@ -187,8 +173,7 @@ def _pod_level_limit_errors(
         for resource_name in sorted(limits.keys() & pod_level_limits.keys()):
             if (
                 not resource_name.startswith(HUGEPAGES_PREFIX)
-                and limits[resource_name] + device_overhead.get(resource_name, ZERO)
-                > pod_level_limits[resource_name]
+                and limits[resource_name] + device_overhead.get(resource_name, ZERO) > pod_level_limits[resource_name]
             ):
                 uncovered_description = f"the limit and DRA overhead for container {container.name}"
                 yield f"pod level limit for {resource_name} is insufficient to cover {uncovered_description}"

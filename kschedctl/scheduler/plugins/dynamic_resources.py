@@ -90,9 +90,7 @@ class DynamicResources(Plugin[Any, Any]):
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on changes to ResourceClaims, DeviceClasses, ResourceSlices and nodes."""
         version_behavior = self.context.facts
-        interests = claim_interests(
-            version_behavior.devices, requeue_on_delete=version_behavior.deleted_claims_wake
-        )
+        interests = claim_interests(version_behavior.devices, requeue_on_delete=version_behavior.deleted_claims_wake)
         if version_behavior.devices.declared_features_requeue and self.context.gates.enabled(
             "DRAOptionalNodeOperations"
         ):
@@ -119,16 +117,13 @@ class DynamicResources(Plugin[Any, Any]):
             return Status(Code.ERROR, (STATE_MISSING,))
         if not self._may_need_devices(pod, cluster):
             return Status(
-                Code.UNSCHEDULABLE,
-                (NO_CLAIMS_TO_DEALLOCATE,) if self.context.facts.deallocation_is_told else (),
+                Code.UNSCHEDULABLE, (NO_CLAIMS_TO_DEALLOCATE,) if self.context.facts.deallocation_is_told else ()
             )
         return self._device_claims.post_filter(pod, state, cluster)
 
     def carry_out(self, pod: PodRecord, state: Any, cluster: ClusterState) -> bool:
         """Deallocate the claim that PostFilter chose, one claim per call."""
-        return self._may_need_devices(pod, cluster) and self._device_claims.apply_deallocation(
-            pod, state, cluster
-        )
+        return self._may_need_devices(pod, cluster) and self._device_claims.apply_deallocation(pod, state, cluster)
 
     def group_post_filter(
         self, group: PodGroupInfo, members: Sequence[tuple[PodRecord, Any]], cluster: ClusterState
@@ -143,9 +138,7 @@ class DynamicResources(Plugin[Any, Any]):
             return GroupPostFilterResult(Status(Code.ERROR, ("not found",)), lambda: None)
         return self._device_claims.group_post_filter(group, members, cluster)
 
-    def pre_score(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
-    ) -> PreScoreResult[Any]:
+    def pre_score(self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]) -> PreScoreResult[Any]:
         """Use the same state as PreFilter."""
         if not self._may_need_devices(pod, cluster):
             return PreScoreResult()
@@ -185,11 +178,7 @@ class DynamicResources(Plugin[Any, Any]):
         return () if state is None else self._device_claims.details(state, rows, row)
 
     def background(
-        self,
-        pod: PodRecord,
-        cluster: ClusterState,
-        state: Any,
-        feasible: npt.NDArray[np.int64] | None,
+        self, pod: PodRecord, cluster: ClusterState, state: Any, feasible: npt.NDArray[np.int64] | None
     ) -> tuple[Background, ...]:
         """Return the devices that each request would get."""
         return () if state is None else self._device_claims.background(pod, cluster, state, feasible)

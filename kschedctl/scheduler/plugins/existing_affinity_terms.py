@@ -231,9 +231,7 @@ class MatchingExistingTerms:
             self._topology_keys_cache[term_types] = (self._existing_terms.indexed_class_count, topology_keys)
         return topology_keys
 
-    def _sum_terms(
-        self, cache_name: str, topology_key: str, *summands: tuple[TermType, bool, int]
-    ) -> PodCount:
+    def _sum_terms(self, cache_name: str, topology_key: str, *summands: tuple[TermType, bool, int]) -> PodCount:
         """Sum matching terms per node. Each entry of `summands` is `(relation, use term weights, factor)`."""
 
         def class_weights(first_class: int) -> dict[int, int]:
@@ -248,6 +246,4 @@ class MatchingExistingTerms:
                 owner_class: weight for owner_class, weight in weight_by_class.items() if weight
             }
 
-        return self._cluster.counts.count(
-            ("existing", cache_name, self._label_group, topology_key), class_weights
-        )
+        return self._cluster.counts.count(("existing", cache_name, self._label_group, topology_key), class_weights)

@@ -83,12 +83,7 @@ class GangScheduling(Plugin[None, None]):
         )
 
     def permit(
-        self,
-        pod: PodRecord,
-        state: None,
-        cluster: ClusterState,
-        row: int,
-        waiting: Sequence[PodRecord],
+        self, pod: PodRecord, state: None, cluster: ClusterState, row: int, waiting: Sequence[PodRecord]
     ) -> PermitResult:
         """Hold a Workload gang's member until minCount members have a node (1.35)."""
         group_key = workload_gang_key(pod)
@@ -99,17 +94,13 @@ class GangScheduling(Plugin[None, None]):
             return PermitResult(status=Status(Code.ERROR, (group_policy,)))
         if group_policy.gang is None:
             return PERMITTED
-        waiting_members = tuple(
-            member_pod.id for member_pod in waiting if workload_gang_key(member_pod) == group_key
-        )
+        waiting_members = tuple(member_pod.id for member_pod in waiting if workload_gang_key(member_pod) == group_key)
         group_members = GroupMembers.for_cluster(cluster)
         placed_pod_ids = {pod.id, *group_members.scheduled_pod_ids(group_key)}
         if len(placed_pod_ids) >= group_policy.gang.min_count:
             return PermitResult(lets_go=waiting_members)
         unplaced_pod_ids = tuple(
-            member_pod
-            for member_pod in group_members.known_pod_ids(group_key)
-            if member_pod not in placed_pod_ids
+            member_pod for member_pod in group_members.known_pod_ids(group_key) if member_pod not in placed_pod_ids
         )
         return PermitResult(
             wait=PERMIT_TIMEOUT_SECONDS,
@@ -134,14 +125,8 @@ def _gang_policy(cluster: ClusterState, group_key: GangKey) -> PodGroupPolicy | 
     workload = cluster.objects.find(Workload, name, namespace)
     if workload is None:
         return f'failed to get workload {namespace}/{name}: workload.scheduling.k8s.io "{name}" not found'
-    group_policy = next(
-        (pod_group.policy for pod_group in workload.spec.pod_groups if pod_group.name == group), None
-    )
-    return (
-        f'pod group "{group}" doesn\'t exist for a workload "{name}"'
-        if group_policy is None
-        else group_policy
-    )
+    group_policy = next((pod_group.policy for pod_group in workload.spec.pod_groups if pod_group.name == group), None)
+    return f'pod group "{group}" doesn\'t exist for a workload "{name}"' if group_policy is None else group_policy
 
 
 def _workload_problem(pod: PodRecord, cluster: ClusterState) -> str | None:
@@ -165,9 +150,7 @@ def _workload_problem(pod: PodRecord, cluster: ClusterState) -> str | None:
 
 def _quorum_problem(cluster: ClusterState, group_key: GroupKey) -> str | None:
     if missing_ancestor(cluster, group_key) is not None:
-        return (
-            f'pod group "{group_key[1]}" or one of its composite pod group ancestors has not been created yet'
-        )
+        return f'pod group "{group_key[1]}" or one of its composite pod group ancestors has not been created yet'
     root_group = group_and_ancestors(cluster, group_key)[-1]
     if is_ready(cluster, root_group):
         return None

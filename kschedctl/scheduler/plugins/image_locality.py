@@ -25,10 +25,7 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
     """Scores by the total size of present images, each scaled by the fraction of nodes that have it."""
 
     spec = PluginSpec(
-        name="ImageLocality",
-        points=frozenset({ExtensionPoint.SCORE}),
-        reads=Reads.NODES,
-        score_title="Image",
+        name="ImageLocality", points=frozenset({ExtensionPoint.SCORE}), reads=Reads.NODES, score_title="Image"
     )
 
     def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:

@@ -76,9 +76,7 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
         state = AffinityFilterState(
             affinity=tuple(
                 TermCounter.from_pod_count(
-                    term.topology_key,
-                    _count_matching_pods(terms.required, cluster, keeps_ns_selector),
-                    cluster,
+                    term.topology_key, _count_matching_pods(terms.required, cluster, keeps_ns_selector), cluster
                 )
                 for term in terms.required
             ),
@@ -97,17 +95,13 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
                 )
                 for topology_key in existing_terms.anti_affinity_keys()
             ),
-            self_match=all(
-                _term_matches_pod(term, pod, cluster, keeps_ns_selector) for term in terms.required
-            ),
+            self_match=all(_term_matches_pod(term, pod, cluster, keeps_ns_selector) for term in terms.required),
             terms=terms,
             existing_terms=existing_terms,
             keeps_namespace_selector=keeps_ns_selector,
         )
         has_existing_anti_affinity = any(counter.counts.any() for counter in state.existing_anti_affinity)
-        return PreFilterResult(
-            state, skip=not (has_existing_anti_affinity or terms.required or terms.required_anti)
-        )
+        return PreFilterResult(state, skip=not (has_existing_anti_affinity or terms.required or terms.required_anti))
 
     def filter(self, state: AffinityFilterState, rows: Rows) -> Verdicts:
         """Check the pod's affinity, then its anti-affinity, then existing pods' anti-affinity."""
@@ -122,19 +116,12 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
             check_verdicts.append(Verdicts.reject(has_conflict, Code.UNSCHEDULABLE, REASON_ANTI_AFFINITY))
         if state.existing_anti_affinity:
             has_conflict = _any_counter_matches(
-                state.existing_anti_affinity,
-                len(state.affinity) + len(state.anti_affinity),
-                rows,
-                count_deltas,
+                state.existing_anti_affinity, len(state.affinity) + len(state.anti_affinity), rows, count_deltas
             )
-            check_verdicts.append(
-                Verdicts.reject(has_conflict, Code.UNSCHEDULABLE, REASON_EXISTING_ANTI_AFFINITY)
-            )
+            check_verdicts.append(Verdicts.reject(has_conflict, Code.UNSCHEDULABLE, REASON_EXISTING_ANTI_AFFINITY))
         return first_failures(*check_verdicts)
 
-    def _satisfy_pod_affinity(
-        self, state: AffinityFilterState, rows: Rows, count_deltas: Ints | None
-    ) -> Mask:
+    def _satisfy_pod_affinity(self, state: AffinityFilterState, rows: Rows, count_deltas: Ints | None) -> Mask:
         """Return the rows that have every topology key and a pod matching all terms in each domain.
 
         If no matching pod exists anywhere, a pod that matches its own terms only needs the keys.
@@ -144,9 +131,7 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
         total_matching_pods = np.zeros(len(rows), np.int64)
         for i, counter in enumerate(state.affinity):
             has_keys &= counter.has_topology_key(rows)
-            is_satisfied &= (
-                counter.counts_by_row(rows, None if count_deltas is None else count_deltas[:, i]) > 0
-            )
+            is_satisfied &= counter.counts_by_row(rows, None if count_deltas is None else count_deltas[:, i]) > 0
             total_matching_pods += counter.counts.sum()
             if count_deltas is not None:
                 total_matching_pods += count_deltas[:, i]
@@ -158,9 +143,7 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
         """Start with zero deltas."""
         return AffinityRowCounts(np.zeros((len(rows), len(state.counters)), np.int64))
 
-    def change(
-        self, state: AffinityFilterState, row_state: RowState, rows: Rows, pods: Ints, sign: int
-    ) -> None:
+    def change(self, state: AffinityFilterState, row_state: RowState, rows: Rows, pods: Ints, sign: int) -> None:
         """Update each row's domain counts by the changed pod's class weights."""
         assert isinstance(row_state, AffinityRowCounts)
         changed_rows = np.flatnonzero(pods >= 0)
@@ -200,9 +183,7 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
             if not any_match:
                 any_match = bool(
                     counts_by_node.any()
-                    or existing_terms.scoring_term_counts(
-                        topology_key, hard_weight, scans_all_nodes=has_preferred
-                    )
+                    or existing_terms.scoring_term_counts(topology_key, hard_weight, scans_all_nodes=has_preferred)
                     .domain_sum_by_node(label_column_for(topology_key))
                     .any()
                 )
@@ -247,9 +228,7 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
             existing_terms = cluster.extension(ExistingTerms, ExistingTerms).matching(pod)
             score_counters = [
                 TermCounter.from_pod_count(
-                    topology_key,
-                    existing_terms.score(topology_key, hard_weight, scans_all_nodes=True),
-                    cluster,
+                    topology_key, existing_terms.score(topology_key, hard_weight, scans_all_nodes=True), cluster
                 )
                 for topology_key in existing_terms.preferred_keys(hard_weight)
             ]
@@ -280,21 +259,14 @@ def _preferred_term_counters(
     ]
 
 
-def _count_matching_pods(
-    terms: tuple[AffinityTerm, ...], cluster: ClusterState, keeps_ns_selector: bool
-) -> PodCount:
+def _count_matching_pods(terms: tuple[AffinityTerm, ...], cluster: ClusterState, keeps_ns_selector: bool) -> PodCount:
     """Count the pods on each node that match all `terms`."""
 
     def class_weights(first_class: int) -> dict[int, int]:
-        namespaces_for, classes = (
-            TermNamespaces.for_cluster(cluster).effective_namespaces,
-            cluster.pods.classes,
-        )
+        namespaces_for, classes = (TermNamespaces.for_cluster(cluster).effective_namespaces, cluster.pods.classes)
         first_term_classes, *other_term_classes = [
             classes.matching_indexes(
-                affinity_term.selector,
-                namespaces_for(affinity_term, keeps_selector=keeps_ns_selector),
-                first_class,
+                affinity_term.selector, namespaces_for(affinity_term, keeps_selector=keeps_ns_selector), first_class
             )
             for affinity_term in terms
         ]
@@ -303,13 +275,9 @@ def _count_matching_pods(
     return cluster.counts.count(("meant", terms, keeps_ns_selector), class_weights)
 
 
-def _term_matches_pod(
-    term: AffinityTerm, pod: PodRecord, cluster: ClusterState, keeps_ns_selector: bool
-) -> bool:
+def _term_matches_pod(term: AffinityTerm, pod: PodRecord, cluster: ClusterState, keeps_ns_selector: bool) -> bool:
     """Return whether the incoming pod matches its own term."""
-    namespaces = TermNamespaces.for_cluster(cluster).effective_namespaces(
-        term, keeps_selector=keeps_ns_selector
-    )
+    namespaces = TermNamespaces.for_cluster(cluster).effective_namespaces(term, keeps_selector=keeps_ns_selector)
     return pod.namespace in namespaces and term.selector.matches(pod.pod.labels)
 
 

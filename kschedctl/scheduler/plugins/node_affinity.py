@@ -26,13 +26,7 @@ from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.configuration.plugin_args import NodeAffinityArgs
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.framework.normalize_score import default_normalize_score
-from kschedctl.scheduler.framework.plugin import (
-    Plugin,
-    PluginContext,
-    PreFilterResult,
-    PreScoreResult,
-    Scores,
-)
+from kschedctl.scheduler.framework.plugin import Plugin, PluginContext, PreFilterResult, PreScoreResult, Scores
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.framework.status import Code, Detail, Status
@@ -139,9 +133,7 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
         """Return the sum of the weights of matching terms."""
         return np.asarray(rows.column(state))
 
-    def normalize(
-        self, state: npt.NDArray[np.int64], scores: Scores, feasible: npt.NDArray[np.int64]
-    ) -> Scores:
+    def normalize(self, state: npt.NDArray[np.int64], scores: Scores, feasible: npt.NDArray[np.int64]) -> Scores:
         """Scale scores so that the best is 100."""
         return default_normalize_score(scores)
 
@@ -171,9 +163,7 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
                 ),
             )
         return tuple(
-            Detail(
-                self.name, REASON_POD_AFFINITY_MISMATCH, mismatch.subject, mismatch.text, cause=mismatch.cause
-            )
+            Detail(self.name, REASON_POD_AFFINITY_MISMATCH, mismatch.subject, mismatch.text, cause=mismatch.cause)
             for mismatch in label_mismatches(state.spec, labels, node_name)
         )
 

@@ -68,18 +68,13 @@ class NodeDeclaredFeatures(Plugin[tuple[str, ...], None]):
         )
         return Verdicts.reject(rows.column(lacks_feature), Code.UNRESOLVABLE, self._rejection_reason(state))
 
-    def _first_missing_feature(
-        self, required_names: tuple[str, ...], declared_names: tuple[str, ...]
-    ) -> str | None:
+    def _first_missing_feature(self, required_names: tuple[str, ...], declared_names: tuple[str, ...]) -> str | None:
         """Return the first required feature that a node lacks, or None if it has all."""
         known_features = self.context.facts.known_features
         if known_features is None:
-            return next(
-                (feature_name for feature_name in required_names if feature_name not in declared_names), None
-            )
+            return next((feature_name for feature_name in required_names if feature_name not in declared_names), None)
         return _first_missing_in_sorted(
-            required_names,
-            [feature_name for feature_name in declared_names if feature_name in known_features],
+            required_names, [feature_name for feature_name in declared_names if feature_name in known_features]
         )
 
     def _rejection_reason(self, required_names: tuple[str, ...]) -> str:
@@ -109,9 +104,7 @@ def required_features(spec: PodSpec) -> frozenset[str]:
     needed_features = set()
     containers = (*spec.containers, *spec.init_containers)
     if any(
-        rule.action == "RestartAllContainers"
-        for container in containers
-        for rule in container.restart_policy_rules
+        rule.action == "RestartAllContainers" for container in containers for rule in container.restart_policy_rules
     ):
         needed_features.add(_RESTART_ALL)
     if spec.host_network and spec.host_users is False:

@@ -58,10 +58,6 @@ class NodeName(Plugin[str, None]):
         detail_text = f"spec.nodeName requires {state}"
         return (
             Detail(
-                self.name,
-                REASON,
-                detail_text,
-                detail_text,
-                cause=Cause(CauseCode.NODE_NAME, kind="Node", name=state),
+                self.name, REASON, detail_text, detail_text, cause=Cause(CauseCode.NODE_NAME, kind="Node", name=state)
             ),
         )

@@ -60,11 +60,7 @@ class NodePorts(Plugin[tuple[HostPort, ...], None]):
             if pod_using_port is not None:
                 port_and_protocol = f"{port[2]}/{port[1]}"
                 cause = Cause(
-                    CauseCode.HOST_PORT,
-                    port_and_protocol,
-                    "Pod",
-                    pod_using_port.namespace,
-                    pod_using_port.name,
+                    CauseCode.HOST_PORT, port_and_protocol, "Pod", pod_using_port.namespace, pod_using_port.name
                 )
                 detail_subject = f"Host port {port_and_protocol} is in use"
                 details.append(

@@ -76,8 +76,7 @@ class NodeResourcesBalancedAllocation(Plugin[None, tuple[ScoredResource, ...]]):
         A pod with no requests scores 0. It reaches this point only if the profile disables PreScore.
         """
         if not any(
-            scored_resource.pod_request or scored_resource.pod_request_by_node is not None
-            for scored_resource in state
+            scored_resource.pod_request or scored_resource.pod_request_by_node is not None for scored_resource in state
         ):
             return np.zeros(len(rows), np.int64)
         if not self.context.facts.balance_is_relative:
@@ -87,18 +86,13 @@ class NodeResourcesBalancedAllocation(Plugin[None, tuple[ScoredResource, ...]]):
         return 50 + ((balance_change + (balance_change < 0)) >> 1)  # halved toward zero
 
 
-def _balanced_resource_scores(
-    state: Sequence[ScoredResource], rows: Rows, with_pod_variants: Sequence[bool]
-) -> Ints:
+def _balanced_resource_scores(state: Sequence[ScoredResource], rows: Rows, with_pod_variants: Sequence[bool]) -> Ints:
     """Return `100 * (1 - stddev)` of the utilization fractions, truncated, int64 (worlds, R).
 
     Each entry of `with_pod_variants` says whether to include the incoming pod.
     """
     scored_resources = [resource for resource in state if resource.is_scored]
-    used_fractions, has_resource_masks = (
-        np.empty((len(scored_resources), len(with_pod_variants), len(rows))),
-        [],
-    )
+    used_fractions, has_resource_masks = (np.empty((len(scored_resources), len(with_pod_variants), len(rows))), [])
     for position, resource in enumerate(scored_resources):
         allocatable_amounts, used_amounts = resource.allocatable_and_used(rows, rows.requested)
         has_resource_masks.append(
@@ -139,11 +133,7 @@ def _standard_deviation(used_fractions: Floats, has_resource_masks: Sequence[Mas
     resource_count = sum(has_resource, np.zeros(shape, np.int64))
     divisor = np.maximum(resource_count, 1)
     mean = sum(used_fractions, np.zeros(shape)) / divisor
-    squared_deviations, difference, included_so_far = (
-        np.zeros(shape),
-        np.zeros(shape),
-        np.zeros(shape, np.int64),
-    )
+    squared_deviations, difference, included_so_far = (np.zeros(shape), np.zeros(shape), np.zeros(shape, np.int64))
     for fraction, is_included in zip(used_fractions, has_resource, strict=True):
         squared_deviations += np.where(is_included, (fraction - mean) * (fraction - mean), 0.0)
         difference += np.where(is_included, np.where(included_so_far == 0, fraction, -fraction), 0.0)

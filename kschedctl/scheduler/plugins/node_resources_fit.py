@@ -9,9 +9,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from kschedctl.objects.pod_requests import (
-    is_extended_resource,
-)
+from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.scheduler.cache.arrays import Mask
 from kschedctl.scheduler.cache.node_rows import Rows
@@ -22,13 +20,7 @@ from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.configuration.plugin_args import NodeResourcesFitArgs
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.framework.placement import PlacementTrial
-from kschedctl.scheduler.framework.plugin import (
-    Plugin,
-    PluginContext,
-    PreFilterResult,
-    PreScoreResult,
-    Scores,
-)
+from kschedctl.scheduler.framework.plugin import Plugin, PluginContext, PreFilterResult, PreScoreResult, Scores
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.framework.status import Code, Detail
@@ -36,12 +28,7 @@ from kschedctl.scheduler.framework.verdicts import PASS, Verdicts
 from kschedctl.scheduler.framework.versions import DEFAULT, VersionBehavior
 from kschedctl.scheduler.plugins.dra_extended_resources import DeviceBackedResources
 from kschedctl.scheduler.plugins.explanations.utilization import utilization_score_gap
-from kschedctl.scheduler.plugins.resource_scoring import (
-    MAX_NODE_SCORE,
-    SCORERS,
-    ScoredResource,
-    scored_requests,
-)
+from kschedctl.scheduler.plugins.resource_scoring import MAX_NODE_SCORE, SCORERS, ScoredResource, scored_requests
 from kschedctl.scheduler.plugins.signatures import SignatureFragments, requests_signature
 
 if TYPE_CHECKING:
@@ -113,9 +100,7 @@ class _ResourceRequest(Struct, frozen=True):
         """Return the amount needed beyond what is already counted: int64 (R,), or one value for all nodes."""
         if self.current_node_row < 0:
             return self.amount
-        return np.where(
-            nodes == self.current_node_row, max(0, self.amount - self.already_counted), self.amount
-        )
+        return np.where(nodes == self.current_node_row, max(0, self.amount - self.already_counted), self.amount)
 
 
 class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource, ...]]):
@@ -165,13 +150,10 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         )
         return hints.interests()
 
-    def pre_filter(
-        self, pod: PodRecord, cluster: ClusterState
-    ) -> PreFilterResult[tuple[_ResourceRequest, ...]]:
+    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[_ResourceRequest, ...]]:
         """Compute the pod's requests from its spec alone. This never rejects the pod."""
         resource_amounts = {
-            resource_name: max(0, amount)
-            for resource_name, amount in pod.pod_class.demand.spec_requests.items()
+            resource_name: max(0, amount) for resource_name, amount in pod.pod_class.demand.spec_requests.items()
         }
         dra_resources = self._device_resources.delegated_to_dra(resource_amounts, cluster)
         node_row, already_counted, resizing_uid = self._resize_context(pod, cluster)
@@ -186,8 +168,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
                 resizing_uid,
             )
             for resource_name in _ordered_resource_names(cluster.resources, resource_amounts)
-            if resource_amounts[resource_name]
-            and (column := cluster.resources.column(resource_name)) is not None
+            if resource_amounts[resource_name] and (column := cluster.resources.column(resource_name)) is not None
         ]
         return PreFilterResult(tuple(request for request in requests if not self._is_ignored(request.name)))
 
@@ -212,9 +193,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
     def filter(self, state: tuple[_ResourceRequest, ...], rows: Rows) -> Verdicts:
         """Reject rows that are at their pod limit or short of any resource."""
         at_pod_limit = _is_at_pod_limit(state, rows)
-        reasons: list[tuple[Mask, str]] = (
-            [(at_pod_limit, TOO_MANY_PODS)] if np.count_nonzero(at_pod_limit) else []
-        )
+        reasons: list[tuple[Mask, str]] = [(at_pod_limit, TOO_MANY_PODS)] if np.count_nonzero(at_pod_limit) else []
         failed_rows, unresolvable_masks = at_pod_limit, []
         allocatable = rows.allocatable
         for request in state:
@@ -262,9 +241,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
             if column is None:
                 continue
             pod_request = requests.get(resource.name, 0)
-            device_counts = (
-                self._device_resources.device_counts(resource.name, cluster) if pod_request else None
-            )
+            device_counts = self._device_resources.device_counts(resource.name, cluster) if pod_request else None
             resources.append(ScoredResource(column, resource.weight, pod_request, device_counts))
         state = self._device_resources.with_node_costs(
             tuple(resources), pod, cluster, feasible, lambda demand: scored_requests(demand, version_behavior)
@@ -289,10 +266,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         """Compare the two nodes' utilization of the scored resources."""
         state = self.pre_score(pod, cluster, feasible).state
         assert state is not None
-        strategy, utilization_gap = (
-            self._scoring_strategy.type,
-            utilization_score_gap(state, row, other, cluster),
-        )
+        strategy, utilization_gap = (self._scoring_strategy.type, utilization_score_gap(state, row, other, cluster))
         return (
             utilization_gap
             and f"{strategy} {_STRATEGY_DESCRIPTIONS.get(strategy, 'scores by its shape')}; {utilization_gap}"
@@ -310,10 +284,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         columns = [_is_at_pod_limit(state, rows)[index], allowed_pods - pod_counts, allowed_pods]
         allocatable = rows.allocatable
         for request in state:
-            allocatable_amount, requested = (
-                allocatable[index, request.column],
-                request.used_by_others(rows)[index],
-            )
+            allocatable_amount, requested = (allocatable[index, request.column], request.used_by_others(rows)[index])
             is_insufficient = self._is_insufficient(
                 request, allocatable_amount, requested, rows.cluster, rows.index[index]
             )
@@ -346,16 +317,12 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
                 Cause(CauseCode.TOO_MANY_PODS, "pods"),
             )
         for position, request in enumerate(state):
-            is_insufficient, free_amount, allocatable_amount = resource_amounts[
-                3 * position : 3 * position + 3
-            ]
+            is_insufficient, free_amount, allocatable_amount = resource_amounts[3 * position : 3 * position + 3]
             if is_insufficient:
                 request_text, free_text, total_text = format_distinct_amounts(
                     request.name, (request.amount, abs(free_amount), allocatable_amount)
                 )
-                detail_text = (
-                    f"Insufficient {request.name}: requests {request_text}, {free_text} of {total_text} free"
-                )
+                detail_text = f"Insufficient {request.name}: requests {request_text}, {free_text} of {total_text} free"
                 if free_amount < 0:
                     detail_text = (
                         f"Insufficient {request.name}: requests {request_text}, 0 of "

@@ -42,8 +42,7 @@ class NodeUnschedulable(Plugin[bool, None]):
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on uncordoned nodes and new tolerations."""
         return cordon_interests(
-            _UNSCHEDULABLE_TAINT,
-            comparison_operators=self.context.gates.enabled("TaintTolerationComparisonOperators"),
+            _UNSCHEDULABLE_TAINT, comparison_operators=self.context.gates.enabled("TaintTolerationComparisonOperators")
         )
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[bool]:

@@ -24,12 +24,7 @@ from kschedctl.scheduler.plugins.queueing_hints.volumes import VOLUME_LIMITS_INT
 from kschedctl.scheduler.plugins.signatures import SignatureFragments, volumes_signature
 from kschedctl.scheduler.volumes.attached_volumes import AttachedVolumes
 from kschedctl.scheduler.volumes.attachment_overlay import AttachmentOverlay
-from kschedctl.scheduler.volumes.attachments import (
-    AttachmentError,
-    MissingClaimError,
-    attachable_volumes,
-    may_attach,
-)
+from kschedctl.scheduler.volumes.attachments import AttachmentError, MissingClaimError, attachable_volumes, may_attach
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT, CountedPlugins
@@ -87,9 +82,7 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
         """Requeue on removed attachments and raised limits."""
         return VOLUME_LIMITS_INTERESTS
 
-    def pre_filter(
-        self, pod: PodRecord, cluster: ClusterState
-    ) -> PreFilterResult[tuple[_VolumesToAttach, ...]]:
+    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[_VolumesToAttach, ...]]:
         """Find the volumes that the pod would attach, per node group. Skip if none can count; never reject."""
         storage = ClusterStorage.of(cluster)
         node_groups = storage.nodes_by_counted_plugins(portworx_by_annotation=self._portworx_by_annotation)
@@ -105,21 +98,15 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
         for volumes_to_attach in state:
             nodes = rows.column(volumes_to_attach.nodes)
             if volumes_to_attach.error_message:
-                check_verdicts.append(
-                    Verdicts.reject(nodes, volumes_to_attach.code, volumes_to_attach.error_message)
-                )
+                check_verdicts.append(Verdicts.reject(nodes, volumes_to_attach.code, volumes_to_attach.error_message))
             elif volumes_to_attach.volumes and nodes.any():
                 check_verdicts += self._check_node_group(volumes_to_attach, nodes, rows)
         return first_failures(*check_verdicts)
 
-    def _check_node_group(
-        self, volumes_to_attach: _VolumesToAttach, nodes: Mask, rows: Rows
-    ) -> list[Verdicts]:
+    def _check_node_group(self, volumes_to_attach: _VolumesToAttach, nodes: Mask, rows: Rows) -> list[Verdicts]:
         storage = ClusterStorage.of(rows.cluster)
         check_verdicts = (
-            [self._reject_missing_drivers(volumes_to_attach, nodes, rows)]
-            if self._checks_driver_installed
-            else []
+            [self._reject_missing_drivers(volumes_to_attach, nodes, rows)] if self._checks_driver_installed else []
         )
         nodes_with_limit = nodes & rows.column(storage.csi_nodes.has_attach_limit)
         if nodes_with_limit.any():
@@ -130,9 +117,7 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
             ]
         return check_verdicts
 
-    def _reject_missing_drivers(
-        self, volumes_to_attach: _VolumesToAttach, nodes: Mask, rows: Rows
-    ) -> Verdicts:
+    def _reject_missing_drivers(self, volumes_to_attach: _VolumesToAttach, nodes: Mask, rows: Rows) -> Verdicts:
         """Reject nodes that lack a required driver, reporting the first one by name."""
         storage = ClusterStorage.of(rows.cluster)
         check_verdicts = []
@@ -147,9 +132,7 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
         return first_failures(*check_verdicts)
 
     def _attached_volumes(self, cluster: ClusterState) -> AttachedVolumes:
-        return ClusterStorage.of(cluster).attached_volumes(
-            portworx_by_annotation=self._portworx_by_annotation
-        )
+        return ClusterStorage.of(cluster).attached_volumes(portworx_by_annotation=self._portworx_by_annotation)
 
     def row_state(self, state: tuple[_VolumesToAttach, ...], rows: Rows) -> AttachmentOverlay:
         """Start from the current attachments."""
@@ -170,26 +153,19 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
         attachments = AttachmentOverlay(attached_volumes, rows.index)
         if rows.hypothetical:
             for row in range(len(rows)):
-                row_pods, real_pods = (
-                    Counter(rows.pods(row)),
-                    Counter(rows.cluster.usage.pods[rows.index[row]]),
-                )
+                row_pods, real_pods = (Counter(rows.pods(row)), Counter(rows.cluster.usage.pods[rows.index[row]]))
                 for pod in row_pods - real_pods:
                     attachments.apply_pod(row, pod, 1)
                 for pod in real_pods - row_pods:
                     attachments.apply_pod(row, pod, -1)
         return attachments
 
-    def shortages(
-        self, state: tuple[_VolumesToAttach, ...], rows: Rows, row: int
-    ) -> Iterator[AttachLimitShortage]:
+    def shortages(self, state: tuple[_VolumesToAttach, ...], rows: Rows, row: int) -> Iterator[AttachLimitShortage]:
         """Yield the drivers whose limit the pod would exceed on a row, sorted by name."""
         csi_nodes = ClusterStorage.of(rows.cluster).csi_nodes
         attachments = self._row_attachments(rows, self._attached_volumes(rows.cluster))
         (volumes,) = (
-            volumes_to_attach.volumes
-            for volumes_to_attach in state
-            if volumes_to_attach.nodes[rows.index[row]]
+            volumes_to_attach.volumes for volumes_to_attach in state if volumes_to_attach.nodes[rows.index[row]]
         )
         for driver in sorted(set(volumes.values())):
             attach_limit = int(rows.column(csi_nodes.attach_limits(driver))[row])

@@ -32,9 +32,7 @@ def load_plugin(plugin_reference: str) -> type[AnyPlugin]:
         raise PluginError(
             f"{plugin_reference} is not a valid plugin reference", hint="Use MODULE:CLASS or FILE.py:CLASS."
         )
-    module = (
-        _import_file(module_or_file) if module_or_file.endswith(".py") else _import_module(module_or_file)
-    )
+    module = _import_file(module_or_file) if module_or_file.endswith(".py") else _import_module(module_or_file)
     return _check_plugin_class(getattr(module, class_name, None), plugin_reference)
 
 
@@ -73,8 +71,7 @@ def _check_plugin_class(candidate_class: object, plugin_reference: str) -> type[
         raise PluginError(f"{plugin_reference} cannot be loaded: class not found")
     if not (isinstance(candidate_class, type) and issubclass(candidate_class, Plugin)):
         raise PluginError(
-            f"{plugin_reference} is not a plugin",
-            hint="A plugin is a subclass of kschedctl.plugin_api.Plugin.",
+            f"{plugin_reference} is not a plugin", hint="A plugin is a subclass of kschedctl.plugin_api.Plugin."
         )
     if not hasattr(candidate_class, "spec"):
         raise PluginError(f"{plugin_reference} has no spec", hint="Give the class a PluginSpec.")
@@ -90,9 +87,7 @@ def with_installed_plugins(registry: Registry, raw_config: object) -> Registry:
         PluginError: An entry point cannot be loaded or is not a plugin.
     """
     unknown_plugin_names = set(_enabled_plugin_names(raw_config)) - registry.keys()
-    return (
-        registry.with_plugins(*_load_entry_points(unknown_plugin_names)) if unknown_plugin_names else registry
-    )
+    return registry.with_plugins(*_load_entry_points(unknown_plugin_names)) if unknown_plugin_names else registry
 
 
 def _load_entry_points(plugin_names: Iterable[str]) -> Iterator[type[AnyPlugin]]:
@@ -126,8 +121,5 @@ def config_with_plugins(plugins: Sequence[type[AnyPlugin]]) -> dict[str, Any]:
     plugin_names = [plugin.spec.name for plugin in plugins]
     has_queue_sort = any(ExtensionPoint.QUEUE_SORT in plugin.spec.points for plugin in plugins)
     disabled_plugins = [{"name": PrioritySort.spec.name}] * has_queue_sort
-    multi_point = {
-        "enabled": [{"name": plugin_name} for plugin_name in plugin_names],
-        "disabled": disabled_plugins,
-    }
+    multi_point = {"enabled": [{"name": plugin_name} for plugin_name in plugin_names], "disabled": disabled_plugins}
     return {"apiVersion": API_VERSION, "kind": KIND, "profiles": [{"plugins": {"multiPoint": multi_point}}]}

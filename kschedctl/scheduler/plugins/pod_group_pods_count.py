@@ -18,10 +18,7 @@ REASON_NO_PODS_PLACED = "no pods from pod group are assigned to any of the candi
 class PodGroupPodsCount(Plugin[None, None]):
     """Counts placed members, including those scheduled before the cycle, which narrows the differences."""
 
-    spec = PluginSpec(
-        name="PodGroupPodsCount",
-        points=frozenset({ExtensionPoint.PLACEMENT_SCORE}),
-    )
+    spec = PluginSpec(name="PodGroupPodsCount", points=frozenset({ExtensionPoint.PLACEMENT_SCORE}))
 
     def score_placement(self, trial: PlacementTrial, cluster: ClusterState) -> int:
         """Return how many members would have a node."""

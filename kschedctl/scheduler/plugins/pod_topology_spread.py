@@ -30,11 +30,7 @@ from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE
 from kschedctl.scheduler.framework.status import Background, Code, Detail, Status
 from kschedctl.scheduler.framework.verdicts import Verdicts, first_failures
 from kschedctl.scheduler.plugins.signatures import SignatureFragments
-from kschedctl.scheduler.plugins.spread_constraints import (
-    DO_NOT_SCHEDULE,
-    ConstraintBuilder,
-    SpreadConstraint,
-)
+from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, ConstraintBuilder, SpreadConstraint
 from kschedctl.scheduler.plugins.spread_counts import (
     PLUGIN_NAME,
     REASON_MISSING_LABEL,
@@ -80,25 +76,19 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
             nominations=self.context.facts.nominations_wake_by_topology,
         ).interests()
 
-    def pre_filter(
-        self, pod: PodRecord, cluster: ClusterState
-    ) -> PreFilterResult[tuple[HardConstraintCounts, ...]]:
+    def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[HardConstraintCounts, ...]]:
         """Compute the hard constraints with their counts. Skip if there are none."""
         try:
             topology = self._constraint_builder.filter_topology(pod, cluster)
         except SelectorError as error:
-            error_message = (
-                f"get constraints from pod: obtaining pod's hard topology spread constraints: {error}"
-            )
+            error_message = f"get constraints from pod: obtaining pod's hard topology spread constraints: {error}"
             return PreFilterResult(status=Status(Code.ERROR, (error_message,)))
         if topology is None:
             return PreFilterResult(skip=True, for_good=True)
         per_constraint = zip(topology.constraints, topology.eligible, topology.domains, strict=True)
         return PreFilterResult(
             tuple(
-                _count_hard_constraint(
-                    constraint, eligible_nodes, domains, topology.has_all_keys, pod, cluster
-                )
+                _count_hard_constraint(constraint, eligible_nodes, domains, topology.has_all_keys, pod, cluster)
                 for constraint, eligible_nodes, domains in per_constraint
             )
         )
@@ -110,12 +100,8 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
         for i, hard_counts in enumerate(state):
             if not hard_counts.constraint.column.is_on_every_node:
                 lacks_topology_label = rows.column(hard_counts.constraint.column.codes) < 0
-                check_verdicts.append(
-                    Verdicts.reject(lacks_topology_label, Code.UNRESOLVABLE, REASON_MISSING_LABEL)
-                )
-            exceeds_max_skew = hard_counts.is_skewed(
-                rows, None if row_counts is None else row_counts.deltas[:, i]
-            )
+                check_verdicts.append(Verdicts.reject(lacks_topology_label, Code.UNRESOLVABLE, REASON_MISSING_LABEL))
+            exceeds_max_skew = hard_counts.is_skewed(rows, None if row_counts is None else row_counts.deltas[:, i])
             check_verdicts.append(Verdicts.reject(exceeds_max_skew, Code.UNSCHEDULABLE, REASON_SKEW))
         return first_failures(*check_verdicts)
 
@@ -131,35 +117,25 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
         changed_rows = np.flatnonzero(pods >= 0)
         pod_class = rows.cluster.pods.pod_class[pods[changed_rows]]
         for i, hard_counts in enumerate(state):
-            is_counted = (hard_counts.weights[pod_class] != 0) & hard_counts.eligible[
-                rows.index[changed_rows]
-            ]
+            is_counted = (hard_counts.weights[pod_class] != 0) & hard_counts.eligible[rows.index[changed_rows]]
             row_state.deltas[changed_rows, i] += sign * is_counted
 
-    def pre_score(
-        self, pod: PodRecord, cluster: ClusterState, feasible: Ints
-    ) -> PreScoreResult[SpreadScoreState]:
+    def pre_score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> PreScoreResult[SpreadScoreState]:
         """Compute the soft constraints with their weights and counts. Skip if there are none."""
         try:
             topology = self._constraint_builder.score_topology(pod, cluster)
         except SelectorError as error:
-            error_message = (
-                f"calculating preScoreState: obtaining pod's soft topology spread constraints: {error}"
-            )
+            error_message = f"calculating preScoreState: obtaining pod's soft topology spread constraints: {error}"
             return PreScoreResult(status=Status(Code.ERROR, (error_message,)))
         if topology is None:
             return PreScoreResult(skip=True, for_good=True)
         normalizing_weights = topology.topology_normalizing_weights(feasible)
         per_constraint = zip(topology.constraints, normalizing_weights, topology.counted_nodes, strict=True)
         pod_counts = tuple(
-            SoftConstraintCounts(
-                constraint, weight, _count_soft_constraint(constraint, counted_nodes, pod, cluster)
-            )
+            SoftConstraintCounts(constraint, weight, _count_soft_constraint(constraint, counted_nodes, pod, cluster))
             for constraint, weight, counted_nodes in per_constraint
         )
-        return PreScoreResult(
-            SpreadScoreState(pod_counts, topology.ignored_nodes, topology.has_ignored_nodes)
-        )
+        return PreScoreResult(SpreadScoreState(pod_counts, topology.ignored_nodes, topology.has_ignored_nodes))
 
     def score(self, state: SpreadScoreState, rows: Rows) -> Scores:
         """Return raw scores, for which lower is better. Ignored rows get 0."""
@@ -167,9 +143,7 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
         for soft_counts in state.counts:
             pod_counts = rows.column(soft_counts.counts)
             if rows.emptied and soft_counts.constraint.topology_key == HOSTNAME:
-                pod_counts = np.zeros_like(
-                    pod_counts
-                )  # this would count the node's own pods, which are unknown
+                pod_counts = np.zeros_like(pod_counts)  # this would count the node's own pods, which are unknown
             constraint_scores = pod_counts * soft_counts.weight + float(soft_counts.constraint.max_skew - 1)
             column = soft_counts.constraint.column
             raw_scores += (
@@ -202,9 +176,7 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
 
         return tuple(spread_details(state, rows, row))
 
-    def details_of(
-        self, state: tuple[HardConstraintCounts, ...], rows: Rows, index: Ints
-    ) -> list[tuple[Detail, ...]]:
+    def details_of(self, state: tuple[HardConstraintCounts, ...], rows: Rows, index: Ints) -> list[tuple[Detail, ...]]:
         """Return details for many rows, sharing them between real rows in the same domains."""
         if rows.row_states or not state:
             return super().details_of(state, rows, index)
@@ -230,10 +202,7 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
         feasible: Ints | None,
     ) -> tuple[Background, ...]:
         """Return the domains of every constraint with their counts, and which of them count."""
-        from kschedctl.scheduler.plugins.explanations.spread import (
-            hard_constraint_table,
-            soft_constraint_tables,
-        )
+        from kschedctl.scheduler.plugins.explanations.spread import hard_constraint_table, soft_constraint_tables
 
         tolerated_nodes = self._constraint_builder.tolerated_nodes(pod, cluster)
         background_tables = [

@@ -14,11 +14,7 @@ from kschedctl.scheduler.framework.versions import GroupCycle
 class PrioritySort(Plugin[None, None]):
     """Sorts by priority, then by arrival. A group that is queued as one uses its top-level priority."""
 
-    spec = PluginSpec(
-        name="PrioritySort",
-        points=frozenset({ExtensionPoint.QUEUE_SORT}),
-        reads=Reads.NODES,
-    )
+    spec = PluginSpec(name="PrioritySort", points=frozenset({ExtensionPoint.QUEUE_SORT}), reads=Reads.NODES)
 
     def queue_order(self, pod: PodRecord, cluster: ClusterState) -> tuple[int]:
         """Return the negated priority."""

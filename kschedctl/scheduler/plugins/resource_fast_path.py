@@ -58,15 +58,8 @@ def _balance_score(cpu: Any, memory: Any, arithmetic: Arithmetic) -> Any:
     )
 
 
-def _node_terms(
-    allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, arithmetic: Arithmetic
-) -> list[Any]:
-    cpu, memory, used_cpu, used_memory = (
-        allocatable[CPU],
-        allocatable[MEMORY],
-        requested[CPU],
-        requested[MEMORY],
-    )
+def _node_terms(allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, arithmetic: Arithmetic) -> list[Any]:
+    cpu, memory, used_cpu, used_memory = (allocatable[CPU], allocatable[MEMORY], requested[CPU], requested[MEMORY])
     balance_score = _balance_score(used_cpu / cpu, used_memory / memory, arithmetic)
     free_amounts = map(sub, allocatable, requested)
     return [cpu, memory, used_cpu, used_memory, *non_zero, balance_score - 150, free_pods, *free_amounts]
@@ -195,8 +188,7 @@ class ResourceFormula(Struct, frozen=True, dict=True):
         """`requests`, `fit_scoring` and `balanced_scoring` with their amounts as 0-d arrays; see `Arithmetic`."""
         formula_terms = (*self.requests, self.fit, self.balanced)
         *requests, fit_scoring, balanced_scoring = (
-            formula_term and (formula_term[0], *map(np.array, formula_term[1:]))
-            for formula_term in formula_terms
+            formula_term and (formula_term[0], *map(np.array, formula_term[1:])) for formula_term in formula_terms
         )
         return requests, fit_scoring, balanced_scoring
 
@@ -215,19 +207,14 @@ class ResourceFormula(Struct, frozen=True, dict=True):
         if not self.is_most_allocated:
             cpu_numerator, memory_numerator = cpu - cpu_numerator, memory - memory_numerator
         total_score = floor(
-            (
-                floor(cpu_numerator * arithmetic.hundred / cpu)
-                + floor(memory_numerator * arithmetic.hundred / memory)
-            )
+            (floor(cpu_numerator * arithmetic.hundred / cpu) + floor(memory_numerator * arithmetic.hundred / memory))
             * arithmetic.half
         )
         if weight != 1:
             total_score *= weight
         if balanced_scoring is not None:
             weight, added_cpu, added_memory = balanced_scoring
-            score = _balance_score(
-                (used_cpu + added_cpu) / cpu, (used_memory + added_memory) / memory, arithmetic
-            )
+            score = _balance_score((used_cpu + added_cpu) / cpu, (used_memory + added_memory) / memory, arithmetic)
             if self.is_relative:  # 50 + (50 + after - before) / 2
                 score = floor((score - balance_offset) * arithmetic.half)
             total_score += score if weight == 1 else weight * score
@@ -241,14 +228,7 @@ def _is_supported_plugin(plugin: AnyPlugin) -> bool:
 def _scored_cpu_and_memory(weight: int, state: Sequence[ScoredResource]) -> tuple[int, float, float] | None:
     """Return the weight with the pod's cpu and memory, if only those two are scored, and equally."""
     match [resource for resource in state if resource.is_scored]:
-        case [
-            ScoredResource(first_column, 1, cpu, None, None),
-            ScoredResource(second_column, 1, memory, None, None),
-        ]:
-            if (
-                (first_column, second_column) == (CPU, MEMORY)
-                and 0 <= cpu < _MAX_EXACT
-                and 0 <= memory < _MAX_EXACT
-            ):
+        case [ScoredResource(first_column, 1, cpu, None, None), ScoredResource(second_column, 1, memory, None, None)]:
+            if (first_column, second_column) == (CPU, MEMORY) and 0 <= cpu < _MAX_EXACT and 0 <= memory < _MAX_EXACT:
                 return weight, float(cpu), float(memory)
     return None

@@ -45,9 +45,7 @@ class ScoredResource(Struct, frozen=True):
     @property
     def is_scored(self) -> bool:
         """Whether the resource is scored. Scalar resources are scored only if the pod requests them."""
-        return (
-            self.pod_request != 0 or self.column <= EPHEMERAL_STORAGE or self.pod_request_by_node is not None
-        )
+        return self.pod_request != 0 or self.column <= EPHEMERAL_STORAGE or self.pod_request_by_node is not None
 
     def allocatable_and_used(self, rows: Rows, usage: Ints) -> tuple[Ints, Ints]:
         """Return each row's allocatable and used amounts, int64 (R,). Rows with 0 allocatable are not scored.
@@ -67,9 +65,7 @@ class ScoredResource(Struct, frozen=True):
 
     def with_pod(self, used_amounts: Ints, rows: Rows) -> Ints:
         """Add the incoming pod to each row's usage, int64 (R,)."""
-        pod_request = (
-            self.pod_request if self.pod_request_by_node is None else self.pod_request_by_node[rows.index]
-        )
+        pod_request = self.pod_request if self.pod_request_by_node is None else self.pod_request_by_node[rows.index]
         return (
             saturating_add(used_amounts, pod_request)
             if rows.cluster.resources.may_saturate
@@ -82,9 +78,7 @@ def _percent(partial_amounts: Ints, allocatable_amounts: Ints, rows: Rows) -> In
     if not rows.cluster.resources.may_saturate:
         return truncated_divide(partial_amounts * MAX_NODE_SCORE, allocatable_amounts)
     exact_percent = np.clip(
-        partial_amounts.astype(object) * MAX_NODE_SCORE // allocatable_amounts.astype(object),
-        0,
-        MAX_NODE_SCORE,
+        partial_amounts.astype(object) * MAX_NODE_SCORE // allocatable_amounts.astype(object), 0, MAX_NODE_SCORE
     )
     return np.where(allocatable_amounts > 0, exact_percent, 0).astype(np.int64)
 
@@ -165,34 +159,25 @@ def _weighted_mean_percent(state: Sequence[ScoredResource], rows: Rows, *, free:
                 np.where(allocatable_amounts, allocatable_amounts, 1),
             )
         used_amounts = np.minimum(resource.with_pod(used_amounts, rows), allocatable_amounts)
-        percent = _percent(
-            allocatable_amounts - used_amounts if free else used_amounts, allocatable_amounts, rows
-        )
+        percent = _percent(allocatable_amounts - used_amounts if free else used_amounts, allocatable_amounts, rows)
         scores += percent if isinstance(weight, int) and weight == 1 else percent * weight
         weight_sum = weight_sum + weight
     return truncated_divide(scores, weight_sum + (weight_sum == 0))
 
 
-def requested_to_capacity_ratio(
-    state: Sequence[ScoredResource], rows: Rows, strategy: ScoringStrategy
-) -> Ints:
+def requested_to_capacity_ratio(state: Sequence[ScoredResource], rows: Rows, strategy: ScoringStrategy) -> Ints:
     """Score utilization on the configured curve, int64 (R,).
 
     Resources that score 0 are excluded from the weighted mean, and halves round up.
     """
     assert strategy.requested_to_capacity_ratio is not None
-    shape = [
-        (point.utilization, point.score * _SHAPE_SCALE)
-        for point in strategy.requested_to_capacity_ratio.shape
-    ]
+    shape = [(point.utilization, point.score * _SHAPE_SCALE) for point in strategy.requested_to_capacity_ratio.shape]
     scored_amounts = ScoredAmounts.for_rows(state, rows)
     utilization = _percent(scored_amounts.used, scored_amounts.total, rows)
     scores = broken_linear_function(
         shape, np.where(scored_amounts.used > scored_amounts.total, MAX_NODE_SCORE, utilization)
     )
-    weighted_score_sum, weight_sum = scored_amounts.weighted_sums(
-        scores, scored_amounts.has_resource & (scores > 0)
-    )
+    weighted_score_sum, weight_sum = scored_amounts.weighted_sums(scores, scored_amounts.has_resource & (scores > 0))
     mean_score = weighted_score_sum.astype(np.float64) / np.where(weight_sum == 0, 1, weight_sum)
     return np.where(weight_sum == 0, 0, np.floor(mean_score + 0.5)).astype(np.int64)
 
@@ -205,8 +190,7 @@ def broken_linear_function(shape: Sequence[tuple[int, int]], utilizations: Ints)
         reversed(shape[:-1]), reversed(shape[1:]), strict=True
     ):
         interpolated_scores = left_score + truncated_divide(
-            (right_score - left_score) * (utilizations - left_utilization),
-            right_utilization - left_utilization,
+            (right_score - left_score) * (utilizations - left_utilization), right_utilization - left_utilization
         )
         shape_scores = np.where(utilizations <= right_utilization, interpolated_scores, shape_scores)
     return np.where(utilizations <= shape[0][0], shape[0][1], shape_scores)

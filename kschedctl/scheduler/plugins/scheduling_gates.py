@@ -13,11 +13,7 @@ from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
 class SchedulingGates(Plugin[None, None]):
     """Keeps pods that have scheduling gates out of the active queue."""
 
-    spec = PluginSpec(
-        name="SchedulingGates",
-        points=frozenset({ExtensionPoint.PRE_ENQUEUE}),
-        reads=Reads.NODES,
-    )
+    spec = PluginSpec(name="SchedulingGates", points=frozenset({ExtensionPoint.PRE_ENQUEUE}), reads=Reads.NODES)
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue when the pod's last scheduling gate is removed."""

@@ -20,9 +20,7 @@ SignatureFragments = Mapping[str, object]
 
 def tolerations_signature(spec: PodSpec) -> SignatureFragments:
     """Return the tolerations in order of key and value."""
-    return {
-        "Tolerations": sorted(spec.tolerations, key=lambda toleration: (toleration.key, toleration.value))
-    }
+    return {"Tolerations": sorted(spec.tolerations, key=lambda toleration: (toleration.key, toleration.value))}
 
 
 def volumes_signature(pod: PodRecord) -> SignatureFragments:
@@ -40,25 +38,18 @@ def requests_signature(spec: PodSpec) -> SignatureFragments:
         for resource_name, amount in requests.items()
     }
     return {
-        "Resources": {
-            resource_name: amount for resource_name, amount in sorted(request_amounts.items()) if amount
-        }
+        "Resources": {resource_name: amount for resource_name, amount in sorted(request_amounts.items()) if amount}
     }
 
 
 def node_affinity_signature(spec: PodSpec) -> SignatureFragments:
     """Return the node selector and affinity terms in an order-independent form."""
     affinity = spec.affinity.node_affinity if spec.affinity else None
-    signature_fragments: dict[str, object] = {
-        "NodeSelector": dict(sorted((spec.node_selector or {}).items()))
-    }
+    signature_fragments: dict[str, object] = {"NodeSelector": dict(sorted((spec.node_selector or {}).items()))}
     if affinity is not None:
         required_terms = affinity.required.node_selector_terms if affinity.required is not None else ()
         preferred_terms = [(term.weight, _term_signature(term.preference)) for term in affinity.preferred]
-        signature_fragments["NodeAffinity"] = (
-            sorted(map(_term_signature, required_terms)),
-            sorted(preferred_terms),
-        )
+        signature_fragments["NodeAffinity"] = (sorted(map(_term_signature, required_terms)), sorted(preferred_terms))
     return signature_fragments
 
 
@@ -68,6 +59,5 @@ def _term_signature(term: NodeSelectorTerm) -> tuple[list[str], list[str]]:
 
 def _requirements_signature(requirements: tuple[NodeSelectorRequirement, ...]) -> list[str]:
     return sorted(
-        repr((requirement.key, requirement.operator, sorted(requirement.values)))
-        for requirement in requirements
+        repr((requirement.key, requirement.operator, sorted(requirement.values))) for requirement in requirements
     )

@@ -71,9 +71,7 @@ class SpreadConstraint(Struct, frozen=True):
         namespace, selector = pod.namespace, self.selector
 
         def class_weights(first_class: int) -> dict[int, int]:
-            return dict.fromkeys(
-                cluster.pods.classes.matching_indexes(selector, (namespace,), first_class), 1
-            )
+            return dict.fromkeys(cluster.pods.classes.matching_indexes(selector, (namespace,), first_class), 1)
 
         return cluster.counts.count(("spread", namespace, selector), class_weights, live_only=True)
 
@@ -131,13 +129,9 @@ class ScoreTopology(Struct, eq=False):
     ) -> ScoreTopology:
         """Compute the counted nodes. With `require_all_topologies`, a node needs all topology keys to be scored."""
         has_all_keys = (
-            nodes_with_all_keys(constraints, node_count)
-            if require_all_topologies
-            else np.ones(node_count, bool)
+            nodes_with_all_keys(constraints, node_count) if require_all_topologies else np.ones(node_count, bool)
         )
-        counted_nodes = tuple(
-            has_all_keys & spread_constraint.included_nodes for spread_constraint in constraints
-        )
+        counted_nodes = tuple(has_all_keys & spread_constraint.included_nodes for spread_constraint in constraints)
         return cls(constraints, ~has_all_keys, not has_all_keys.all(), counted_nodes)
 
     def topology_normalizing_weights(self, feasible: Ints) -> tuple[float, ...]:
@@ -146,8 +140,7 @@ class ScoreTopology(Struct, eq=False):
             scored_rows = feasible[~self.ignored_nodes[feasible]] if self.has_ignored_nodes else feasible
             self._weights_by_feasible_set.clear()
             self._weights_by_feasible_set[cache_key] = tuple(
-                math.log(_count_domains(spread_constraint, scored_rows) + 2)
-                for spread_constraint in self.constraints
+                math.log(_count_domains(spread_constraint, scored_rows) + 2) for spread_constraint in self.constraints
             )
         return self._weights_by_feasible_set[cache_key]
 
@@ -202,9 +195,7 @@ class _ConstraintCache:
         self._label_columns = cluster.nodes.label_columns
         self.by_class: dict[tuple[ConstraintBuilder, int, str], _ResolvedConstraints] = {}
         self.interned_masks: BoundedCache[bytes, tuple[bytes, Mask]] = BoundedCache(_MAX_CACHE_BYTES)
-        self.topologies: BoundedCache[Hashable, FilterTopology | ScoreTopology] = BoundedCache(
-            _MAX_CACHE_BYTES
-        )
+        self.topologies: BoundedCache[Hashable, FilterTopology | ScoreTopology] = BoundedCache(_MAX_CACHE_BYTES)
 
     def refresh(self, nodes: NodeTable) -> _ConstraintCache:
         """Return this cache, cleared if node labels have changed."""
@@ -235,9 +226,7 @@ class ConstraintBuilder:
         """Return whether the pod has constraints or the profile has default ones."""
         return bool(pod.pod.spec.topology_spread_constraints or self._default_constraints)
 
-    def build(
-        self, pod: PodRecord, cluster: ClusterState, when_unsatisfiable: str
-    ) -> tuple[SpreadConstraint, ...]:
+    def build(self, pod: PodRecord, cluster: ClusterState, when_unsatisfiable: str) -> tuple[SpreadConstraint, ...]:
         """Return the pod's HARD or SOFT constraints in order, or the defaults if it has none of either.
 
         The result is cached per pod class, since it does not depend on other pods.
@@ -309,8 +298,7 @@ class ConstraintBuilder:
                 if spread_constraint.when_unsatisfiable == when_unsatisfiable
             ]
             return constraints, tuple(
-                self._constraint_selector(spread_constraint, pod.pod.labels)
-                for spread_constraint in constraints
+                self._constraint_selector(spread_constraint, pod.pod.labels) for spread_constraint in constraints
             )
         constraints = [
             spread_constraint
@@ -325,9 +313,7 @@ class ConstraintBuilder:
             else (constraints, (fallback_selector,) * len(constraints))
         )
 
-    def _constraint_selector(
-        self, constraint: TopologySpreadConstraint, labels: Mapping[str, str]
-    ) -> Selector:
+    def _constraint_selector(self, constraint: TopologySpreadConstraint, labels: Mapping[str, str]) -> Selector:
         selector = parse_label_selector(constraint.label_selector)
         if not self._match_label_keys or selector.matches_nothing:
             return selector
@@ -352,9 +338,7 @@ class ConstraintBuilder:
             spread_constraint.node_affinity_policy != "Ignore" for spread_constraint in constraints
         )
         matching_nodes = required_node_mask(pod.pod.spec, cluster) if any_honors_affinity else all_nodes
-        any_honors_taints = any(
-            spread_constraint.node_taints_policy == "Honor" for spread_constraint in constraints
-        )
+        any_honors_taints = any(spread_constraint.node_taints_policy == "Honor" for spread_constraint in constraints)
         tolerated_nodes = self.tolerated_nodes(pod, cluster) if any_honors_taints else all_nodes
         built_constraints, topology, intern_mask = (
             [],
@@ -365,8 +349,7 @@ class ConstraintBuilder:
             honors_affinity = constraint.node_affinity_policy != "Ignore"
             honors_taints = constraint.node_taints_policy == "Honor"
             cache_key, included_nodes = intern_mask(
-                (matching_nodes if honors_affinity else all_nodes)
-                & (tolerated_nodes if honors_taints else all_nodes)
+                (matching_nodes if honors_affinity else all_nodes) & (tolerated_nodes if honors_taints else all_nodes)
             )
             topology.append((constraint.topology_key, cache_key))
             built_constraints.append(
@@ -382,17 +365,14 @@ class ConstraintBuilder:
                 )
             )
         return _ResolvedConstraints(
-            tuple(built_constraints),
-            tuple(topology),
-            cluster.nodes.taint_counts if any_honors_taints else None,
+            tuple(built_constraints), tuple(topology), cluster.nodes.taint_counts if any_honors_taints else None
         )
 
     def tolerated_nodes(self, pod: PodRecord, cluster: ClusterState) -> Mask:
         """Return the nodes whose NoSchedule and NoExecute taints the pod tolerates, bool (N,)."""
         tolerations = pod.pod.spec.tolerations
         is_untolerated = [
-            taint.is_hard
-            and not is_tolerated(tolerations, taint, allow_comparison=self._comparison_operators)
+            taint.is_hard and not is_tolerated(tolerations, taint, allow_comparison=self._comparison_operators)
             for taint in cluster.nodes.taints
         ]
         untolerated_counts = cluster.nodes.taint_counts[:, np.array(is_untolerated, bool)]

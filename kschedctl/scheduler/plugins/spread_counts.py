@@ -66,9 +66,7 @@ class HardConstraintCounts(Struct, frozen=True):
         if count_delta is not None:
             return self.skew(rows, count_delta) > self.constraint.max_skew
         # Evaluate once per domain, since there are few of them.
-        counts_by_domain = (
-            self.counts if self.constraint.column.is_on_every_node else np.append(self.counts, 0)
-        )
+        counts_by_domain = self.counts if self.constraint.column.is_on_every_node else np.append(self.counts, 0)
         exceeds_max_skew: Mask = counts_by_domain > self.constraint.max_skew + self.minimum - self.self_match
         return exceeds_max_skew[rows.column(self.constraint.column.codes)]
 

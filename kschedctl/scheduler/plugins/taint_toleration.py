@@ -58,9 +58,7 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on nodes that become tolerable and on new tolerations."""
-        return taint_interests(
-            comparison_operators=self.context.gates.enabled("TaintTolerationComparisonOperators")
-        )
+        return taint_interests(comparison_operators=self.context.gates.enabled("TaintTolerationComparisonOperators"))
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[_UntoleratedTaints]:
         """Compute the hard taints that the pod does not tolerate."""
@@ -77,9 +75,7 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
             for i, taint in enumerate(taints)
             if is_relevant(taint) and not is_tolerated(tolerations, taint, allow_comparison=allow_comparison)
         ]
-        return _UntoleratedTaints(
-            frozenset(taints[i] for i in taint_columns), tuple(taint_columns), tolerations
-        )
+        return _UntoleratedTaints(frozenset(taints[i] for i in taint_columns), tuple(taint_columns), tolerations)
 
     def filter(self, state: _UntoleratedTaints, rows: Rows) -> Verdicts:
         """Reject rows that carry any of the untolerated taints."""
@@ -118,11 +114,7 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
         detail_texts = [untolerated_text(taint, state.tolerations) for taint in taints]
         return tuple(
             Detail(
-                self.name,
-                reason_text,
-                detail_text,
-                detail_text,
-                cause=Cause(CauseCode.UNTOLERATED_TAINT, taint.key),
+                self.name, reason_text, detail_text, detail_text, cause=Cause(CauseCode.UNTOLERATED_TAINT, taint.key)
             )
             for taint, detail_text in zip(taints, detail_texts, strict=True)
         )
@@ -150,9 +142,7 @@ def _first_taint_reason(state: _UntoleratedTaints, rows: Rows) -> Callable[[int]
     """Build the 1.34 reason, which names each node's first untolerated taint."""
 
     def reason_for_row(row: int) -> str:
-        taint = next(
-            node_taint for node_taint in rows.node(row).spec.taints if node_taint in state.untolerated
-        )
+        taint = next(node_taint for node_taint in rows.node(row).spec.taints if node_taint in state.untolerated)
         return f"node(s) had untolerated taint {{{taint.key}: {taint.value}}}"
 
     return reason_for_row

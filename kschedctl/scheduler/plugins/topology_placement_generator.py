@@ -21,10 +21,7 @@ _UNKNOWN_DOMAIN_PREFIX = "cannot determine domain for already scheduled pods: "
 class TopologyPlacementGenerator(Plugin[None, None]):
     """Generates placements sorted by name. kube-scheduler uses hash map order."""
 
-    spec = PluginSpec(
-        name="TopologyPlacementGenerator",
-        points=frozenset({ExtensionPoint.PLACEMENT_GENERATE}),
-    )
+    spec = PluginSpec(name="TopologyPlacementGenerator", points=frozenset({ExtensionPoint.PLACEMENT_GENERATE}))
 
     def generate_placements(
         self, group: PodGroupInfo, cluster: ClusterState, rows: npt.NDArray[np.int64]

@@ -15,13 +15,7 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.configuration.plugin_args import VolumeBindingArgs
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.plugin import (
-    Plugin,
-    PluginContext,
-    PreFilterResult,
-    PreScoreResult,
-    Scores,
-)
+from kschedctl.scheduler.framework.plugin import Plugin, PluginContext, PreFilterResult, PreScoreResult, Scores
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.framework.status import Code, Detail, Status
@@ -34,12 +28,7 @@ from kschedctl.scheduler.volumes.binding import BindingResult, ConflictReason
 from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.hints import storage_hint
-from kschedctl.scheduler.volumes.pod_volumes import (
-    PodVolumes,
-    UnusableClaim,
-    VolumeClaimProblem,
-    classify_claims,
-)
+from kschedctl.scheduler.volumes.pod_volumes import PodVolumes, UnusableClaim, VolumeClaimProblem, classify_claims
 from kschedctl.scheduler.volumes.utilization import utilizations
 
 REASON_NODE_CONFLICT = "node(s) didn't match PersistentVolume's node affinity"
@@ -59,9 +48,7 @@ OBSTACLES_BY_REASON = {
 }
 """The failure reasons in upstream order, each with the obstacles that cause it."""
 
-_REASON_BY_OBSTACLE = {
-    obstacle: reason for reason, obstacles in OBSTACLES_BY_REASON.items() for obstacle in obstacles
-}
+_REASON_BY_OBSTACLE = {obstacle: reason for reason, obstacles in OBSTACLES_BY_REASON.items() for obstacle in obstacles}
 _SHAPE_SCALE = 10
 """The factor from shape scores (0 to 10) to node scores (0 to 100)."""
 
@@ -184,15 +171,9 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
 
     def score(self, state: _BindingState, rows: Rows) -> Scores:
         """Average the curve's score for each StorageClass's utilization. Scores are 0 if Filter did not run."""
-        if (
-            not (self._scores_capacity and self._is_filter_enabled)
-            or state is None
-            or not state.volumes.delayed
-        ):
+        if not (self._scores_capacity and self._is_filter_enabled) or state is None or not state.volumes.delayed:
             return np.zeros(len(rows), np.int64)
-        row_utilizations = [
-            utilizations(state.binding_result, row) for row in rows.index[rows.present].tolist()
-        ]
+        row_utilizations = [utilizations(state.binding_result, row) for row in rows.index[rows.present].tolist()]
         score_by_utilization = {
             percentages: self._mean_shape_score(percentages) for percentages in set(row_utilizations)
         }
@@ -223,17 +204,11 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
 
     def details(self, state: _BindingState, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the PVC, PV, StorageClass or capacity that blocks the node."""
-        from kschedctl.scheduler.volumes.messages import (
-            capacity_shortfall,
-            conflict_group_key,
-            describe_conflict,
-        )
+        from kschedctl.scheduler.volumes.messages import capacity_shortfall, conflict_group_key, describe_conflict
 
         node, binder = int(rows.index[row]), state.storage.binder
         details = []
-        for volume_conflict in (
-            conflict for conflict in state.binding_result.conflicts if conflict.mask[node]
-        ):
+        for volume_conflict in (conflict for conflict in state.binding_result.conflicts if conflict.mask[node]):
             requested, free_capacity = capacity_shortfall(volume_conflict, binder, node) or (None, None)
             subject_text, message_text = (
                 conflict_group_key(volume_conflict, binder, node),
@@ -241,10 +216,7 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
             )
             claim = volume_conflict.claim
             cause = Cause.of_pvc(
-                _CAUSE_BY_OBSTACLE[volume_conflict.reason],
-                claim.namespace,
-                claim.name,
-                claim_class_name(claim),
+                _CAUSE_BY_OBSTACLE[volume_conflict.reason], claim.namespace, claim.name, claim_class_name(claim)
             )
             details.append(
                 Detail(
@@ -270,9 +242,7 @@ def _unusable_claim_message(unusable_claim: UnusableClaim, pod: PodRecord) -> st
             return f"waiting for ephemeral volume controller to create the persistentvolumeclaim {quoted_claim_name}"
         case VolumeClaimProblem.LOST:
             volume = quote(unusable_claim.claim.spec.volume_name if unusable_claim.claim is not None else "")
-            return (
-                f"persistentvolumeclaim {quoted_claim_name} bound to non-existent persistentvolume {volume}"
-            )
+            return f"persistentvolumeclaim {quoted_claim_name} bound to non-existent persistentvolume {volume}"
         case VolumeClaimProblem.DELETED:
             return f"persistentvolumeclaim {quoted_claim_name} is being deleted"
         case VolumeClaimProblem.NOT_OWNER:

@@ -27,8 +27,7 @@ from kschedctl.scheduler.volumes.legacy_disks import LegacyDisk, legacy_disks
 
 REASON_DISK_CONFLICT = "node(s) had no available disk"
 REASON_READ_WRITE_ONCE_POD_CONFLICT = (
-    "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use "
-    "by another pod"
+    "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod"
 )
 
 
@@ -104,9 +103,7 @@ class VolumeRestrictions(Plugin[_PreFilterState, None]):
         assert isinstance(row_conflicts, _RowConflicts)
         return first_failures(
             Verdicts.reject(row_conflicts.conflicts > 0, Code.UNSCHEDULABLE, REASON_DISK_CONFLICT),
-            Verdicts.reject(
-                row_conflicts.in_use > 0, Code.UNSCHEDULABLE, REASON_READ_WRITE_ONCE_POD_CONFLICT
-            ),
+            Verdicts.reject(row_conflicts.in_use > 0, Code.UNSCHEDULABLE, REASON_READ_WRITE_ONCE_POD_CONFLICT),
         )
 
     def row_state(self, state: _PreFilterState, rows: Rows) -> _RowConflicts:
@@ -128,9 +125,7 @@ class VolumeRestrictions(Plugin[_PreFilterState, None]):
         changed_rows = np.flatnonzero(pods >= 0)
         pod_class = cluster.pods.pod_class[pods[changed_rows]]
         if state.disks:
-            row_state.conflicts[changed_rows] += (
-                sign * volume_users.conflicting_classes(state.disks)[pod_class]
-            )
+            row_state.conflicts[changed_rows] += sign * volume_users.conflicting_classes(state.disks)[pod_class]
         for claim_key in state.read_write_once_pod_pvcs:
             for class_index, volume_count in volume_users.volume_counts_for_claim(claim_key.name).items():
                 row_state.in_use[changed_rows[pod_class == class_index]] += sign * volume_count
@@ -165,8 +160,7 @@ class VolumeRestrictions(Plugin[_PreFilterState, None]):
 
 def _claim_detail(claim_key: ClaimKey, cluster: ClusterState, pods: list[int]) -> Detail:
     pod_names = [
-        f"{cluster.pods.records[pod].full_name} on {cluster.nodes.names[cluster.pods.node[pod]]}"
-        for pod in pods
+        f"{cluster.pods.records[pod].full_name} on {cluster.nodes.names[cluster.pods.node[pod]]}" for pod in pods
     ]
     detail_text = f"PVC {claim_key.name} is ReadWriteOncePod and in use by {', '.join(pod_names)}"
     cause = Cause.of_pvc(CauseCode.VOLUME_IN_USE, claim_key.namespace, claim_key.name)

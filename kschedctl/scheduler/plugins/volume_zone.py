@@ -46,9 +46,7 @@ class VolumeZone(Plugin[Sequence[ZoneConstraint], None]):
     """Evaluates each PV topology label against all nodes at once."""
 
     spec = PluginSpec(
-        name="VolumeZone",
-        points=frozenset({ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER}),
-        ignores_pods=True,
+        name="VolumeZone", points=frozenset({ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER}), ignores_pods=True
     )
 
     def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
@@ -100,6 +98,4 @@ def _zone_detail(constraint: ZoneConstraint) -> Detail:
         f"PVC {constraint.claim.name} is bound to PV {constraint.volume}, whose labels place it {zone_phrase}"
     )
     cause = Cause.of_pvc(CauseCode.VOLUME_TOPOLOGY, constraint.claim.namespace, constraint.claim.name)
-    return Detail(
-        VolumeZone.spec.name, REASON, f"PV {constraint.volume} is {zone_phrase}", detail_text, cause=cause
-    )
+    return Detail(VolumeZone.spec.name, REASON, f"PV {constraint.volume} is {zone_phrase}", detail_text, cause=cause)

@@ -139,9 +139,7 @@ class _CachedDryRuns(Struct):
         self._invalidate_changed_rows(cluster)
         row_of = cluster.nodes.row_of
         # A pod ignores its own nomination, so its nominated node looks different to it than to other pods.
-        nominated_rows = [
-            row_of[node] for node in cluster.nominations.nodes_for_uid(pod.pod.uid) if node in row_of
-        ]
+        nominated_rows = [row_of[node] for node in cluster.nominations.nodes_for_uid(pod.pod.uid) if node in row_of]
         self.is_cached[nominated_rows] = False
         uncached_rows = potential_rows[~(cacheable_mask & self.is_cached[potential_rows])]
         if len(uncached_rows):
@@ -153,20 +151,12 @@ class _CachedDryRuns(Struct):
         failure_status_by_row = self.failed
         return DryRunResult(
             candidates,
-            {
-                row: failure_status_by_row[row]
-                for row in potential_rows.tolist()
-                if row in failure_status_by_row
-            },
+            {row: failure_status_by_row[row] for row in potential_rows.tolist() if row in failure_status_by_row},
         )
 
     def _invalidate_changed_rows(self, cluster: ClusterState) -> None:
         """Invalidate the rows that changed since the last call."""
-        pod_moves, nominations, pods = (
-            self.move_cursor.read_new(),
-            self.nomination_cursor.read_new(),
-            cluster.pods,
-        )
+        pod_moves, nominations, pods = (self.move_cursor.read_new(), self.nomination_cursor.read_new(), cluster.pods)
         if pod_moves is None or nominations is None:
             self.is_cached[:] = False
         else:

@@ -66,9 +66,7 @@ def preempt(
     from kschedctl.scheduler.preemption.pick_node import pick_one_node_for_preemption
     from kschedctl.scheduler.preemption.select_victims import dry_run_preemption
 
-    if (
-        ineligible_reason := _ineligibility_reason(framework, pod, cluster, status_codes, nominated_node)
-    ) is not None:
+    if (ineligible_reason := _ineligibility_reason(framework, pod, cluster, status_codes, nominated_node)) is not None:
         return PreemptionResult(eligible=False, message=ineligible_reason)
     potential_rows = cluster.present.order[status_codes[cluster.present.order] == int(Code.UNSCHEDULABLE)]
     if candidate_limits is not None and len(potential_rows):
@@ -80,8 +78,7 @@ def preempt(
         candidates = _limit_candidates(candidates, len(potential_rows), candidate_limits)
     victimless_rows: list[int] = []
     if extenders is not None and any(
-        extender_client.supports(ExtenderVerb.PREEMPT)
-        for extender_client in extenders.interested_clients(pod.pod)
+        extender_client.supports(ExtenderVerb.PREEMPT) for extender_client in extenders.interested_clients(pod.pod)
     ):
         victimless_rows = [row for row, status in dry_run_result.failed.items() if status is ALL_REPRIEVED]
         dry_run_result = DryRunResult(
@@ -103,23 +100,16 @@ def preempt(
         return _failed_resize_result(dry_run_result)
     if not candidates and not victimless_rows:
         return PreemptionResult(
-            eligible=True,
-            failed=dry_run_result.failed,
-            message=_no_candidates_message(cluster, dry_run_result),
+            eligible=True, failed=dry_run_result.failed, message=_no_candidates_message(cluster, dry_run_result)
         )
     if extenders is not None:
         try:
             candidates = call_extenders(extenders, pod, cluster, candidates, victimless_rows)
         except ExtenderCallError as error:
-            return PreemptionResult(
-                eligible=True, message=str(error), failed=dry_run_result.failed, error=True
-            )
+            return PreemptionResult(eligible=True, message=str(error), failed=dry_run_result.failed, error=True)
         if not candidates:
             return PreemptionResult(
-                eligible=True,
-                failed=dry_run_result.failed,
-                message=REASON_NO_CANDIDATE,
-                keeps_nomination=True,
+                eligible=True, failed=dry_run_result.failed, message=REASON_NO_CANDIDATE, keeps_nomination=True
             )
     best_rows, eliminated_by = pick_one_node_for_preemption(cluster, candidates)
     best_rows.sort(key=cluster.nodes.names.__getitem__)
@@ -164,8 +154,7 @@ def pod_terminating_by_preemption(pod_record: PodRecord) -> bool:
     if not pod_record.pod.is_terminating:
         return False
     disruption_target = next(
-        (condition for condition in pod_record.pod.status.conditions if condition.type == "DisruptionTarget"),
-        None,
+        (condition for condition in pod_record.pod.status.conditions if condition.type == "DisruptionTarget"), None
     )
     return disruption_target is not None and (disruption_target.status, disruption_target.reason) == (
         "True",
@@ -173,20 +162,12 @@ def pod_terminating_by_preemption(pod_record: PodRecord) -> bool:
     )
 
 
-def _limit_candidates(
-    candidates: Candidates, node_count: int, candidate_limits: CandidateLimits
-) -> Candidates:
+def _limit_candidates(candidates: Candidates, node_count: int, candidate_limits: CandidateLimits) -> Candidates:
     """Truncate as kube-scheduler does: once there are enough candidates and one of them violates no PDB."""
-    num_candidates = min(
-        max(node_count * candidate_limits.percentage // 100, candidate_limits.absolute), node_count
-    )
+    num_candidates = min(max(node_count * candidate_limits.percentage // 100, candidate_limits.absolute), node_count)
     has_enough_candidates = np.cumsum(candidates.num_pdb_violations == 0) > 0
     has_enough_candidates[: max(num_candidates - 1, 0)] = False
-    return (
-        candidates.first(int(np.argmax(has_enough_candidates)) + 1)
-        if has_enough_candidates.any()
-        else candidates
-    )
+    return candidates.first(int(np.argmax(has_enough_candidates)) + 1) if has_enough_candidates.any() else candidates
 
 
 def _failed_resize_result(dry_run_result: DryRunResult) -> PreemptionResult:

@@ -29,9 +29,7 @@ def call_extenders(
         CallError: A non-ignorable extender failed.
     """
     if victimless_rows:
-        candidates = _to_columns(
-            {**candidates, **{row: Candidate(row, (), 0) for row in victimless_rows}}, candidates
-        )
+        candidates = _to_columns({**candidates, **{row: Candidate(row, (), 0) for row in victimless_rows}}, candidates)
     for client in extenders.interested_clients(pod.pod):
         if not candidates:
             break
@@ -48,21 +46,15 @@ def call_extenders(
             if row in candidates and not candidates[row].victims:
                 continue
             if not client.extender.ignorable:
-                raise ExtenderCallError(
-                    f'expected at least one victim pod on node "{cluster.nodes.names[row]}"'
-                )
+                raise ExtenderCallError(f'expected at least one victim pod on node "{cluster.nodes.names[row]}"')
             del accepted_candidates[row]
         candidates = _to_columns(accepted_candidates, candidates)
     return (
-        candidates.on_rows(candidates.rows[np.diff(candidates.victim_offsets) > 0])
-        if victimless_rows
-        else candidates
+        candidates.on_rows(candidates.rows[np.diff(candidates.victim_offsets) > 0]) if victimless_rows else candidates
     )
 
 
-def _victims_by_node(
-    cluster: ClusterState, candidates: Candidates
-) -> dict[str, tuple[list[AdmittedPod], int]]:
+def _victims_by_node(cluster: ClusterState, candidates: Candidates) -> dict[str, tuple[list[AdmittedPod], int]]:
     node_names, pod_records = cluster.nodes.names, cluster.pods.records
     return {
         node_names[row]: ([pod_records[pod].pod for pod in candidate.victims], candidate.num_pdb_violations)
@@ -87,9 +79,7 @@ def _candidates_from_reply(
                 raise ExtenderCallError(
                     f"extender: {extender_url} {claim_text}, but the pod is not found on that node"
                 )
-        candidate_by_row[row] = Candidate(
-            row, tuple(pod_id_by_uid[uid] for uid in victims.uids), victims.violations
-        )
+        candidate_by_row[row] = Candidate(row, tuple(pod_id_by_uid[uid] for uid in victims.uids), victims.violations)
     return candidate_by_row
 
 

@@ -68,9 +68,7 @@ class NodeVictimSearch(Struct, frozen=True):
 
     def _select_victims(self, potential_victims: Sequence[VictimUnit]) -> NodeVictims | Status:
         row_by_pod = {
-            pod: int(self.cluster.pods.node[pod])
-            for victim_unit in potential_victims
-            for pod in victim_unit.pods
+            pod: int(self.cluster.pods.node[pod]) for victim_unit in potential_victims for pod in victim_unit.pods
         }
         for victim_unit in potential_victims:
             self._remove_unit(victim_unit)
@@ -116,9 +114,7 @@ class NodeVictimSearch(Struct, frozen=True):
         return status
 
 
-def merge_candidates(
-    candidates: Candidates, extra_victims: Mapping[int, NodeVictims], row_order: Ints
-) -> Candidates:
+def merge_candidates(candidates: Candidates, extra_victims: Mapping[int, NodeVictims], row_order: Ints) -> Candidates:
     """Merge `extra_victims` into the candidates, sorted by `row_order`, int64 (R,)."""
     victims_by_row = dict(extra_victims)
     for row, candidate in candidates.items():

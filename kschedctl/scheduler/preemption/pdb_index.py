@@ -25,12 +25,8 @@ class PdbIndex:
         self._label_groups = cluster.pods.classes.groups
         self.pdbs = list(cluster.objects.all(PodDisruptionBudget).values())
         pdb_statuses = [pdb.status for pdb in self.pdbs]
-        self.disruptions_allowed = np.array(
-            [pdb_status.disruptions_allowed for pdb_status in pdb_statuses], np.int64
-        )
-        self.has_disrupted_pods = np.array(
-            [bool(pdb_status.disrupted_pods) for pdb_status in pdb_statuses], bool
-        )
+        self.disruptions_allowed = np.array([pdb_status.disruptions_allowed for pdb_status in pdb_statuses], np.int64)
+        self.has_disrupted_pods = np.array([bool(pdb_status.disrupted_pods) for pdb_status in pdb_statuses], bool)
         self._selectors_by_namespace: dict[str, list[tuple[int, Selector]]] = {}
         for pdb_index, pdb in enumerate(self.pdbs):
             selector = _parse_pdb_selector(pdb)

@@ -45,9 +45,7 @@ def pdb_violating_victims(cluster: ClusterState, victims: PotentialVictims, fact
     return violating_mask
 
 
-def count_pdb_disruptions(
-    cluster: ClusterState, victims: PotentialVictims, facts: VersionBehavior
-) -> PdbDisruptions:
+def count_pdb_disruptions(cluster: ClusterState, victims: PotentialVictims, facts: VersionBehavior) -> PdbDisruptions:
     """Count victims, sorted by importance per row, against the PDBs that select them.
 
     Every potential victim counts, even if it is later reprieved. Depending on the version, it counts against
@@ -80,17 +78,13 @@ def _pdb_victim_pairs(
 ) -> tuple[list[list[int]], Ints, Ints]:
     """Return the PDBs of each victim label group, and the sorted (PDB, victim) pairs as two arrays."""
     pod_table = cluster.pods
-    groups, victim_group = np.unique(
-        pod_table.classes.group[pod_table.pod_class[victims.pods]], return_inverse=True
-    )
+    groups, victim_group = np.unique(pod_table.classes.group[pod_table.pod_class[victims.pods]], return_inverse=True)
     pdbs_by_group = [index.matching_pdbs(group) for group in groups.tolist()]
     count_by_group = np.fromiter(map(len, pdbs_by_group), np.int64, len(pdbs_by_group))
     all_pdbs = np.fromiter(chain.from_iterable(pdbs_by_group), np.int64, int(count_by_group.sum()))
     count_by_victim = count_by_group[victim_group]
     victim = np.repeat(np.arange(len(victim_group)), count_by_victim)
-    offsets = np.arange(len(victim)) - np.repeat(
-        np.cumsum(count_by_victim) - count_by_victim, count_by_victim
-    )
+    offsets = np.arange(len(victim)) - np.repeat(np.cumsum(count_by_victim) - count_by_victim, count_by_victim)
     pdb = all_pdbs[(np.cumsum(count_by_group) - count_by_group)[victim_group[victim]] + offsets]
     pair_order = np.argsort(pdb, kind="stable")
     return pdbs_by_group, pdb[pair_order], victim[pair_order]
@@ -121,6 +115,4 @@ def _running_count(is_charged: Mask, pdb: Ints, row: Ints) -> Ints:
     cumulative_count = np.cumsum(is_charged)
     run_starts = np.flatnonzero((np.diff(pdb, prepend=-1) != 0) | (np.diff(row, prepend=-1) != 0))
     count_before_start: Ints = (cumulative_count - is_charged)[run_starts]
-    return np.asarray(
-        cumulative_count - np.repeat(count_before_start, np.diff(run_starts, append=len(is_charged)))
-    )
+    return np.asarray(cumulative_count - np.repeat(count_before_start, np.diff(run_starts, append=len(is_charged))))

@@ -55,9 +55,7 @@ CRITERIA: tuple[Criterion, ...] = (
 )
 
 
-def pick_one_node_for_preemption(
-    cluster: ClusterState, candidates: Candidates
-) -> tuple[list[int], dict[int, str]]:
+def pick_one_node_for_preemption(cluster: ClusterState, candidates: Candidates) -> tuple[list[int], dict[int, str]]:
     """Return the rows tied for best, and the criterion that eliminated each other row."""
     remaining_indexes = np.arange(len(candidates))
     eliminated_by: dict[int, str] = {}
@@ -66,8 +64,6 @@ def pick_one_node_for_preemption(
             break
         criterion_scores = criterion.values(cluster, candidates)[remaining_indexes]
         is_best = criterion_scores == criterion_scores.max()
-        eliminated_by.update(
-            dict.fromkeys(candidates.rows[remaining_indexes[~is_best]].tolist(), criterion.name)
-        )
+        eliminated_by.update(dict.fromkeys(candidates.rows[remaining_indexes[~is_best]].tolist(), criterion.name))
         remaining_indexes = remaining_indexes[is_best]
     return candidates.rows[remaining_indexes].tolist(), eliminated_by

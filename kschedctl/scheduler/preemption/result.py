@@ -76,34 +76,24 @@ class Candidates(Mapping[int, Candidate]):
 
     def sum_by_node(self, victim_values: npt.NDArray[np.int64]) -> npt.NDArray[np.int64]:
         """Return the sums over the victims of each candidate: int64 (V,) -> (C,)."""
-        return (
-            np.add.reduceat(victim_values, self.victim_offsets[:-1])
-            if len(self.rows)
-            else np.zeros(0, np.int64)
-        )
+        return np.add.reduceat(victim_values, self.victim_offsets[:-1]) if len(self.rows) else np.zeros(0, np.int64)
 
     def first(self, count: int) -> Candidates:
         """Return the first `count` candidates."""
         victim_end = int(self.victim_offsets[min(count, len(self))])
         rows, offsets = self.rows[:count], self.victim_offsets[: count + 1]
         pdb_violations = None if self.extender_violations is None else self.extender_violations[:count]
-        return Candidates(
-            rows, offsets, self.victims[:victim_end], self.violates_pdb[:victim_end], pdb_violations
-        )
+        return Candidates(rows, offsets, self.victims[:victim_end], self.violates_pdb[:victim_end], pdb_violations)
 
     def on_rows(self, rows: npt.NDArray[np.int64]) -> Candidates:
         """Return the candidates on `rows`, int64 (R,), in that order."""
-        position_by_row = np.full(
-            max(int(rows.max(initial=-1)), int(self.rows.max(initial=-1))) + 1, -1, np.int64
-        )
+        position_by_row = np.full(max(int(rows.max(initial=-1)), int(self.rows.max(initial=-1))) + 1, -1, np.int64)
         position_by_row[self.rows] = np.arange(len(self.rows))
         positions = position_by_row[rows]
         positions = positions[positions >= 0]
         victim_counts = np.diff(self.victim_offsets)[positions]
         offsets = np.append(0, np.cumsum(victim_counts))
-        victims = np.arange(offsets[-1]) + np.repeat(
-            self.victim_offsets[positions] - offsets[:-1], victim_counts
-        )
+        victims = np.arange(offsets[-1]) + np.repeat(self.victim_offsets[positions] - offsets[:-1], victim_counts)
         pdb_violations = None if self.extender_violations is None else self.extender_violations[positions]
         return Candidates(
             self.rows[positions], offsets, self.victims[victims], self.violates_pdb[victims], pdb_violations
@@ -128,9 +118,7 @@ class Candidates(Mapping[int, Candidate]):
     @property
     def nbytes(self) -> int:
         """The size of its arrays."""
-        return array_bytes(
-            self.rows, self.victim_offsets, self.victims, self.violates_pdb, self.extender_violations
-        )
+        return array_bytes(self.rows, self.victim_offsets, self.victims, self.violates_pdb, self.extender_violations)
 
     @cached_property
     def _position_by_row(self) -> dict[int, int]:
@@ -141,9 +129,7 @@ class Candidates(Mapping[int, Candidate]):
         victim_slice = slice(int(self.victim_offsets[position]), int(self.victim_offsets[position + 1]))
         violating_victims = frozenset(self.victims[victim_slice][self.violates_pdb[victim_slice]].tolist())
         pdb_violations = (
-            len(violating_victims)
-            if self.extender_violations is None
-            else int(self.extender_violations[position])
+            len(violating_victims) if self.extender_violations is None else int(self.extender_violations[position])
         )
         return Candidate(row, tuple(self.victims[victim_slice].tolist()), pdb_violations, violating_victims)
 

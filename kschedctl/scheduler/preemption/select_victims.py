@@ -83,19 +83,11 @@ def _select_victims_on_nodes(
         )
     rejected_positions = np.flatnonzero((filters.codes != 0) & (filters.codes != Code.ERROR))
     failure_status_by_row.update(
-        zip(
-            potential_rows[rejected_positions].tolist(),
-            row_statuses(filters, rejected_positions),
-            strict=True,
-        )
+        zip(potential_rows[rejected_positions].tolist(), row_statuses(filters, rejected_positions), strict=True)
     )
     feasible_positions = np.flatnonzero(filters.feasible)
     candidates, reprieved_rows = _reprieve_pods(
-        framework,
-        phase,
-        pod,
-        trial_rows.take(feasible_positions),
-        _victims_on_rows(victims, feasible_positions),
+        framework, phase, pod, trial_rows.take(feasible_positions), _victims_on_rows(victims, feasible_positions)
     )
     for row in reprieved_rows.tolist():
         failure_status_by_row[row] = all_reprieved_status(cluster.nodes.names[row], framework.version.facts)
@@ -154,9 +146,7 @@ def _reprieve_pods(
         must_evict = (pods >= 0) & ~fitting_mask
         evicted_mask[position_by_rank[rank, must_evict]] = True
         framework.add_or_remove_pods(phase, trial_rows, np.where(must_evict, pods, -1)[original_row], -1)
-    victim_ids = _ordered_victims(
-        trial_rows.cluster, reprieve_order, evicted_mask, violating_mask[sort_order], facts
-    )
+    victim_ids = _ordered_victims(trial_rows.cluster, reprieve_order, evicted_mask, violating_mask[sort_order], facts)
     victim_counts = np.bincount(reprieve_order.rows[evicted_mask], minlength=row_count)
     victim_offsets = np.append(0, np.cumsum(victim_counts[victim_counts > 0]))
     violates_pdb = np.isin(victim_ids, reprieve_order.pods[violating_mask[sort_order]])

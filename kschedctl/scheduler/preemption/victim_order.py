@@ -40,9 +40,7 @@ def ranked_victims(pods: Ints, rows: Ints) -> PotentialVictims:
     return PotentialVictims(pods, rows, np.arange(len(pods)) - row_start_by_pod)
 
 
-def sort_by_importance(
-    cluster: ClusterState, victims: PotentialVictims, facts: VersionBehavior
-) -> PotentialVictims:
+def sort_by_importance(cluster: ClusterState, victims: PotentialVictims, facts: VersionBehavior) -> PotentialVictims:
     """Sort each row's victims, most important first.
 
     Versions that break ties by UID have a total order. The rest of this applies to the others.
@@ -60,9 +58,7 @@ def sort_by_importance(
     if facts.victims_tie_by_uid:
         uids = np.array([cluster.pods.records[pod].pod.uid for pod in pods.tolist()], object)
         uid_order = np.argsort(uids, kind="stable")
-        sort_order = uid_order[
-            np.lexsort((pod_start_times[uid_order], -priority[uid_order], rows[uid_order]))
-        ]
+        sort_order = uid_order[np.lexsort((pod_start_times[uid_order], -priority[uid_order], rows[uid_order]))]
         return PotentialVictims(pods[sort_order], rows, victims.ranks)
     is_unstarted = pod_start_times == NO_START_TIME
     reads_clock = facts.unstarted_pods_read_the_clock
@@ -78,9 +74,7 @@ def sort_by_importance(
     for range_start, range_end in tied_ranges:
         level_pattern = importance_levels[range_start:range_end].tobytes()
         if level_pattern not in order_by_pattern:
-            order_by_pattern[level_pattern] = _go_sort_order(
-                importance_levels[range_start:range_end].tolist()
-            )
+            order_by_pattern[level_pattern] = _go_sort_order(importance_levels[range_start:range_end].tolist())
         sort_order[range_start:range_end] = range_start + order_by_pattern[level_pattern]
     return PotentialVictims(pods[sort_order], rows, victims.ranks)
 
@@ -101,9 +95,7 @@ def _importance_levels(
     starts_new_level[row_starts] = False
     level_changes = np.cumsum(starts_new_level)
     importance_level = level_changes - np.repeat(level_changes[row_starts], row_ends - row_starts)
-    level_counts = (
-        np.add.reduceat(starts_new_level, row_starts, dtype=np.int64) + 1 if len(row_starts) else row_starts
-    )
+    level_counts = np.add.reduceat(starts_new_level, row_starts, dtype=np.int64) + 1 if len(row_starts) else row_starts
     has_long_ties = (row_ends - row_starts > INSERTION_LIMIT) & (level_counts < row_ends - row_starts)
     return importance_level, list(
         zip(row_starts[has_long_ties].tolist(), row_ends[has_long_ties].tolist(), strict=True)

@@ -62,9 +62,7 @@ def _build_unit(
     cluster: ClusterState, pod: PodRecord, discovery_order: int, facts: VersionBehavior, *, by_root: bool
 ) -> VictimUnit:
     group_key = pod_group_key(pod)
-    group_lineage = (
-        [] if group_key is None else group_and_ancestors(cluster, group_key)[: None if by_root else 1]
-    )
+    group_lineage = [] if group_key is None else group_and_ancestors(cluster, group_key)[: None if by_root else 1]
     disrupted_together = [group for group in group_lineage if group.spec.disrupted_together]
     keeps_pod_priority = facts.groups.victims_keep_pod_priority
     pods, unit_rank = [pod.id], 1 if group_key is None or keeps_pod_priority else 2
@@ -72,9 +70,7 @@ def _build_unit(
         pods = _scheduled_group_pods(cluster, disrupted_together[-1])
         unit_rank = 3 if isinstance(disrupted_together[-1], CompositePodGroup) else 2
     priority_group = (
-        group_lineage[-1]
-        if group_lineage and (by_root or disrupted_together) and not keeps_pod_priority
-        else None
+        group_lineage[-1] if group_lineage and (by_root or disrupted_together) and not keeps_pod_priority else None
     )
     return VictimUnit(
         pods=tuple(pods),
@@ -127,11 +123,7 @@ def sort_units_by_importance(units: Sequence[VictimUnit]) -> list[VictimUnit]:
 
 
 def filter_units_with_pdb_violation(
-    cluster: ClusterState,
-    units: Sequence[VictimUnit],
-    *,
-    stops_at_first: bool,
-    facts: VersionBehavior = OLDEST.facts,
+    cluster: ClusterState, units: Sequence[VictimUnit], *, stops_at_first: bool, facts: VersionBehavior = OLDEST.facts
 ) -> tuple[list[VictimUnit], list[VictimUnit], frozenset[int]]:
     """Split units into PDB-violating and other units, keeping their order. Also return the violating pods.
 
@@ -152,9 +144,7 @@ def filter_units_with_pdb_violation(
 
     def violates_pdb(pod: int) -> bool:
         pod_record = pod_table.records[pod]
-        for pdb_index in sorted(
-            pdb_lookup.matching_pdbs(pod_record.pod_class.group), key=pdb_keys.__getitem__
-        ):
+        for pdb_index in sorted(pdb_lookup.matching_pdbs(pod_record.pod_class.group), key=pdb_keys.__getitem__):
             if pod_record.name not in pdb_lookup.pdbs[pdb_index].status.disrupted_pods:
                 disruptions_left[pdb_index] -= 1
                 if disruptions_left[pdb_index] < 0:

@@ -174,10 +174,7 @@ class ApiServer:
             return False
         nominated_node = "" if self._clears_nomination else pod.status.nominated_node_name
         status = replace(
-            pod.status,
-            phase="Running",
-            start_time=self._clock.timestamp(),
-            nominated_node_name=nominated_node,
+            pod.status, phase="Running", start_time=self._clock.timestamp(), nominated_node_name=nominated_node
         )
         row = self._cluster.nodes.row_of.get(node)
         metadata = pod.metadata if row is None else self._cluster.bound_metadata(pod.metadata, row)
@@ -199,9 +196,7 @@ class ApiServer:
             RESIZE_EVALUATED, "True", RESIZE_EVALUATED_REASON, observed_generation=pod.metadata.generation
         )
         self.put_pod(
-            replace(
-                pod, status=replace(pod.status, conditions=_with_condition(pod.status.conditions, condition))
-            )
+            replace(pod, status=replace(pod.status, conditions=_with_condition(pod.status.conditions, condition)))
         )
 
     def evict(self, pod_key: str) -> None:
@@ -232,22 +227,14 @@ class ApiServer:
         is_first_delete = not pod.is_terminating
         if not pod.node_name or is_terminal(pod) or max(grace_seconds, self._min_termination_seconds) <= 0:
             self._remove_pod(pod)
-        elif (
-            not is_first_delete
-            and pod_key in self._grace_by_pod
-            and grace_seconds >= self._grace_by_pod[pod_key]
-        ):
+        elif not is_first_delete and pod_key in self._grace_by_pod and grace_seconds >= self._grace_by_pod[pod_key]:
             return
         else:
-            exit_seconds = (
-                float(grace_seconds) if self._exit_after is None else min(grace_seconds, self._exit_after)
-            )
+            exit_seconds = float(grace_seconds) if self._exit_after is None else min(grace_seconds, self._exit_after)
             termination_seconds = max(exit_seconds, self._min_termination_seconds)
             self.put_pod(with_metadata(pod, deletion_timestamp=self._clock.timestamp(after=grace_seconds)))
             self._grace_by_pod[pod_key] = grace_seconds
-            heappush(
-                self.terminations, Termination(self._clock.seconds + termination_seconds, pod_key, pod.uid)
-            )
+            heappush(self.terminations, Termination(self._clock.seconds + termination_seconds, pod_key, pod.uid))
         if is_first_delete:
             self._create_replacements(pod, is_removed=False)
 
@@ -256,9 +243,7 @@ class ApiServer:
         pod = self.pods[pod_key]
         if all(termination.key != pod_key for termination in self.terminations):
             termination_seconds = max(_grace_period(pod), self._min_termination_seconds)
-            heappush(
-                self.terminations, Termination(self._clock.seconds + termination_seconds, pod_key, pod.uid)
-            )
+            heappush(self.terminations, Termination(self._clock.seconds + termination_seconds, pod_key, pod.uid))
 
     def finish_next_termination(self) -> str:
         """Remove the next pod to finish terminating. Return its key, or "" if it is already gone."""

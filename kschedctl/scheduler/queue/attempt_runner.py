@@ -76,8 +76,7 @@ class AttemptRunner:
         self._groups = groups
         configuration, gates = scheduler.configuration, scheduler.configuration.gates
         self._batching = OpportunisticBatch(
-            configuration.version.facts,
-            gates.enabled("OpportunisticBatching") and not configuration.extenders,
+            configuration.version.facts, gates.enabled("OpportunisticBatching") and not configuration.extenders
         )
         self._cycle_count = 0
         self.waiting_pods = WaitingPods()
@@ -155,9 +154,7 @@ class AttemptRunner:
             decision.apply_side_effects()
             for pod in popped_members.values():
                 write_claims(changed_claims(pod.record, self._cache.cluster, self._api), self._api)
-        group_scheduled = (
-            groups.queues_groups_as_one and decision.root_verdict.outcome is GroupOutcome.SCHEDULED
-        )
+        group_scheduled = groups.queues_groups_as_one and decision.root_verdict.outcome is GroupOutcome.SCHEDULED
         unhandled_members = dict(popped_members)
         failed_members: list[QueuedPod] = []
         for verdict in decision.verdicts:
@@ -183,9 +180,7 @@ class AttemptRunner:
         )
         if member.nomination is not None:
             self._cache.nominate(pod_record, member.nomination)
-        rejecting_plugins = (
-            NO_PLUGINS if member.attempt is None else member.attempt.decision.unschedulable_plugins
-        )
+        rejecting_plugins = NO_PLUGINS if member.attempt is None else member.attempt.decision.unschedulable_plugins
         self._log_event(
             EventType.FAILED,
             pod.key,
@@ -227,9 +222,7 @@ class AttemptRunner:
             cluster = self._cache.cluster
             if not pod_record.pod.node_name:  # assumed outside this run
                 node = cluster.nodes.names[cluster.pods.node[pod_record.id]]
-                pod_record = PodRecord(
-                    pod_record.id, replace(pod_record.pod, node_name=node), pod_record.pod_class
-                )
+                pod_record = PodRecord(pod_record.id, replace(pod_record.pod, node_name=node), pod_record.pod_class)
             self._api.pods[pod_key], self._cache.records[pod_key] = pod_record.pod, pod_record
 
     # Binding
@@ -251,9 +244,7 @@ class AttemptRunner:
             wait_reason = ", ".join(wait.reason for wait in permit_outcome.waits.values() if wait.reason)
             self.waiting_pods.add(pod, decision, permit_outcome.waits, self._clock.seconds)
             plugins = sorted(permit_outcome.waits)
-            self._log_event(
-                EventType.WAITS, pod.key, decision.selected_node, message=wait_reason, plugins=plugins
-            )
+            self._log_event(EventType.WAITS, pod.key, decision.selected_node, message=wait_reason, plugins=plugins)
         else:
             self._write_binding(pod, decision, undo_mark)
         for other_pod_id in permit_outcome.pods_to_activate:
@@ -359,8 +350,7 @@ class AttemptRunner:
         assert preemption.nominated is not None
         node = cluster.nodes.names[preemption.nominated]
         victims = [
-            cluster.pods.records[victim_id]
-            for victim_id in preemption.candidates[preemption.nominated].victims
+            cluster.pods.records[victim_id] for victim_id in preemption.candidates[preemption.nominated].victims
         ]
         skips_terminating = self._scheduler.configuration.version.facts.terminating_victims_are_left_alone
         to_evict = [victim for victim in victims if not (skips_terminating and victim.pod.is_terminating)]
@@ -389,15 +379,11 @@ class AttemptRunner:
             nomination: The new nominated node, "" to clear it, or None to keep it.
         """
         pod_record = self._cache.records[pod.key]
-        subqueue = self._queue.add_unschedulable_if_not_present(
-            pod, pod_record, rejecting_plugins, ATTEMPT_FAILED
-        )
+        subqueue = self._queue.add_unschedulable_if_not_present(pod, pod_record, rejecting_plugins, ATTEMPT_FAILED)
         if pod_record.pod.node_name:  # a resize is never nominated
             nomination = None
         else:
-            self._cache.nominate(
-                pod_record, pod_record.pod.nominated_node_name if nomination is None else nomination
-            )
+            self._cache.nominate(pod_record, pod_record.pod.nominated_node_name if nomination is None else nomination)
         self._log_event(
             EventType.FAILED,
             pod.key,

@@ -22,9 +22,7 @@ def changed_claims(pod: PodRecord, cluster: ClusterState, api: ApiServer) -> lis
         return []
     from kschedctl.scheduler.dra.cluster_devices import ClusterDevices  # needed only with DRA
 
-    cached_claims = {
-        (claim.namespace, claim.name): claim for claim in ClusterDevices.for_cluster(cluster).claims()
-    }
+    cached_claims = {(claim.namespace, claim.name): claim for claim in ClusterDevices.for_cluster(cluster).claims()}
     stored_claims = api.objects.all(ResourceClaim)
     return list(_differences(stored_claims, cached_claims))
 

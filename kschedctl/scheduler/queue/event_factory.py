@@ -61,9 +61,7 @@ class ClusterEventFactory:
             self._event_names[resource, action] = event_name
         return event_name
 
-    def event_for_object(
-        self, old_object: TopLevel | None, new_object: TopLevel | None
-    ) -> ClusterEvent | None:
+    def event_for_object(self, old_object: TopLevel | None, new_object: TopLevel | None) -> ClusterEvent | None:
         """Return the event for a changed object, or None if its kind is not in `RESOURCE_BY_TYPE`."""
         resource = RESOURCE_BY_TYPE.get(type(new_object if new_object is not None else old_object))  # type: ignore[arg-type]
         if resource is None:

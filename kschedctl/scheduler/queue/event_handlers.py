@@ -32,14 +32,10 @@ def node_scheduling_properties_change(old_node: Node, new_node: Node) -> list[Ac
         (Action.UPDATE_NODE_TAINT, old_node.spec.taints != new_node.spec.taints),
         (
             Action.UPDATE_NODE_CONDITION,
-            _condition_statuses(old_node.status.conditions)
-            != _condition_statuses(new_node.status.conditions),
+            _condition_statuses(old_node.status.conditions) != _condition_statuses(new_node.status.conditions),
         ),
         (Action.UPDATE_NODE_ANNOTATION, old_node.metadata.annotations != new_node.metadata.annotations),
-        (
-            Action.UPDATE_NODE_DECLARED_FEATURE,
-            old_node.status.declared_features != new_node.status.declared_features,
-        ),
+        (Action.UPDATE_NODE_DECLARED_FEATURE, old_node.status.declared_features != new_node.status.declared_features),
         (
             Action.UPDATE_NODE_PREEMPTION_POLICY,
             old_node.spec.pod_preemption_policy != new_node.spec.pod_preemption_policy,
@@ -68,10 +64,7 @@ def pod_scheduling_properties_change(old_record: PodRecord, new_record: PodRecor
         ),
         # Upstream compares only the number of tolerations.
         (Action.UPDATE_POD_TOLERATION, len(old_pod.spec.tolerations) != len(new_pod.spec.tolerations)),
-        (
-            Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM,
-            _claim_statuses(old_record) != _claim_statuses(new_record),
-        ),
+        (Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM, _claim_statuses(old_record) != _claim_statuses(new_record)),
     ]
     return [action for action, has_changed in change_checks if has_changed] or [Action.UPDATE]
 
@@ -251,8 +244,7 @@ class EventHandlers:
     def _requeue_after_nomination_cleared(self, pod: PodRecord) -> None:
         """Requeue the pods of equal or lower priority that a cleared nomination may have blocked."""
         self._queue.move_all_to_active_or_backoff_queue(
-            self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, pod),
-            priority_at_most(pod.priority),
+            self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, pod), priority_at_most(pod.priority)
         )
 
     def _handle_node_event(self, old_node: Node | None, new_node: Node | None) -> None:
@@ -293,9 +285,7 @@ def priority_at_most(priority: int) -> Callable[[PodRecord], bool]:
     return lambda pod: pod.priority <= priority
 
 
-def _is_own_claim_write(
-    cache: SchedulerCache, old_object: TopLevel | None, new_object: TopLevel | None
-) -> bool:
+def _is_own_claim_write(cache: SchedulerCache, old_object: TopLevel | None, new_object: TopLevel | None) -> bool:
     """Return whether the scheduler wrote a ResourceClaim itself, so that its cache is already current."""
     if not isinstance(new_object or old_object, ResourceClaim):
         return False

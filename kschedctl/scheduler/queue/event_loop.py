@@ -99,9 +99,7 @@ class SchedulerRun:
         scheduling_passes: The number of instants at which pods were attempted.
     """
 
-    def __init__(
-        self, cluster: ClusterState, scheduler: Scheduler, options: RunOptions | None = None
-    ) -> None:
+    def __init__(self, cluster: ClusterState, scheduler: Scheduler, options: RunOptions | None = None) -> None:
         options = options or RunOptions()
         configuration = scheduler.configuration
         self.clock = Clock(options.epoch)
@@ -122,9 +120,7 @@ class SchedulerRun:
         self._unindexed_pod_count = len(cluster.pods) - len(self.api.pods)
         self._scheduler = scheduler
         self._is_futile = (
-            partial(scheduler.is_known_unschedulable, cluster=cluster)
-            if options.skips_futile_retries
-            else None
+            partial(scheduler.is_known_unschedulable, cluster=cluster) if options.skips_futile_retries else None
         )
         facts = configuration.version.facts
         self._event_factory = ClusterEventFactory(facts.target_pod_event, facts.unscheduled_pod_event)
@@ -158,9 +154,7 @@ class SchedulerRun:
             binding_frees_nomination=facts.binding_frees_nomination,
             gated_are_nominated=facts.gated_pods_are_nominated,
             on_assumed_pod_deleted=self._on_assumed_pod_deleted,
-            resize_schedulers={
-                name for name, framework in scheduler.frameworks.items() if framework.queues_resizes
-            },
+            resize_schedulers={name for name, framework in scheduler.frameworks.items() if framework.queues_resizes},
         )
         self._attempt_runner = AttemptRunner(
             scheduler,
@@ -176,9 +170,7 @@ class SchedulerRun:
         if options.indexed_pods is None:
             self._forget_nominations()
             self.enqueue_pending(
-                _sorted_by_key(cluster.pods.records)
-                if options.initial_queue is None
-                else options.initial_queue
+                _sorted_by_key(cluster.pods.records) if options.initial_queue is None else options.initial_queue
             )
 
     def _forget_nominations(self) -> None:
@@ -290,8 +282,7 @@ class SchedulerRun:
         ]
         permit_deadline = self._attempt_runner.waiting_pods.next_deadline(has_no_end_time=until is None)
         next_time = min(
-            upcoming_times if permit_deadline is None else [*upcoming_times, permit_deadline],
-            default=math.inf,
+            upcoming_times if permit_deadline is None else [*upcoming_times, permit_deadline], default=math.inf
         )
         if self.queue.backoff_count and (until is not None or next_time < math.inf):
             next_time = min(next_time, math.floor(now) + 1)
@@ -322,9 +313,7 @@ class SchedulerRun:
             self.scheduling_passes += not cycle_count
             attempts_by_pod[pod.key] = attempts_by_pod.get(pod.key, 0) + 1
             cycle_count += 1
-            if cycle_count > MAX_CYCLES + MAX_CYCLES_PER_POD * (
-                len(self.api.pods) + self._unindexed_pod_count
-            ):
+            if cycle_count > MAX_CYCLES + MAX_CYCLES_PER_POD * (len(self.api.pods) + self._unindexed_pod_count):
                 raise _endless_scheduling_error(attempts_by_pod, self.clock.seconds)
             self._attempt_runner.schedule_one(pod)
             self._deliver_until_quiet()
@@ -375,12 +364,8 @@ class SchedulerRun:
         """Return the plugin that gates a pod, or "". The one that gated it before is checked first."""
         if pod.pod.node_name:  # a resize
             return ""
-        plugins = self._scheduler.frameworks[pod.pod.spec.scheduler_name].plugins_at(
-            ExtensionPoint.PRE_ENQUEUE
-        )
-        for plugin in (
-            sorted(plugins, key=lambda plugin: plugin.name != previous_gate) if previous_gate else plugins
-        ):
+        plugins = self._scheduler.frameworks[pod.pod.spec.scheduler_name].plugins_at(ExtensionPoint.PRE_ENQUEUE)
+        for plugin in sorted(plugins, key=lambda plugin: plugin.name != previous_gate) if previous_gate else plugins:
             if plugin.pre_enqueue(pod, self.cache.cluster):
                 return plugin.name
         return "" if self.groups is None else self._find_group_gating_plugin(pod, self.groups)
@@ -408,18 +393,14 @@ class SchedulerRun:
         is_new_pod = event_name == self._event_factory.name(Resource.UNSCHEDULED_POD, Action.ADD)
         if is_new_pod:
             self.cache.nominate(pod.record, pod.record.pod.nominated_node_name)
-        event = RunEvent(
-            self.clock.seconds, EventType.QUEUED, pod.key, queue=subqueue.value, trigger=event_name
-        )
+        event = RunEvent(self.clock.seconds, EventType.QUEUED, pod.key, queue=subqueue.value, trigger=event_name)
         self.event_log.record(event, is_new_pod=is_new_pod)
 
     def on_gated(self, pod: QueuedPod) -> None:
         """Log that a pod is gated, unless the same plugin already gated it."""
         if self._gating_plugin_by_pod.get(pod.key) != pod.gating_plugin:
             self._gating_plugin_by_pod[pod.key] = pod.gating_plugin
-            self.event_log.record(
-                RunEvent(self.clock.seconds, EventType.GATED, pod.key, plugins=(pod.gating_plugin,))
-            )
+            self.event_log.record(RunEvent(self.clock.seconds, EventType.GATED, pod.key, plugins=(pod.gating_plugin,)))
 
 
 def _sorted_by_key(pods: Iterable[PodRecord]) -> list[PodRecord]:
@@ -439,8 +420,7 @@ def _endless_preemption_error(evictions_by_controller: Counter[str], seconds: fl
 
 def _endless_scheduling_error(attempts_by_pod: Mapping[str, int], seconds: float) -> EndlessError:
     most_frequent = ", ".join(
-        f"{pod_key} ({repeat_count} times)"
-        for pod_key, repeat_count in Counter(attempts_by_pod).most_common(3)
+        f"{pod_key} ({repeat_count} times)" for pod_key, repeat_count in Counter(attempts_by_pod).most_common(3)
     )
     return EndlessError(
         f"scheduling does not converge after {seconds:g} s; most often attempted: {most_frequent}",

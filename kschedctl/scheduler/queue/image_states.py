@@ -38,9 +38,7 @@ class ImageStates:
         for image in dict.fromkeys((*old_images, *new_images)):
             image_spread = node_table.reported_images.get(image)
             nodes_with_image = (
-                []
-                if image_spread is None
-                else [node_table.names[node_row] for node_row in image_spread.rows.tolist()]
+                [] if image_spread is None else [node_table.names[node_row] for node_row in image_spread.rows.tolist()]
             )
             other_nodes = [node_name for node_name in nodes_with_image if node_name != name]
             if image_spread is None or not other_nodes:

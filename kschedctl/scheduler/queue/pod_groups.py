@@ -7,11 +7,7 @@ from typing import Final
 
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers, pod_group_key
-from kschedctl.scheduler.cache.pod_group_tree import (
-    group_and_ancestors,
-    leaf_groups,
-    missing_ancestor,
-)
+from kschedctl.scheduler.cache.pod_group_tree import group_and_ancestors, leaf_groups, missing_ancestor
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.schedule_one import Scheduler
@@ -83,13 +79,9 @@ class PodGroupTracker:
 
     def retry_all_gated_members(self, queue: SchedulingQueue) -> None:
         """Retry all gated members after a group was added or updated."""
-        self._activate_gated(
-            queue, [pod for pod in self._cache.records.values() if pod_group_key(pod) is not None]
-        )
+        self._activate_gated(queue, [pod for pod in self._cache.records.values() if pod_group_key(pod) is not None])
 
-    def _activate_gated(
-        self, queue: SchedulingQueue, pods: Iterator[PodRecord] | Sequence[PodRecord]
-    ) -> None:
+    def _activate_gated(self, queue: SchedulingQueue, pods: Iterator[PodRecord] | Sequence[PodRecord]) -> None:
         for pod in list(pods):
             queued_pod = queue.find(pod.full_name)
             if queued_pod is not None and queued_pod.gating_plugin:

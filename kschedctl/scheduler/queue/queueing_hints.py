@@ -8,13 +8,7 @@ from itertools import product
 
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.extenders.chain import EXTENDER_PLUGIN_NAME
-from kschedctl.scheduler.framework.cluster_event import (
-    Action,
-    ClusterEvent,
-    Interest,
-    QueueingHintFn,
-    Resource,
-)
+from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, QueueingHintFn, Resource
 from kschedctl.scheduler.framework.plugin import AnyPlugin
 from kschedctl.scheduler.framework.plugin_spec import Reads
 from kschedctl.scheduler.framework.runtime import Framework
@@ -52,9 +46,7 @@ class PluginQueueingHints:
         self._plugins_by_event: dict[tuple[Resource, Action], tuple[str, ...]] = {}
         self._hints_by_event: dict[tuple[Resource, Action], _Hints] = {}
         self._last_lookup: tuple[Resource | None, Action | None, _Hints] = (None, None, {})
-        self._only_in_tree_plugins = all(
-            framework.has_only_in_tree_plugins for framework in frameworks.values()
-        )
+        self._only_in_tree_plugins = all(framework.has_only_in_tree_plugins for framework in frameworks.values())
         self._objects = cluster.objects
         self._has_resizes = False
         self._profiles_reading_nomination = {
@@ -63,16 +55,12 @@ class PluginQueueingHints:
             if profile_framework.version.facts.shrunk_nominated_node_requeues
         }
         self._hint_caches: dict[Hashable, HintCache] = {}
-        self._profiles_sharing_hints = {
-            name for name, framework in frameworks.items() if framework.can_reuse_failures
-        }
+        self._profiles_sharing_hints = {name for name, framework in frameworks.items() if framework.can_reuse_failures}
 
     @cached_property
     def _interests(self) -> dict[tuple[str, str], tuple[Interest, ...]]:
         return {
-            (name, plugin.name): _with_implied_taint_interest(
-                plugin.interests(), self._node_add_implies_taint_event
-            )
+            (name, plugin.name): _with_implied_taint_interest(plugin.interests(), self._node_add_implies_taint_event)
             for name, framework in self._frameworks.items()
             for plugin in framework.plugins
         }
@@ -85,9 +73,7 @@ class PluginQueueingHints:
             match [interest.labels for interest in interests if interest.resource is Resource.ASSIGNED_POD]:
                 case [get_labels] if get_labels is not None and (labels := get_labels(pod.record)):
                     yield from ((plugin, label) for label in labels)
-                case [_, *_] if self._needs_schedulable_node(
-                    pod, self._frameworks[scheduler_name].plugin(plugin)
-                ):
+                case [_, *_] if self._needs_schedulable_node(pod, self._frameworks[scheduler_name].plugin(plugin)):
                     yield plugin, _SCHEDULABLE_NODE_TOPIC
                 case _:
                     yield plugin, None
@@ -104,9 +90,7 @@ class PluginQueueingHints:
         It is not if the pod can preempt: the departure may have lifted a later filter's rejection elsewhere.
         """
         pod_record, pod_table = pod.record, self._cluster.pods
-        if not (
-            self._skips_futile_retries and self._only_in_tree_plugins and plugin.spec.reads is Reads.USAGE
-        ):
+        if not (self._skips_futile_retries and self._only_in_tree_plugins and plugin.spec.reads is Reads.USAGE):
             return False
         if NodeUnschedulable.spec.name not in pod.unschedulable_plugins or pod_record.pod.spec.pod_group:
             return False

@@ -43,9 +43,7 @@ class SchedulerCache:
         self._pods_on_missing_nodes: dict[str, list[str]] = {}
         for pod_record in indexed_pods:
             if pod_record.pod.node_name and not self._is_placed(pod_record):
-                self._pods_on_missing_nodes.setdefault(pod_record.pod.node_name, []).append(
-                    pod_record.full_name
-                )
+                self._pods_on_missing_nodes.setdefault(pod_record.pod.node_name, []).append(pod_record.full_name)
 
     @cached_property
     def _nodes(self) -> dict[str, Node]:
@@ -168,9 +166,7 @@ class SchedulerCache:
         is_new = node.name not in self._nodes
         self._nodes[node.name] = node
         if not is_new:
-            if self._node_tree.update(
-                node.name, node.metadata.labels, rebuild_order=self._node_list_is_stale
-            ):
+            if self._node_tree.update(node.name, node.metadata.labels, rebuild_order=self._node_list_is_stale):
                 self._set_nodes()
             else:
                 self.cluster.patch_nodes([node], reorder=False)

@@ -319,33 +319,23 @@ class SchedulingQueue:
         event_pods = self._pods_in_event(event)
 
         def should_requeue(bucket: EquivalentPods) -> bool:
-            sample_pod = next(
-                (pod for pod_key, pod in bucket.pods.items() if pod_key not in event_pods), None
-            )
+            sample_pod = next((pod for pod_key, pod in bucket.pods.items() if pod_key not in event_pods), None)
             return sample_pod is not None and self._should_requeue(sample_pod, event, plugins)
 
         hint_topics: Iterable[Hashable] | None = None if event.resource is Resource.ANYTHING else plugins
         if event.resource is Resource.ASSIGNED_POD and self._hint_topics is not None:
             hint_topics = self._hint_topics.event_topics(event)
         hint_cache = None if event_pods else self._queueing_hints.hint_cache_for(event)
-        buckets = self._unschedulable_pods.buckets_to_requeue(
-            should_requeue, hint_topics, hint_cache or HintCache()
-        )
-        pods = [
-            pod for bucket in buckets for pod_key, pod in bucket.pods.items() if pod_key not in event_pods
-        ]
+        buckets = self._unschedulable_pods.buckets_to_requeue(should_requeue, hint_topics, hint_cache or HintCache())
+        pods = [pod for bucket in buckets for pod_key, pod in bucket.pods.items() if pod_key not in event_pods]
         pods += [pod for pod in event_pods.values() if self._should_requeue(pod, event, plugins)]
         return sorted(pods, key=lambda pod: pod.key)
 
     def _pods_in_event(self, event: ClusterEvent) -> dict[str, QueuedPod]:
         """Return the unschedulable pods that an event is about. Their hints are evaluated individually."""
-        pod_keys = {
-            pod_record.full_name for pod_record in (event.old, event.new) if isinstance(pod_record, PodRecord)
-        }
+        pod_keys = {pod_record.full_name for pod_record in (event.old, event.new) if isinstance(pod_record, PodRecord)}
         queued_pods = {pod_key: self._pods[pod_key] for pod_key in pod_keys if pod_key in self._pods}
-        return {
-            pod_key: pod for pod_key, pod in queued_pods.items() if pod.subqueue is Subqueue.UNSCHEDULABLE
-        }
+        return {pod_key: pod for pod_key, pod in queued_pods.items() if pod.subqueue is Subqueue.UNSCHEDULABLE}
 
     def _should_requeue(self, pod: QueuedPod, event: ClusterEvent, registered_plugins: Iterable[str]) -> bool:
         return not (
@@ -363,9 +353,7 @@ class SchedulingQueue:
         now = self._clock.microseconds
         expired_pods: list[QueuedPod] = []
         for heap in (self._backoff_q, self._error_backoff_q):
-            while (pod := heap.peek()) is not None and self._backoff.has_ended(
-                self._backoff_expiry(pod), now
-            ):
+            while (pod := heap.peek()) is not None and self._backoff.has_ended(self._backoff_expiry(pod), now):
                 self._leave_subqueue(pod)
                 expired_pods.append(pod)
         for pod in expired_pods:
@@ -426,9 +414,7 @@ class SchedulingQueue:
     def _move_to_unschedulable(self, pod: QueuedPod) -> None:
         self._enter_subqueue(pod, Subqueue.UNSCHEDULABLE)
         hint_topics = () if self._hint_topics is None else self._hint_topics.pod_topics(pod)
-        self._unschedulable_pods.add(
-            pod, (pod.gating_plugin, self._queueing_hints.equivalence_key(pod)), hint_topics
-        )
+        self._unschedulable_pods.add(pod, (pod.gating_plugin, self._queueing_hints.equivalence_key(pod)), hint_topics)
 
     def _run_pre_enqueue_plugins(self, pod: QueuedPod) -> bool:
         """Run the PreEnqueue plugins. A plugin that gates the pod is added to its rejectors."""

@@ -27,9 +27,7 @@ class TimedChange(Struct, frozen=True):
     apply: Callable[[ApiServer], None]
 
 
-def find_object(
-    api: ApiServer, kind: type[TopLevel], name: str, namespace: str = "default"
-) -> TopLevel | None:
+def find_object(api: ApiServer, kind: type[TopLevel], name: str, namespace: str = "default") -> TopLevel | None:
     """Return an API object, or None."""
     if kind is Pod:
         pod = api.pods.get(f"{namespace}/{name}")
@@ -66,11 +64,7 @@ def put_object(api: ApiServer, api_object: TopLevel, admission: AdmissionChain) 
 
 
 def delete_object(
-    api: ApiServer,
-    kind: type[TopLevel],
-    name: str,
-    namespace: str = "default",
-    grace: int | None = None,
+    api: ApiServer, kind: type[TopLevel], name: str, namespace: str = "default", grace: int | None = None
 ) -> None:
     """Delete an object if it exists. `grace` overrides a pod's grace period, in seconds."""
     if kind is Pod:

@@ -98,9 +98,7 @@ class UnschedulablePods:
             ]
             hint_cache.last_evaluated_serial = self._last_serial
         if not all(bucket.pods for bucket in hint_cache.buckets_to_requeue):
-            hint_cache.buckets_to_requeue = [
-                bucket for bucket in hint_cache.buckets_to_requeue if bucket.pods
-            ]
+            hint_cache.buckets_to_requeue = [bucket for bucket in hint_cache.buckets_to_requeue if bucket.pods]
         return hint_cache.buckets_to_requeue
 
     def _buckets_with_topics(self, topics: Iterable[Hashable]) -> Iterable[EquivalentPods]:

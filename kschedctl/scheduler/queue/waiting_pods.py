@@ -31,9 +31,7 @@ class WaitingPod(Struct, eq=False):
     @property
     def earliest_deadline(self) -> tuple[float, float, str]:
         """The earliest deadline, with its timeout and plugin."""
-        plugin, (deadline, timeout) = min(
-            self.deadlines.items(), key=lambda plugin_deadline: plugin_deadline[1]
-        )
+        plugin, (deadline, timeout) = min(self.deadlines.items(), key=lambda plugin_deadline: plugin_deadline[1])
         return deadline, timeout, plugin
 
 
@@ -47,9 +45,7 @@ class WaitingPods:
     def __contains__(self, pod: int) -> bool:
         return pod in self._waiting_by_id
 
-    def add(
-        self, pod: QueuedPod, decision: Decision, permit_waits: Mapping[str, PermitWait], now: float
-    ) -> None:
+    def add(self, pod: QueuedPod, decision: Decision, permit_waits: Mapping[str, PermitWait], now: float) -> None:
         """Start a pod's wait. `permit_waits` has the timeout of each plugin."""
         deadlines = {plugin: self._deadline(plugin, wait, now) for plugin, wait in permit_waits.items()}
         self._waiting_by_id[decision.pod.id] = WaitingPod(pod, decision, deadlines)
@@ -59,19 +55,14 @@ class WaitingPods:
             self._waiting_by_id[pod].deadlines for pod in wait.times_out_with if pod in self._waiting_by_id
         ]
         deadline = min(
-            [
-                now + wait.seconds,
-                *(deadlines[plugin][0] for deadlines in linked_deadlines if plugin in deadlines),
-            ]
+            [now + wait.seconds, *(deadlines[plugin][0] for deadlines in linked_deadlines if plugin in deadlines)]
         )
         return deadline, deadline - now
 
     def waiting_on(self, plugin: str) -> tuple[PodRecord, ...]:
         """Return the pods that are waiting for a plugin."""
         return tuple(
-            waiting_pod.decision.pod
-            for waiting_pod in self._waiting_by_id.values()
-            if plugin in waiting_pod.deadlines
+            waiting_pod.decision.pod for waiting_pod in self._waiting_by_id.values() if plugin in waiting_pod.deadlines
         )
 
     def allow(self, pod: int, plugin: str) -> WaitingPod | None:
@@ -88,12 +79,7 @@ class WaitingPods:
     def by_key(self, pod_key: str) -> WaitingPod | None:
         """Return a waiting pod by `namespace/name`, or None."""
         return next(
-            (
-                waiting_pod
-                for waiting_pod in self._waiting_by_id.values()
-                if waiting_pod.queued.key == pod_key
-            ),
-            None,
+            (waiting_pod for waiting_pod in self._waiting_by_id.values() if waiting_pod.queued.key == pod_key), None
         )
 
     def next_deadline(self, *, has_no_end_time: bool) -> float | None:

@@ -65,20 +65,15 @@ class AssumedBindings(Struct):
             for volume, claim_reference in binding_plan.static_bindings
         ]
         undo_steps += [
-            _set_with_undo(self.node_by_claim, claim, binding_plan.node)
-            for claim in binding_plan.claims_to_provision
+            _set_with_undo(self.node_by_claim, claim, binding_plan.node) for claim in binding_plan.claims_to_provision
         ]
         self.changes.extend(volume for volume, _ in binding_plan.static_bindings)
         return partial(self._undo, binding_plan, undo_steps)
 
     def release(self, binding_plan: BindingPlan) -> Callable[[], None]:
         """Revert a plan, regardless of later commits, and return an undo function."""
-        undo_steps = [
-            _remove_with_undo(self.claim_by_volume, volume) for volume, _ in binding_plan.static_bindings
-        ]
-        undo_steps += [
-            _remove_with_undo(self.node_by_claim, claim) for claim in binding_plan.claims_to_provision
-        ]
+        undo_steps = [_remove_with_undo(self.claim_by_volume, volume) for volume, _ in binding_plan.static_bindings]
+        undo_steps += [_remove_with_undo(self.node_by_claim, claim) for claim in binding_plan.claims_to_provision]
         self.changes.extend(volume for volume, _ in binding_plan.static_bindings)
         return partial(self._undo, binding_plan, undo_steps)
 
@@ -100,6 +95,4 @@ def _set_with_undo(table: dict[K, V], key: K, value: V) -> Callable[[], object]:
     """Set an entry, and return a function that restores the previous state."""
     previous_value = table.get(key)
     table[key] = value
-    return (
-        partial(table.pop, key) if previous_value is None else partial(table.__setitem__, key, previous_value)
-    )
+    return partial(table.pop, key) if previous_value is None else partial(table.__setitem__, key, previous_value)

@@ -79,9 +79,7 @@ class AttachedVolumes:
     def may_attach(self, pods: Ints) -> Mask:
         """Return which of the pods have a volume that could count, ids int64 (k,) -> bool (k,)."""
         pod_table = self._cluster.pods
-        new_class_flags = [
-            may_attach(pod_class.pod) for pod_class in pod_table.classes.since(len(self._may_attach))
-        ]
+        new_class_flags = [may_attach(pod_class.pod) for pod_class in pod_table.classes.since(len(self._may_attach))]
         if new_class_flags:
             self._may_attach = np.append(self._may_attach, new_class_flags)
         return self._may_attach[pod_table.pod_class[pods]]

@@ -32,9 +32,7 @@ class AttachmentOverlay:
             new_rows[old_row].append(new_row)
         for volume_name, deltas_by_row in self._pod_count_deltas.items():
             overlay_subset._pod_count_deltas[volume_name] = {
-                new_row: count_delta
-                for old_row, count_delta in deltas_by_row.items()
-                for new_row in new_rows[old_row]
+                new_row: count_delta for old_row, count_delta in deltas_by_row.items() for new_row in new_rows[old_row]
             }
         for old_row, pods in self._error_pod_deltas.items():
             for new_row in new_rows[old_row]:
@@ -95,7 +93,5 @@ class AttachmentOverlay:
         return errors_by_row
 
     def _pod_count(self, volume_name: str, row: int) -> int:
-        count_delta = (
-            self._pod_count_deltas[volume_name].get(row, 0) if volume_name in self._pod_count_deltas else 0
-        )
+        count_delta = self._pod_count_deltas[volume_name].get(row, 0) if volume_name in self._pod_count_deltas else 0
         return self._attached_volumes.pod_count(volume_name, int(self._node_rows[row])) + count_delta

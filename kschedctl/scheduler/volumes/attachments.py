@@ -66,9 +66,7 @@ def attachable_volumes(
         claim_use = claim_use_by_volume.get(volume.name)
         if claim_use is not None:
             claim = _usable_claim(claim_use, pod, catalog, strict=strict)
-            driver_and_handle = (
-                None if claim is None else _claim_driver_and_handle(claim, catalog, counted_plugins)
-            )
+            driver_and_handle = None if claim is None else _claim_driver_and_handle(claim, catalog, counted_plugins)
         else:
             driver_and_handle = _inline_driver_and_handle(volume, counted_plugins)
         if driver_and_handle is not None:
@@ -115,15 +113,11 @@ def _claim_driver_and_handle(
     return driver, f"{_UNBOUND_PREFIX}-{claim_key(claim)}"
 
 
-def _pv_driver_and_handle(
-    volume: PersistentVolume, counted_plugins: Collection[str]
-) -> tuple[str, str] | None:
+def _pv_driver_and_handle(volume: PersistentVolume, counted_plugins: Collection[str]) -> tuple[str, str] | None:
     csi_source = volume.spec.csi
     if csi_source is not None:
         return (
-            (csi_source.driver, csi_source.volume_handle)
-            if csi_source.driver and csi_source.volume_handle
-            else None
+            (csi_source.driver, csi_source.volume_handle) if csi_source.driver and csi_source.volume_handle else None
         )
     plugin = in_tree_plugin(volume.spec)
     if plugin is None or plugin.name not in counted_plugins:

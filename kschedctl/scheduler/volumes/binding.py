@@ -109,9 +109,7 @@ class BindingResult(Struct, frozen=True):
             for binding in self.static_bindings
             if binding.volume_by_node[row] != NO_VOLUME
         )
-        claims_to_provision = tuple(
-            claim_key(provision.claim) for provision in self.provisions if provision.mask[row]
-        )
+        claims_to_provision = tuple(claim_key(provision.claim) for provision in self.provisions if provision.mask[row])
         return BindingPlan(node, static_bindings, claims_to_provision)
 
 
@@ -126,11 +124,7 @@ class VolumeBinder:
     """
 
     def __init__(
-        self,
-        catalog: StorageCatalog,
-        nodes: NodeLabelColumns,
-        csi_nodes: CsiNodeColumns,
-        assumed: AssumedBindings,
+        self, catalog: StorageCatalog, nodes: NodeLabelColumns, csi_nodes: CsiNodeColumns, assumed: AssumedBindings
     ) -> None:
         self.catalog = catalog
         self.topology = NodeTopology(nodes)
@@ -198,9 +192,7 @@ class VolumeBinder:
             if translation_failure is not None:
                 node_errors.append((feasible_mask & translation_failure[0], translation_failure[1]))
                 feasible_mask = feasible_mask & ~translation_failure[0]
-            conflicts.append(
-                ClaimConflict(ConflictReason.VOLUME_UNREACHABLE, claim, feasible_mask & ~reachable_mask)
-            )
+            conflicts.append(ClaimConflict(ConflictReason.VOLUME_UNREACHABLE, claim, feasible_mask & ~reachable_mask))
             feasible_mask = feasible_mask & reachable_mask
         return conflicts, node_errors
 
@@ -241,18 +233,14 @@ class _DelayedBindingSearch:
         self._claims_with_node = [(claim, node) for claim, node in claims_with_node if node is not None]
         self._claims_without_node = [claim for claim, node in claims_with_node if node is None]
         # Upstream matches the smallest PVC first, and its unstable sort breaks ties.
-        go_sort(
-            self._claims_without_node, lambda left, right: requested_storage(left) < requested_storage(right)
-        )
+        go_sort(self._claims_without_node, lambda left, right: requested_storage(left) < requested_storage(right))
 
     def run(self) -> None:
         """Honor already selected nodes, then match existing PVs, then check provisioning."""
         for claim, node in self._claims_with_node:
             is_selected_node = self._binder.node_mask(node)
             self.conflicts.append(
-                ClaimConflict(
-                    ConflictReason.SELECTED_ELSEWHERE, claim, self._feasible_mask & ~is_selected_node
-                )
+                ClaimConflict(ConflictReason.SELECTED_ELSEWHERE, claim, self._feasible_mask & ~is_selected_node)
             )
             self._feasible_mask = self._feasible_mask & is_selected_node
         if not self._feasible_mask.any():

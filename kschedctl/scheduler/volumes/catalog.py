@@ -58,9 +58,7 @@ class StorageCatalog(Struct, frozen=True):
             drivers=_by_name(store.all(CsiDriver)),
             volumes_by_class=_grouped(store.all(PersistentVolume), volume_class_name),
             capacities_by_class=_grouped(store.all(CsiStorageCapacity), lambda c: c.storage_class_name),
-            attachments_by_node=_grouped(
-                store.all(VolumeAttachment), lambda attachment: attachment.spec.node_name
-            ),
+            attachments_by_node=_grouped(store.all(VolumeAttachment), lambda attachment: attachment.spec.node_name),
         )
 
 

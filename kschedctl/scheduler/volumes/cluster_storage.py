@@ -52,9 +52,7 @@ class ClusterStorage:
         """Return each node's current attachments, counting in-tree volumes per `CsiNodeColumns.counted_plugins`."""
         return self._current_columns.attached(portworx_by_annotation).sync()
 
-    def nodes_by_counted_plugins(
-        self, *, portworx_by_annotation: bool = False
-    ) -> Mapping[CountedPlugins, Mask]:
+    def nodes_by_counted_plugins(self, *, portworx_by_annotation: bool = False) -> Mapping[CountedPlugins, Mask]:
         """Group nodes, as bool (N,) masks, by the in-tree plugins that count toward their limits."""
         return self._current_columns.nodes_by_counted_plugins(portworx_by_annotation)
 
@@ -82,9 +80,7 @@ class ClusterStorage:
 class _NodeStorageColumns:
     """Per-row data, valid until rows are renumbered. The binder is also rebuilt when labels change."""
 
-    def __init__(
-        self, cluster: ClusterState, catalog: StorageCatalog, assumed_bindings: AssumedBindings
-    ) -> None:
+    def __init__(self, cluster: ClusterState, catalog: StorageCatalog, assumed_bindings: AssumedBindings) -> None:
         self.change_log = cluster.changes
         self._binder: tuple[NodeLabels, VolumeBinder] | None = None
         self._cluster = cluster

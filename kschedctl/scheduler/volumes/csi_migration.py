@@ -50,10 +50,7 @@ IN_TREE_PLUGINS: Final = (
         topology_key="topology.ebs.csi.aws.com/zone",
     ),
     InTreePlugin(
-        "kubernetes.io/gce-pd",
-        "gce_persistent_disk",
-        "pd.csi.storage.gke.io",
-        topology_key="topology.gke.io/zone",
+        "kubernetes.io/gce-pd", "gce_persistent_disk", "pd.csi.storage.gke.io", topology_key="topology.gke.io/zone"
     ),
     InTreePlugin("kubernetes.io/azure-disk", "azure_disk", "disk.csi.azure.com"),
     InTreePlugin(
@@ -78,9 +75,7 @@ def in_tree_plugin(source: Volume | PersistentVolumeSpec) -> InTreePlugin | None
     return next((plugin for plugin in IN_TREE_PLUGINS if getattr(source, plugin.field) is not None), None)
 
 
-def csi_volume_handle(
-    plugin: InTreePlugin, source: Volume | PersistentVolumeSpec, labels: Mapping[str, str]
-) -> str:
+def csi_volume_handle(plugin: InTreePlugin, source: Volume | PersistentVolumeSpec, labels: Mapping[str, str]) -> str:
     """Return the CSI volume handle of an in-tree volume.
 
     Args:
@@ -168,9 +163,7 @@ def translated_affinity(plugin: InTreePlugin, volume: PersistentVolume) -> NodeS
     if _has_values(selector, zone):
         selector = _with_key_replaced(selector, zone, plugin.topology_key)
     else:
-        zones = {
-            zone_name.strip() for zone_name in volume.metadata.labels.get(zone, "").split(ZONE_SEPARATOR)
-        } - {""}
+        zones = {zone_name.strip() for zone_name in volume.metadata.labels.get(zone, "").split(ZONE_SEPARATOR)} - {""}
         if zones:
             selector = _with_expression(selector, plugin.topology_key, sorted(zones))
     if region == BETA_REGION and _has_values(selector, region):
@@ -209,16 +202,12 @@ def _with_key_replaced(selector: NodeSelector | None, label_key: str, new_key: s
         return msgspec.structs.replace(
             term,
             match_expressions=tuple(
-                msgspec.structs.replace(expression, key=new_key)
-                if expression.key == label_key
-                else expression
+                msgspec.structs.replace(expression, key=new_key) if expression.key == label_key else expression
                 for expression in term.match_expressions
             ),
         )
 
-    return NodeSelector(
-        node_selector_terms=tuple(with_renamed_key(term) for term in selector.node_selector_terms)
-    )
+    return NodeSelector(node_selector_terms=tuple(with_renamed_key(term) for term in selector.node_selector_terms))
 
 
 def _with_expression(selector: NodeSelector | None, label_key: str, values: list[str]) -> NodeSelector:

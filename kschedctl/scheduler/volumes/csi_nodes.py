@@ -47,9 +47,7 @@ class CsiNodeColumns:
         limit_column = self._limit_columns.get(driver)
         if limit_column is None:
             node_limits = (limits.get(driver, NO_LIMIT) for limits in self._limits_by_row)
-            limit_column = self._limit_columns[driver] = np.fromiter(
-                node_limits, np.int64, len(self._limits_by_row)
-            )
+            limit_column = self._limit_columns[driver] = np.fromiter(node_limits, np.int64, len(self._limits_by_row))
         return limit_column
 
     def nodes_with_driver(self, driver: str) -> Mask:

@@ -22,12 +22,7 @@ def first_claim_with_missing_pv(pod: PodWithVolumes, catalog: StorageCatalog) ->
     """Return the pod's first PVC whose PV is missing. All of its PVCs must exist."""
     claims = (catalog.claims[claim_use.key] for claim_use in claim_uses(pod))
     return next(
-        (
-            claim
-            for claim in claims
-            if claim.spec.volume_name and claim.spec.volume_name not in catalog.volumes
-        ),
-        None,
+        (claim for claim in claims if claim.spec.volume_name and claim.spec.volume_name not in catalog.volumes), None
     )
 
 

@@ -39,7 +39,5 @@ def _legacy_disk(volume: Volume) -> LegacyDisk | None:
         return LegacyDisk(frozenset({("iscsi", iscsi.iqn)}), iscsi.read_only)
     if (rbd := volume.rbd) is not None:
         pool = rbd.pool or "rbd"  # the API server's default
-        return LegacyDisk(
-            frozenset(("rbd", monitor, pool, rbd.image) for monitor in rbd.monitors), rbd.read_only
-        )
+        return LegacyDisk(frozenset(("rbd", monitor, pool, rbd.image) for monitor in rbd.monitors), rbd.read_only)
     return None

@@ -11,12 +11,7 @@ from kschedctl.scheduler.volumes.claims import claim_class_name, requested_stora
 from kschedctl.scheduler.volumes.csi_migration import IN_TREE_PLUGINS
 from kschedctl.scheduler.volumes.provisioning import NO_CAPACITY
 from kschedctl.scheduler.volumes.static_matching import VolumePool
-from kschedctl.scheduler.volumes.topology import (
-    EVERYWHERE,
-    TopologyTerms,
-    affinity_terms,
-    allowed_topology_terms,
-)
+from kschedctl.scheduler.volumes.topology import EVERYWHERE, TopologyTerms, affinity_terms, allowed_topology_terms
 
 _PHRASE_BY_LABEL = {
     ZONE: "in zone",
@@ -46,9 +41,7 @@ def describe_topology(terms: TopologyTerms) -> str:
         return "nowhere"
     if () in terms:
         return "anywhere"
-    return ", or ".join(
-        " and ".join(_describe_requirement(requirement) for requirement in term) for term in terms
-    )
+    return ", or ".join(" and ".join(_describe_requirement(requirement) for requirement in term) for term in terms)
 
 
 def describe_label_values(key: str, values: tuple[str, ...]) -> str:
@@ -98,11 +91,7 @@ def capacity_shortfall(conflict: ClaimConflict, binder: VolumeBinder, row: int) 
     if conflict.reason is not ConflictReason.NOT_ENOUGH_SPACE:
         return None
     max_volume_size = int(binder.provisioning(claim_class_name(conflict.claim)).max_volume_sizes[row])
-    return (
-        None
-        if max_volume_size == NO_CAPACITY
-        else (requested_storage(conflict.claim).value(), max_volume_size)
-    )
+    return None if max_volume_size == NO_CAPACITY else (requested_storage(conflict.claim).value(), max_volume_size)
 
 
 def describe_conflict(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
@@ -146,17 +135,13 @@ def _describe_allowed_topology(conflict: ClaimConflict, catalog: StorageCatalog)
 def _describe_no_match(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
     class_name = claim_class_name(conflict.claim)
     mismatch_summary = _describe_mismatches(binder.volume_pool(class_name), conflict, row)
-    return f"no matching PV of StorageClass {class_name}" + (
-        f" ({mismatch_summary})" if mismatch_summary else ""
-    )
+    return f"no matching PV of StorageClass {class_name}" + (f" ({mismatch_summary})" if mismatch_summary else "")
 
 
 def _describe_mismatches(pool: VolumePool, conflict: ClaimConflict, row: int) -> str:
     mismatches = pool.mismatches_by_reason(conflict.claim, row)
     return "; ".join(
-        f"{_format_volume_names(volume_names)} {reason}"
-        for reason, volume_names in mismatches.items()
-        if volume_names
+        f"{_format_volume_names(volume_names)} {reason}" for reason, volume_names in mismatches.items() if volume_names
     )
 
 

@@ -88,6 +88,4 @@ def requires_attachment(cluster: ClusterState, namespace: str, name: str) -> boo
 def _claim_keys(spec: PodSpec, namespace: str) -> list[tuple[str, str]]:
     """Return the claims that a pod names, as namespace and name."""
     claim_sources = (volume.persistent_volume_claim for volume in spec.volumes)
-    return [
-        (namespace, claim_source.claim_name) for claim_source in claim_sources if claim_source is not None
-    ]
+    return [(namespace, claim_source.claim_name) for claim_source in claim_sources if claim_source is not None]

@@ -83,9 +83,7 @@ def classify_claims(pod: PodWithVolumes, catalog: StorageCatalog) -> PodVolumes 
     return PodVolumes(tuple(bound_claims), tuple(delayed_claims))
 
 
-def claim_problem(
-    claim_use: ClaimUse, pod: PodWithVolumes, catalog: StorageCatalog
-) -> VolumeClaimProblem | None:
+def claim_problem(claim_use: ClaimUse, pod: PodWithVolumes, catalog: StorageCatalog) -> VolumeClaimProblem | None:
     """Return why a PVC makes the pod unschedulable on every node, if it does."""
     claim = catalog.claims.get(claim_use.key)
     volume_claim_problem = _claim_state_problem(claim, claim_use, pod)

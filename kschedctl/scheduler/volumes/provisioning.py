@@ -64,9 +64,7 @@ class Provisioning:
         """Return where a PVC can be provisioned. As upstream, other PVCs do not reduce the capacity."""
         raw_quantity = claim.spec.resources.requests.get("storage")
         requested_bytes = (
-            None
-            if raw_quantity is None or not self._checks_capacity
-            else parse_quantity(raw_quantity).value()
+            None if raw_quantity is None or not self._checks_capacity else parse_quantity(raw_quantity).value()
         )
         # Sizes that fit the same set of capacities share one offer.
         size_bucket = None if requested_bytes is None else bisect_left(self._size_limits, requested_bytes)

@@ -14,13 +14,7 @@ from kschedctl.objects.selectors import Selector, parse_label_selector
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.volumes.assumed_bindings import AssumedBindings, ClaimReference
-from kschedctl.scheduler.volumes.claims import (
-    ClaimKey,
-    claim_key,
-    claim_uid,
-    requested_storage,
-    volume_capacity,
-)
+from kschedctl.scheduler.volumes.claims import ClaimKey, claim_key, claim_uid, requested_storage, volume_capacity
 from kschedctl.scheduler.volumes.topology import NodeTopology, TopologyTerms, affinity_terms
 
 NO_VOLUME: Final = -1
@@ -54,8 +48,7 @@ class Reservations:
             volume_index = self._index_by_name.get(name)
             if volume_index is not None:
                 self._set_reference(
-                    volume_index,
-                    self._assumed_bindings.claim_by_volume.get(name, self._claim_refs[volume_index]),
+                    volume_index, self._assumed_bindings.claim_by_volume.get(name, self._claim_refs[volume_index])
                 )
 
     @property
@@ -107,10 +100,7 @@ class VolumePool:
         self.volumes = tuple(
             sorted(
                 volumes,
-                key=lambda persistent_volume: (
-                    volume_capacity(persistent_volume).nano,
-                    persistent_volume.name,
-                ),
+                key=lambda persistent_volume: (volume_capacity(persistent_volume).nano, persistent_volume.name),
             )
         )
         self._topology = topology
@@ -170,9 +160,7 @@ class VolumePool:
         reservations = self._reservations.sync()
         claimed_mask = reservations.claimed.copy()
         claimed_mask[reservations.reserved_for(claim)] = False
-        reachable_mask = np.array(
-            [row in self._topology.matching_rows(terms) for terms in self._affinity_ids], bool
-        )
+        reachable_mask = np.array([row in self._topology.matching_rows(terms) for terms in self._affinity_ids], bool)
         unexplained_mask = np.ones(len(self.volumes), bool)
         selector = None if claim.spec.selector is None else parse_label_selector(claim.spec.selector)
         match_labels = claim.spec.selector.match_labels if claim.spec.selector else {}
@@ -181,15 +169,10 @@ class VolumePool:
         for reason, mask in (
             (
                 "Released, with its old claimRef",
-                self._to_mask(
-                    [persistent_volume.status.phase == "Released" for persistent_volume in self.volumes]
-                ),
+                self._to_mask([persistent_volume.status.phase == "Released" for persistent_volume in self.volumes]),
             ),
             ("bound to another PVC", claimed_mask),
-            (
-                "too small",
-                self._to_mask([size < requested_storage(claim).nano for size in self._volume_sizes]),
-            ),
+            ("too small", self._to_mask([size < requested_storage(claim).nano for size in self._volume_sizes])),
             ("not available", ~self._available_mask),
             (
                 f"not matching the PVC's selector {labels}".rstrip(),
@@ -198,9 +181,7 @@ class VolumePool:
             ("not reachable", ~reachable_mask[self._affinity_id_by_volume]),
             ("with another access mode, volume mode or attributes class", unexplained_mask),
         ):
-            volumes_by_reason[reason] = [
-                self.volumes[index].name for index in np.flatnonzero(unexplained_mask & mask)
-            ]
+            volumes_by_reason[reason] = [self.volumes[index].name for index in np.flatnonzero(unexplained_mask & mask)]
             unexplained_mask = unexplained_mask & ~mask
         return volumes_by_reason
 
@@ -254,10 +235,7 @@ class VolumePool:
     def _volume_node_pairs(self, volume_indexes: Ints) -> tuple[Ints, Ints]:
         """Return every (PV index, reachable row) pair for `volume_indexes`, as two int64 arrays."""
         affinity_ids = self._affinity_id_by_volume[volume_indexes]
-        affinity_starts, node_counts = (
-            self._affinity_offsets[affinity_ids],
-            self._affinity_node_counts[affinity_ids],
-        )
+        affinity_starts, node_counts = (self._affinity_offsets[affinity_ids], self._affinity_node_counts[affinity_ids])
         offsets = np.arange(node_counts.sum()) - np.repeat(np.cumsum(node_counts) - node_counts, node_counts)
         return np.repeat(volume_indexes, node_counts), self._affinity_rows[
             np.repeat(affinity_starts, node_counts) + offsets
@@ -268,9 +246,7 @@ class VolumePool:
         """Each volume's node affinity terms. Static matching never translates in-tree volumes."""
         return [
             affinity_terms(
-                persistent_volume.spec.node_affinity.required
-                if persistent_volume.spec.node_affinity
-                else None
+                persistent_volume.spec.node_affinity.required if persistent_volume.spec.node_affinity else None
             )
             for persistent_volume in self.volumes
         ]
@@ -314,8 +290,4 @@ class VolumePool:
 def _mode_key(volume: PersistentVolume) -> tuple[str, str, frozenset[str]]:
     """Return a PV's volume mode, attributes class and access modes."""
     spec = volume.spec
-    return (
-        spec.volume_mode or _FILESYSTEM,
-        spec.volume_attributes_class_name or "",
-        frozenset(spec.access_modes),
-    )
+    return (spec.volume_mode or _FILESYSTEM, spec.volume_attributes_class_name or "", frozenset(spec.access_modes))

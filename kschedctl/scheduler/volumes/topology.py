@@ -59,9 +59,7 @@ def allowed_topology_terms(storage_class: StorageClass) -> TopologyTerms:
     terms = tuple(
         NodeSelectorTerm(
             match_expressions=tuple(
-                NodeSelectorRequirement(
-                    key=label_expression.key, operator="In", values=label_expression.values
-                )
+                NodeSelectorRequirement(key=label_expression.key, operator="In", values=label_expression.values)
                 for label_expression in term.match_label_expressions
             )
         )
@@ -99,9 +97,7 @@ class NodeTopology:
         if rows is None:
             rows_per_term = [self._rows_matching_term(term) for term in terms]
             rows = (
-                rows_per_term[0]
-                if len(rows_per_term) == 1
-                else np.unique(np.concatenate([_NO_ROWS, *rows_per_term]))
+                rows_per_term[0] if len(rows_per_term) == 1 else np.unique(np.concatenate([_NO_ROWS, *rows_per_term]))
             )
             self._rows_by_terms[terms] = rows
         return rows
@@ -116,14 +112,10 @@ class NodeTopology:
         if len(term) == 1 and term[0].operator == "In":
             rows_by_label_value = self._label_value_index(term[0].key)
             rows_per_value = [
-                rows_by_label_value[value]
-                for value in sorted(set(term[0].values))
-                if value in rows_by_label_value
+                rows_by_label_value[value] for value in sorted(set(term[0].values)) if value in rows_by_label_value
             ]
             return (
-                rows_per_value[0]
-                if len(rows_per_value) == 1
-                else np.sort(np.concatenate([_NO_ROWS, *rows_per_value]))
+                rows_per_value[0] if len(rows_per_value) == 1 else np.sort(np.concatenate([_NO_ROWS, *rows_per_value]))
             )
         mask = np.ones(self._node_count, bool)
         for requirement in term:
@@ -136,9 +128,7 @@ class NodeTopology:
         if rows_by_value is None:
             label_column = self._nodes.column(key)
             rows_by_code = np.argsort(label_column.codes, kind="stable")
-            code_starts = np.searchsorted(
-                label_column.codes[rows_by_code], np.arange(len(label_column.values) + 1)
-            )
+            code_starts = np.searchsorted(label_column.codes[rows_by_code], np.arange(len(label_column.values) + 1))
             rows_by_value = {
                 value: rows_by_code[code_starts[code] : code_starts[code + 1]]
                 for code, value in enumerate(label_column.values)

@@ -31,11 +31,7 @@ def utilizations(binding_result: BindingResult, row: int) -> tuple[int, ...]:
     if not requested_by_class:
         for provision in binding_result.provisions:
             capacity_index = int(provision.options.source[row])
-            if (
-                provision.mask[row]
-                and provision.options.capacities is not None
-                and capacity_index != NO_CAPACITY
-            ):
+            if provision.mask[row] and provision.options.capacities is not None and capacity_index != NO_CAPACITY:
                 class_name = provision.claim.spec.storage_class_name or ""
                 requested_by_class[class_name] += requested_storage(provision.claim).value()
                 # The last PVC of a StorageClass wins, because upstream assigns here instead of adding.
@@ -43,8 +39,7 @@ def utilizations(binding_result: BindingResult, row: int) -> tuple[int, ...]:
                     provision.options.capacities[capacity_index].capacity or 0
                 ).value()
     return tuple(
-        _percent(requested_by_class[class_name], capacity_by_class[class_name])
-        for class_name in requested_by_class
+        _percent(requested_by_class[class_name], capacity_by_class[class_name]) for class_name in requested_by_class
     )
 
 

@@ -53,9 +53,7 @@ class ZoneConstraint(Struct, frozen=True):
     values: tuple[str, ...]
 
 
-def zone_constraints(
-    pod: PodWithVolumes, catalog: StorageCatalog
-) -> tuple[ZoneConstraint, ...] | UnknownZones:
+def zone_constraints(pod: PodWithVolumes, catalog: StorageCatalog) -> tuple[ZoneConstraint, ...] | UnknownZones:
     """Return the constraints of all bound volumes of a pod; generic ephemeral volumes have none."""
     constraints: list[ZoneConstraint] = []
     for claim_use in claim_uses(pod):
@@ -96,13 +94,10 @@ def _volume_constraints(volume: PersistentVolume, claim: ClaimKey) -> list[ZoneC
     constraints = []
     for label_key in TOPOLOGY_LABELS:
         label_values = [
-            label_value.strip()
-            for label_value in volume.metadata.labels.get(label_key, "").split(ZONE_SEPARATOR)
+            label_value.strip() for label_value in volume.metadata.labels.get(label_key, "").split(ZONE_SEPARATOR)
         ]
         if all(label_values):  # a label with an empty part is ignored
-            constraints.append(
-                ZoneConstraint(claim, volume.name, label_key, tuple(sorted(set(label_values))))
-            )
+            constraints.append(ZoneConstraint(claim, volume.name, label_key, tuple(sorted(set(label_values)))))
     return constraints
 
 

@@ -69,9 +69,7 @@ class PodSupply(Struct):
             from kschedctl.simulation.bulk.pod_group_sets import with_own_pod_group
 
             self.current_set = set_number, with_own_pod_group(session, self.template_pod, set_number)
-        return session.cluster.add_pod(
-            self.next_copy(self.current_set[1] if self.current_set else self.template_pod)
-        )
+        return session.cluster.add_pod(self.next_copy(self.current_set[1] if self.current_set else self.template_pod))
 
     def next_copy(self, pod: AdmittedPod) -> AdmittedPod:
         """Return a copy of a pod with the next name."""
@@ -182,27 +180,18 @@ def fill_cluster(
     return fill_result
 
 
-def _first_rejected_object(
-    session: Session, supplies: Sequence[PodSupply], max_sets: int
-) -> FillResult | None:
+def _first_rejected_object(session: Session, supplies: Sequence[PodSupply], max_sets: int) -> FillResult | None:
     """Return the count that ends at the first set with a rejected PVC or ReplicaSet, if there is one."""
     for set_count in range(
         min(
             max_sets,
-            max(
-                (len(pod_supply.records) // pod_supply.pods_per_set or 1 for pod_supply in supplies),
-                default=0,
-            ),
+            max((len(pod_supply.records) // pod_supply.pods_per_set or 1 for pod_supply in supplies), default=0),
         )
     ):
         for supply_index, supply in enumerate(supplies):
-            pod_records = supply.records[
-                set_count * supply.pods_per_set : (set_count + 1) * supply.pods_per_set
-            ]
+            pod_records = supply.records[set_count * supply.pods_per_set : (set_count + 1) * supply.pods_per_set]
             for pod in (
-                [supply.template_pod]
-                if supply.template_pod
-                else [pod_record.pod for pod_record in pod_records]
+                [supply.template_pod] if supply.template_pod else [pod_record.pod for pod_record in pod_records]
             ):
                 if reason := session.quotas.admit_objects(pod, session.admission.context):
                     fill_result = FillResult(set_count)
@@ -220,9 +209,7 @@ def _fill_existing_nodes(
     has_hooks: bool,
 ) -> FillResult:
     fill_result, new_pods = FillResult(), NewPods(session)
-    supply_indexes = [
-        supply_index for supply_index, supply in enumerate(supplies) for _ in range(supply.pods_per_set)
-    ]
+    supply_indexes = [supply_index for supply_index, supply in enumerate(supplies) for _ in range(supply.pods_per_set)]
     are_pods_equivalent = not has_hooks and all(
         supply.template_pod is not None and not supply.uses_pod_group for supply in supplies
     )
@@ -347,9 +334,7 @@ def _record_blocking_pod(
     fill_result.inspected = inspect_decision(decision) if inspect_decision else None
 
 
-def _fill_all_nodes_at_once(
-    session: Session, supply: PodSupply, max_sets: int, fill_result: FillResult
-) -> None:
+def _fill_all_nodes_at_once(session: Session, supply: PodSupply, max_sets: int, fill_result: FillResult) -> None:
     """Fill all nodes at once, if each node's capacity is independent of the others.
 
     Do nothing if several nodes together exceed the limit, because the order of filling then matters.
@@ -357,9 +342,7 @@ def _fill_all_nodes_at_once(
     assert supply.template_pod is not None
     probe_pod = session.cluster.add_pod(supply.template_pod)
     copies_per_node = max_copies_per_node(session, probe_pod, max_sets)
-    if copies_per_node is None or (
-        int(copies_per_node.sum()) > max_sets and np.count_nonzero(copies_per_node) > 1
-    ):
+    if copies_per_node is None or (int(copies_per_node.sum()) > max_sets and np.count_nonzero(copies_per_node) > 1):
         return
     copies_per_node = np.minimum(copies_per_node, min(max_sets, INT64_MAX))
     for row in np.flatnonzero(copies_per_node).tolist():
@@ -388,12 +371,8 @@ def max_copies_per_node(session: Session, pod: PodRecord, max_pods: int) -> Ints
     if session.scheduler.extenders.interested_clients(pod.pod):
         return None  # an extender sees all nodes together
     pre_filter_phase = framework.run_pre_filter_plugins(pod, cluster)
-    filter_plugins = [
-        p for p in framework.plugins_at(ExtensionPoint.FILTER) if p.name not in pre_filter_phase.skipped
-    ]
-    if pre_filter_phase.status is not None or any(
-        p.spec.reads not in NODE_LOCAL_READS for p in filter_plugins
-    ):
+    filter_plugins = [p for p in framework.plugins_at(ExtensionPoint.FILTER) if p.name not in pre_filter_phase.skipped]
+    if pre_filter_phase.status is not None or any(p.spec.reads not in NODE_LOCAL_READS for p in filter_plugins):
         return None
     if not framework.has_additive_row_states(pre_filter_phase):
         return None
@@ -409,9 +388,7 @@ def max_copies_per_node(session: Session, pod: PodRecord, max_pods: int) -> Ints
         hypothetical_rows = rows_with_added_pods(
             framework, pre_filter_phase, cluster, open_rows.repeat(copies_per_step), {pod.id: added_counts}
         )
-        filter_result = framework.run_filter_plugins_with_nominated_pods(
-            pod, pre_filter_phase, hypothetical_rows
-        )
+        filter_result = framework.run_filter_plugins_with_nominated_pods(pod, pre_filter_phase, hypothetical_rows)
         fitted_counts = count_leading_true(filter_result.feasible.reshape(len(open_rows), copies_per_step))
         copies_per_node[open_rows] += fitted_counts
         if int(copies_per_node.sum()) > max_pods:

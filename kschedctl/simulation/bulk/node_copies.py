@@ -79,9 +79,7 @@ class ReplicaGroup(Struct, frozen=True):
     pods_per_set: int
 
 
-def count_sets_that_fit(
-    session: Session, replica_groups: Sequence[ReplicaGroup], node_row: int, max_sets: int
-) -> int:
+def count_sets_that_fit(session: Session, replica_groups: Sequence[ReplicaGroup], node_row: int, max_sets: int) -> int:
     """Count how many more consecutive sets would be scheduled entirely onto one node.
 
     The result is a lower bound. It can be 0 if adding pods to this node affects the feasibility or ranking of
@@ -94,8 +92,7 @@ def count_sets_that_fit(
         max_sets: The maximum to count to.
     """
     set_count = min(
-        max_sets,
-        max(MAX_HYPOTHETICAL_ROWS // max(replica_group.pods_per_set for replica_group in replica_groups), 1),
+        max_sets, max(MAX_HYPOTHETICAL_ROWS // max(replica_group.pods_per_set for replica_group in replica_groups), 1)
     )
     cluster = session.cluster
     with cluster.fork():
@@ -105,12 +102,9 @@ def count_sets_that_fit(
                 return 0
             earlier_sets = np.arange(set_count).repeat(replica_group.pods_per_set)
             added_counts = {
-                other_group.placed_copy.id: earlier_sets * other_group.pods_per_set
-                for other_group in replica_groups
+                other_group.placed_copy.id: earlier_sets * other_group.pods_per_set for other_group in replica_groups
             }
-            added_counts[replica_group.placed_copy.id] += np.tile(
-                np.arange(replica_group.pods_per_set), set_count
-            )
+            added_counts[replica_group.placed_copy.id] += np.tile(np.arange(replica_group.pods_per_set), set_count)
             hypothetical_rows = rows_with_added_pods(
                 repeated_cycle.framework,
                 repeated_cycle.phase,
@@ -190,18 +184,13 @@ class _RepeatedCycle(Struct, frozen=True):
 
 def _active_filters(framework: Framework, pre_filter_phase: PreFilterPhase) -> list[AnyPlugin]:
     return [
-        plugin
-        for plugin in framework.plugins_at(ExtensionPoint.FILTER)
-        if plugin.name not in pre_filter_phase.skipped
+        plugin for plugin in framework.plugins_at(ExtensionPoint.FILTER) if plugin.name not in pre_filter_phase.skipped
     ]
 
 
 def _depends_on_counts(framework: Framework, pre_filter_phase: PreFilterPhase) -> bool:
     """Return whether the plugin results for hypothetical rows depend only on the counts of added pods."""
-    binding_plugins = (
-        *framework.plugins_at(ExtensionPoint.RESERVE),
-        *framework.plugins_at(ExtensionPoint.PRE_BIND),
-    )
+    binding_plugins = (*framework.plugins_at(ExtensionPoint.RESERVE), *framework.plugins_at(ExtensionPoint.PRE_BIND))
     return (
         framework.has_additive_row_states(pre_filter_phase)
         and all(plugin.name in pre_filter_phase.skipped for plugin in binding_plugins)
@@ -213,11 +202,7 @@ def _depends_on_counts(framework: Framework, pre_filter_phase: PreFilterPhase) -
 
 
 def _node_local_scorers(
-    session: Session,
-    framework: Framework,
-    pre_filter_phase: PreFilterPhase,
-    pod: PodRecord,
-    feasible_rows: Ints,
+    session: Session, framework: Framework, pre_filter_phase: PreFilterPhase, pod: PodRecord, feasible_rows: Ints
 ) -> list[tuple[AnyPlugin, Any]] | None:
     """Return the Score plugins that read a node's own pods, with their states.
 

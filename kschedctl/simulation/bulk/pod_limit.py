@@ -46,6 +46,4 @@ def has_hooked_workload(store: Store) -> bool:
 
 def total_allocatable_pods(nodes: Iterable[Node]) -> int:
     """Return the total allocatable pods of the nodes, whether or not a profile enforces it."""
-    return sum(
-        max(parse_quantity(default_node(node).status.allocatable.get(PODS, 0)).value(), 0) for node in nodes
-    )
+    return sum(max(parse_quantity(default_node(node).status.allocatable.get(PODS, 0)).value(), 0) for node in nodes)

@@ -25,13 +25,9 @@ def _autoscaler_deployments(store: Store, autoscaler: AutoscalerName) -> list[De
     if autoscaler is AutoscalerName.CLUSTER_AUTOSCALER:
         # One that was loaded without replicas is simulated only if `--node-groups` asks for it.
         return [d for d in deployments if d.kschedctl_autoscaler is not None and d.spec.replicas != 0]
-    if any(
-        pool.spec.template.spec.node_class_ref.group == "eks.amazonaws.com" for pool in store.all(NodePool)
-    ):
+    if any(pool.spec.template.spec.node_class_ref.group == "eks.amazonaws.com" for pool in store.all(NodePool)):
         return []  # EKS Auto Mode runs its own Karpenter outside the cluster
-    return [
-        d for d in deployments if any(CONTROLLER_IMAGE in c.image for c in d.spec.template.spec.containers)
-    ]
+    return [d for d in deployments if any(CONTROLLER_IMAGE in c.image for c in d.spec.template.spec.containers)]
 
 
 def _is_running(api_state: ApiState, loaded_deployment: Deployment) -> bool:

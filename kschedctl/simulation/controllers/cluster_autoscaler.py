@@ -46,16 +46,11 @@ def _launch_trial_nodes(
 ) -> tuple[list[str], list[PodRecord]]:
     assert api_state.session is not None
     forked_state = api_state.forked()
-    launched_nodes, informer = (
-        launch_nodes(forked_state, node_templates),
-        Informer(forked_state, api_state.session),
-    )
+    launched_nodes, informer = (launch_nodes(forked_state, node_templates), Informer(forked_state, api_state.session))
     if not with_daemons:
         forked_state.watch.created.clear()
     informer.sync()
     daemon_pods = [
-        tracked_pod.record
-        for tracked_pod in informer.pod_creation.schedulable
-        if tracked_pod.record is not None
+        tracked_pod.record for tracked_pod in informer.pod_creation.schedulable if tracked_pod.record is not None
     ]
     return [new_node.node.name for new_node in launched_nodes], daemon_pods

@@ -37,9 +37,7 @@ class DaemonSetController(Controller):
         """Delete the pods that changed nodes no longer allow, and create those that they now need."""
         old_nodes, api_state.changed_nodes = api_state.changed_nodes, {}
         nodes = {
-            node_name: node
-            for node_name in sorted(old_nodes)
-            if (node := api_state.find(Node, node_name)) is not None
+            node_name: node for node_name in sorted(old_nodes) if (node := api_state.find(Node, node_name)) is not None
         }
         if not nodes:
             return
@@ -59,17 +57,13 @@ class DaemonSetController(Controller):
         for daemon_set in api_state.all(DaemonSet):
             spec = daemon_pod_spec(daemon_set)
             newly_eligible_nodes = [
-                n
-                for n in nodes.values()
-                if not should_run_on(spec, old_nodes[n.name]) and should_run_on(spec, n)
+                n for n in nodes.values() if not should_run_on(spec, old_nodes[n.name]) and should_run_on(spec, n)
             ]
             nodes_with_pod = (
                 {pinned_node(pod) for pod in api_state.pods_of(daemon_set)} if newly_eligible_nodes else set()
             )
             start_daemon_pods(
-                api_state,
-                daemon_set,
-                [node for node in newly_eligible_nodes if node.name not in nodes_with_pod],
+                api_state, daemon_set, [node for node in newly_eligible_nodes if node.name not in nodes_with_pod]
             )
 
 
@@ -78,9 +72,7 @@ def _daemon_pod_spec(api_state: ApiState, pod: Pod) -> PodSpec:
     owner = pod.metadata.controller
     daemon_set = api_state.find(DaemonSet, owner.name, pod.namespace) if owner else None
     return (
-        daemon_pod_spec(daemon_set)
-        if daemon_set
-        else replace(pod.spec, tolerations=with_daemon_tolerations(pod.spec))
+        daemon_pod_spec(daemon_set) if daemon_set else replace(pod.spec, tolerations=with_daemon_tolerations(pod.spec))
     )
 
 
@@ -88,11 +80,7 @@ class DaemonSetRollout(WorkloadRollout):
     """Replaces the pod on each node within `maxUnavailable` or `maxSurge`. Unready pods are replaced first."""
 
     def __init__(
-        self,
-        api_state: ApiState,
-        workload: DaemonSet,
-        new_pods: Sequence[Pod],
-        updated_pods: Sequence[Pod] = (),
+        self, api_state: ApiState, workload: DaemonSet, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
     ) -> None:
         super().__init__(api_state, workload, new_pods, updated_pods)
         self._new_pod_by_node = {pinned_node(pod): pod for pod in new_pods}
@@ -142,9 +130,7 @@ class DaemonSetRollout(WorkloadRollout):
             unready_pods, ready_pods = self._split_by_readiness(old_pods)
             pods_to_delete = pods_to_replace = [
                 *unready_pods,
-                *ready_pods[
-                    : max(self._update_limits.unavailable - len(unavailable_nodes) - len(unready_pods), 0)
-                ],
+                *ready_pods[: max(self._update_limits.unavailable - len(unavailable_nodes) - len(unready_pods), 0)],
             ]
         self._delete_pods(pods_to_delete)
         self._create_on_nodes(map(pinned_node, pods_to_replace))
@@ -156,9 +142,7 @@ class DaemonSetRollout(WorkloadRollout):
         return node is not None and should_continue_running(self._pod_spec, node)
 
     def _create_on_nodes(self, nodes: Iterable[str]) -> None:
-        self._create_pods(
-            [self._new_pod_by_node.pop(node) for node in nodes if node in self._new_pod_by_node]
-        )
+        self._create_pods([self._new_pod_by_node.pop(node) for node in nodes if node in self._new_pod_by_node])
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
         return (

@@ -19,9 +19,7 @@ def resolve_fenceposts(workload: Deployment, replicas: int) -> tuple[int, int]:
     """Resolve `maxSurge` and `maxUnavailable` to numbers, as upstream ResolveFenceposts does."""
     rolling_update = workload.spec.strategy.rolling_update if workload.spec.strategy else None
     max_surge = (
-        rolling_update.max_surge
-        if rolling_update and rolling_update.max_surge is not None
-        else _DEFAULT_PERCENT
+        rolling_update.max_surge if rolling_update and rolling_update.max_surge is not None else _DEFAULT_PERCENT
     )
     max_unavailable = (
         rolling_update.max_unavailable
@@ -40,11 +38,7 @@ class DeploymentRollout(WorkloadRollout):
     """Scales the old ReplicaSets down and the new one up."""
 
     def __init__(
-        self,
-        api_state: ApiState,
-        workload: Deployment,
-        new_pods: Sequence[Pod],
-        updated_pods: Sequence[Pod] = (),
+        self, api_state: ApiState, workload: Deployment, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
     ) -> None:
         super().__init__(api_state, workload, new_pods, updated_pods)
         replicas = replica_count(workload) or 0
@@ -62,9 +56,7 @@ class DeploymentRollout(WorkloadRollout):
         started_count = sum(tracked_pod.placed for tracked_pod in self._created_pods) - len(
             list(self._multi_attach_errors())
         )
-        max_scale_down = (
-            len(ready_pods) + started_count - len(self._unready_updated_pods()) - self._min_available
-        )
+        max_scale_down = len(ready_pods) + started_count - len(self._unready_updated_pods()) - self._min_available
         pods_to_delete = [
             *unready_pods[: max(max_scale_down + len(unready_pods), 0)],
             *ready_pods[: max(max_scale_down, 0)],

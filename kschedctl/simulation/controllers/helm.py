@@ -23,11 +23,7 @@ from kschedctl.workloads.workload import user_facing_key
 
 
 def install_release(
-    api_state: ApiState,
-    manifests: Sequence[TopLevel],
-    rollout_mode: RolloutMode,
-    *,
-    runs_in_phases: bool = True,
+    api_state: ApiState, manifests: Sequence[TopLevel], rollout_mode: RolloutMode, *, runs_in_phases: bool = True
 ) -> None:
     """Apply manifests, and leave the order of their pods to `HelmController` unless `runs_in_phases` is false.
 
@@ -48,25 +44,15 @@ def install_release(
                 f"Helm hooks {timing_description}: {format_names([str(user_facing_key(hook)) for hook in hooks])}"
             )
     for hook in (*pre_hooks, *post_hooks):
-        if (
-            isinstance(hook, Job)
-            and (old_hook_job := api_state.ownership.workload(workload_key(hook))) is not None
-        ):
+        if isinstance(hook, Job) and (old_hook_job := api_state.ownership.workload(workload_key(hook))) is not None:
             delete_workload(api_state, old_hook_job)  # the default policy, before-hook-creation
     objects = list(
-        {
-            id(obj): obj
-            for obj in (*helm_release.pre_hooks, *helm_release.resources, *helm_release.post_hooks)
-        }.values()
+        {id(obj): obj for obj in (*helm_release.pre_hooks, *helm_release.resources, *helm_release.post_hooks)}.values()
     )
     if runs_in_phases and (pre_hooks or post_hooks):
         late_objects = list(_created_too_late(api_state, pre_hooks, helm_release.resources))
         main_step = [*late_objects, *_pods_and_workloads(helm_release.resources)]
-        api_state.release_steps = [
-            *([hook] for hook in pre_hooks),
-            main_step,
-            *([hook] for hook in post_hooks),
-        ]
+        api_state.release_steps = [*([hook] for hook in pre_hooks), main_step, *([hook] for hook in post_hooks)]
         objects = [obj for obj in objects if not isinstance(obj, Pod) and obj not in late_objects]
     apply_manifests(api_state, objects, rollout_mode)
 
@@ -84,9 +70,7 @@ def _created_too_late(
         if isinstance(hook, Pod | Job):
             spec = hook.spec if isinstance(hook, Pod) else hook.spec.template.spec
             claims = (volume.persistent_volume_claim for volume in spec.volumes)
-            objects_hooks_need |= {
-                (PersistentVolumeClaim, (hook.namespace, c.claim_name)) for c in claims if c
-            }
+            objects_hooks_need |= {(PersistentVolumeClaim, (hook.namespace, c.claim_name)) for c in claims if c}
             objects_hooks_need.add((PriorityClass, ("", spec.priority_class_name)))
     for obj in release_objects:
         namespace, name = key = object_key(obj)
@@ -117,17 +101,12 @@ class HelmController(Controller):
             key = workload_key(obj)
             if not isinstance(obj, WORKLOAD_TYPES):
                 apply_object(api_state, obj)
-            elif (
-                key in self._deferred_workloads
-                and (workload := api_state.ownership.workload(key)) is not None
-            ):
+            elif key in self._deferred_workloads and (workload := api_state.ownership.workload(key)) is not None:
                 applied_workload = api_state.deployed[key] = self._deferred_workloads[key]
                 if applied_workload.rollout is RolloutMode.RECREATE and not is_hook(obj):
                     delete_old_pods(api_state, workload)
             if runs_to_completion(obj):
-                self._current_hook = (
-                    next(reversed(api_state.tracked_pods)).workload if isinstance(obj, Pod) else key
-                )
+                self._current_hook = next(reversed(api_state.tracked_pods)).workload if isinstance(obj, Pod) else key
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Complete the current hook's pods. If one cannot start, report the later steps as not created."""
@@ -156,16 +135,11 @@ class HelmController(Controller):
                 sum(tracked_pod.placed for tracked_pod in api_state.tracked_pods),
                 len(api_state.outdated_pods),
             )
-            self._is_next_step_due, self._last_progress = (
-                progress_counts == self._last_progress,
-                progress_counts,
-            )
+            self._is_next_step_due, self._last_progress = (progress_counts == self._last_progress, progress_counts)
         return bool(api_state.release_steps)
 
     def _blocked_pods(self, api_state: ApiState) -> Iterator[TrackedPod]:
-        reason = BlockReason(
-            Stage.APPLY, BlockCode.HELM_HOOK, self._current_hook, f"Helm hook {self._current_hook}"
-        )
+        reason = BlockReason(Stage.APPLY, BlockCode.HELM_HOOK, self._current_hook, f"Helm hook {self._current_hook}")
         for obj in (
             obj
             for release_step in api_state.release_steps
@@ -177,9 +151,7 @@ class HelmController(Controller):
                 workload := api_state.ownership.workload(workload_key(obj))
             ):
                 keeps_pods = applied_workload.rollout is RolloutMode.ROLLING and not applied_workload.rolls
-                pods = expand(
-                    workload, nodes=api_state.nodes, taken=api_state.pod_names_in(obj.namespace)
-                ).pods
+                pods = expand(workload, nodes=api_state.nodes, taken=api_state.pod_names_in(obj.namespace)).pods
                 pods = pods[len(api_state.pods_of(workload)) if keeps_pods else 0 :]
             for pod in pods:
                 yield TrackedPod(pod, None, user_facing_key(obj), PodOrigin.NEW, blocked=reason)

@@ -75,18 +75,12 @@ class HorizontalAutoscaler(Controller):
         return bool(deferred_workloads)
 
     def _scale_within_bounds(
-        self,
-        api_state: ApiState,
-        workload: Workload,
-        replica_bounds: ReplicaBounds,
-        replica_mode: ReplicaMode,
+        self, api_state: ApiState, workload: Workload, replica_bounds: ReplicaBounds, replica_mode: ReplicaMode
     ) -> None:
         key, replicas = workload_key(workload), replica_count(workload) or 0
         applied_workload, desired_replicas = api_state.deployed.get(key), replica_bounds.clamp(replicas)
         if replica_mode is not ReplicaMode.CURRENT and replica_bounds.is_active(replicas):
-            desired_replicas = (
-                replica_bounds.maximum if replica_mode is ReplicaMode.MAX else replica_bounds.minimum
-            )
+            desired_replicas = replica_bounds.maximum if replica_mode is ReplicaMode.MAX else replica_bounds.minimum
         elif key in api_state.scaled_workloads or (applied_workload and applied_workload.scaled):
             if desired_replicas < replicas:
                 api_state.ignored_scaling.append(
@@ -111,9 +105,7 @@ class HorizontalAutoscaler(Controller):
         ):
             # A rollout at peak surges on top of a full set of old pods.
             create_missing_pods(
-                api_state,
-                replace(old_deployment, spec=replace(old_deployment.spec, replicas=desired_replicas)),
-                None,
+                api_state, replace(old_deployment, spec=replace(old_deployment.spec, replicas=desired_replicas)), None
             )
             self._deferred_workloads[key] = api_state.deployed.pop(key)
             api_state.scaled_workloads.pop(key, None)

@@ -41,20 +41,14 @@ def scale_up(api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> ScaleUp
 class _KarpenterPass:
     def __init__(self, api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> None:
         self._api_state, self._scale_up = api_state, ScaleUp(unmodeled=list(cluster_caveats(api_state)))
-        pods = {
-            t.key: Pod(metadata=t.record.pod.metadata, spec=t.record.pod.spec)
-            for t in pending_pods
-            if t.record
-        }
+        pods = {t.key: Pod(metadata=t.record.pod.metadata, spec=t.record.pod.spec) for t in pending_pods if t.record}
         self._pod_key_by_name = {pod.full_name: key for key, pod in pods.items()}
         self._unusable_pools: list[NoScaleUpReason] = []
         self._types_by_pool: dict[str, NodeClassTypes] = {}
         usable_pools = []
         for pool in api_state.all(NodePool):
             if pool_problem := unusable_reason(pool) or _node_pool_problem(api_state, pool):
-                self._unusable_pools.append(
-                    _no_node_reason(NoScaleUpCode.UNAVAILABLE, pool_problem, pool.name)
-                )
+                self._unusable_pools.append(_no_node_reason(NoScaleUpCode.UNAVAILABLE, pool_problem, pool.name))
             else:
                 instance_types = self._types_by_pool[pool.name] = _node_class_types(
                     api_state, pool.spec.template.spec.node_class_ref
@@ -69,11 +63,7 @@ class _KarpenterPass:
             nodes=_state_nodes_with_usage(api_state),
             daemon_pods=daemon_pods(
                 api_state,
-                [
-                    pod
-                    for instance_types in self._types_by_pool.values()
-                    for pod in instance_types.sample_daemon_pods
-                ],
+                [pod for instance_types in self._types_by_pool.values() for pod in instance_types.sample_daemon_pods],
             ),
             pending_pods=pods.values(),
             settings=KarpenterSettings(try_all_ties=True, relax_min_values=is_partial),
@@ -110,9 +100,7 @@ class _KarpenterPass:
         else:
             self._record_no_scale_up(
                 existing_host.pods,
-                _no_node_reason(
-                    NoScaleUpCode.UNKNOWN, f"waits for node {state_node.name} to finish starting"
-                ),
+                _no_node_reason(NoScaleUpCode.UNKNOWN, f"waits for node {state_node.name} to finish starting"),
             )
 
     def _launch_claims(self) -> None:
@@ -123,13 +111,9 @@ class _KarpenterPass:
             if not pod_keys:
                 continue
             # A pass can plan more nodes than `limits.nodes`. Whether those launch is a race, so do not count on it.
-            if node_count_by_pool[pool.name] * NANOS_PER_UNIT >= claim.template.remaining_limits.get(
-                NODES, inf
-            ):
+            if node_count_by_pool[pool.name] * NANOS_PER_UNIT >= claim.template.remaining_limits.get(NODES, inf):
                 self._scale_up.add_assumptions(
-                    [
-                        f"Karpenter can overshoot limits.nodes of NodePool {pool.name}; assuming that it does not"
-                    ]
+                    [f"Karpenter can overshoot limits.nodes of NodePool {pool.name}; assuming that it does not"]
                 )
                 continue
             if not (self._api_state.original.find(NodePool, pool.name) or pool).is_ready:
@@ -145,8 +129,7 @@ class _KarpenterPass:
             )
             if self._api_state.autoscaling.is_in_failed_domain(new_node.node.metadata.labels):
                 self._record_no_scale_up(
-                    claim.pods,
-                    _no_node_reason(NoScaleUpCode.UNKNOWN, "the node may be in a failed domain", pool.name),
+                    claim.pods, _no_node_reason(NoScaleUpCode.UNKNOWN, "the node may be in a failed domain", pool.name)
                 )
             else:
                 node_count_by_pool[pool.name] += 1
@@ -168,9 +151,9 @@ class _KarpenterPass:
                 self._record_no_scale_up(pods, _no_node_reason(NoScaleUpCode.UNKNOWN, message))
                 continue
             reasons = (
-                PoolDiagnosis(
-                    claim_template, self._types_by_pool[claim_template.pool.name], pod_shape
-                ).reason([*provisioner.outcomes_without_limits(pod_shape, claim_template)])
+                PoolDiagnosis(claim_template, self._types_by_pool[claim_template.pool.name], pod_shape).reason(
+                    [*provisioner.outcomes_without_limits(pod_shape, claim_template)]
+                )
                 for claim_template in provisioner.templates
             )
             self._record_no_scale_up(pods, *reasons, *self._unusable_pools)

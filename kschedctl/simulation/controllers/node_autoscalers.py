@@ -114,15 +114,11 @@ class NodeAutoscalers(Controller):
                 pass_result = run_pass(api_state, pending_pods)
             total_scale_up.add_assumptions(pass_result.unmodeled, pass_result.notes)
             for pending_pod_key, reasons in pass_result.reasons.items():
-                total_scale_up.reasons[pending_pod_key] = (
-                    total_scale_up.reasons.get(pending_pod_key, ()) + reasons
-                )
+                total_scale_up.reasons[pending_pod_key] = total_scale_up.reasons.get(pending_pod_key, ()) + reasons
             if pass_result.nodes:
                 remaining_node_budget = MAX_NEW_NODES - len(total_scale_up.nodes)
                 for new_node in () if remaining_node_budget else pass_result.nodes:
-                    self._abandon_pods(
-                        new_node, new_node.pods, f"the simulation adds at most {MAX_NEW_NODES} nodes"
-                    )
+                    self._abandon_pods(new_node, new_node.pods, f"the simulation adds at most {MAX_NEW_NODES} nodes")
                 self._last_added_nodes = launch_nodes(api_state, pass_result.nodes[:remaining_node_budget])
                 total_scale_up.nodes += self._last_added_nodes
                 total_scale_up.add_assumptions(_overdue_pods(api_state, self._last_added_nodes))
@@ -138,9 +134,7 @@ class NodeAutoscalers(Controller):
             for tracked_pod in api_state.tracked_by_key.values()
         ):
             return
-        for pending_pod_key, new_node in {
-            pod: added_node for added_node in nodes for pod in added_node.pods
-        }.items():
+        for pending_pod_key, new_node in {pod: added_node for added_node in nodes for pod in added_node.pods}.items():
             self._futile_passes[pending_pod_key] += 1
             if self._futile_passes[pending_pod_key] >= _MAX_FUTILE_PASSES:
                 self._abandon_pods(
@@ -155,10 +149,7 @@ class NodeAutoscalers(Controller):
 def _override_limits(api_state: ApiState) -> None:
     for pool_name, limit_overrides in api_state.autoscaling.pool_limits.items():
         pool = api_state.find(NodePool, pool_name)
-        if (
-            pool is not None
-            and (merged_limits := {**pool.spec.limits, **limit_overrides}) != pool.spec.limits
-        ):
+        if pool is not None and (merged_limits := {**pool.spec.limits, **limit_overrides}) != pool.spec.limits:
             api_state.put(replace(pool, spec=replace(pool.spec, limits=merged_limits)))
 
 

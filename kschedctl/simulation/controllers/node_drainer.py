@@ -111,9 +111,7 @@ class NodeDrainer(Controller):
         waves: The number of the last wave.
     """
 
-    def __init__(
-        self, api_state: ApiState, nodes: Sequence[str], options: DrainOptions, waves: int = 0
-    ) -> None:
+    def __init__(self, api_state: ApiState, nodes: Sequence[str], options: DrainOptions, waves: int = 0) -> None:
         self.pods = [
             PodOnDrainedNode(pod, api_state.workload_of(pod), drain_action(pod, force=options.force))
             for node in nodes
@@ -135,29 +133,18 @@ class NodeDrainer(Controller):
             if drained_pod.blocking_pdbs and unchanged_pdbs.issuperset(drained_pod.blocking_pdbs):
                 continue
             pod = api_state.pod((drained_pod.pod.namespace, drained_pod.pod.name))
-            if (
-                pod is not drained_pod.pod
-            ):  # preempted by a pod that tolerates the cordon, or replaced by a rollout
+            if pod is not drained_pod.pod:  # preempted by a pod that tolerates the cordon, or replaced by a rollout
                 drained_pod.wave = max(self.waves, 1)
                 drained_pod.deletion = next(
-                    (
-                        eviction.deletion
-                        for eviction in api_state.evictions
-                        if eviction.pod is drained_pod.pod
-                    ),
-                    None,
+                    (eviction.deletion for eviction in api_state.evictions if eviction.pod is drained_pod.pod), None
                 )
-            elif not self._drain_options.disable_eviction and (
-                refusing_pdbs := self._pdbs.request_eviction(pod)
-            ):
+            elif not self._drain_options.disable_eviction and (refusing_pdbs := self._pdbs.request_eviction(pod)):
                 drained_pod.blocking_pdbs = refusing_pdbs
             else:
                 drained_pod.wave, has_evicted = self.waves + 1, True
                 drained_pod.deletion = api_state.evict_pod(
                     pod, shutdown_mode(api_state, pod), grace_period=self._drain_options.grace_period
                 )
-        self._pods_left_to_evict = [
-            drained_pod for drained_pod in self._pods_left_to_evict if not drained_pod.wave
-        ]
+        self._pods_left_to_evict = [drained_pod for drained_pod in self._pods_left_to_evict if not drained_pod.wave]
         self.waves += has_evicted
         return has_evicted

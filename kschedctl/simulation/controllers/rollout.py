@@ -47,11 +47,7 @@ class WorkloadRollout(Controller):
     """
 
     def __init__(
-        self,
-        api_state: ApiState,
-        workload: Workload,
-        new_pods: Sequence[Pod],
-        updated_pods: Sequence[Pod] = (),
+        self, api_state: ApiState, workload: Workload, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
     ) -> None:
         self._updated_pod_names = {pod.name for pod in updated_pods}
         self._api_state, self._pods_to_create = api_state, list(new_pods)
@@ -66,8 +62,7 @@ class WorkloadRollout(Controller):
         """Return the result so far."""
         old_pods = self._old_pods()
         stuck_reason = next(
-            (f"{tracked_pod.name}: {tracked_pod.unbound_reason}" for tracked_pod in self._unscheduled_pods()),
-            "",
+            (f"{tracked_pod.name}: {tracked_pod.unbound_reason}" for tracked_pod in self._unscheduled_pods()), ""
         ) or self._blocking_reason(old_pods)
         if old_pods and not self._unscheduled_pods() and (unready_pods := self._unready_updated_pods()):
             stuck_reason = f"{unready_pods[0].full_name}: already updated, but not ready"
@@ -91,9 +86,7 @@ class WorkloadRollout(Controller):
 
     def _unscheduled_pods(self) -> list[TrackedPod]:
         return [
-            tracked_pod
-            for tracked_pod in self._created_pods
-            if not tracked_pod.placed and not tracked_pod.withdrawn
+            tracked_pod for tracked_pod in self._created_pods if not tracked_pod.placed and not tracked_pod.withdrawn
         ]
 
     def _old_pods(self) -> list[Pod]:
@@ -101,8 +94,7 @@ class WorkloadRollout(Controller):
         api_state = self._api_state
         if any(api_state.pod(key) is None for key in self._old_pod_keys.values()):
             tracked_pods = (
-                api_state.tracked_by_key.get(pod_key(pod))
-                for pod in api_state.descendant_pods(self._workload_key)
+                api_state.tracked_by_key.get(pod_key(pod)) for pod in api_state.descendant_pods(self._workload_key)
             )
             self._old_pod_keys |= {
                 tracked_pod.pod.name: tracked_pod.key
@@ -136,9 +128,7 @@ class WorkloadRollout(Controller):
         unready_and_ready: tuple[list[Pod], list[Pod]] = ([], [])
         for pod in pods:
             unready_and_ready[
-                bool(pod.spec.node_name)
-                and is_ready(pod)
-                and pod_key(pod) not in self._api_state.uncreated_pods
+                bool(pod.spec.node_name) and is_ready(pod) and pod_key(pod) not in self._api_state.uncreated_pods
             ].append(pod)
         return unready_and_ready
 
@@ -152,9 +142,7 @@ class WorkloadRollout(Controller):
             if pod_shutdown_mode is ShutdownMode.STUCK:
                 self._stuck_pods.append(pod)
                 if replacement is not None and replacement.key == pod_key(pod):
-                    self._api_state.tracked_pods.pop(
-                        replacement, None
-                    )  # the rollout requests this replica itself
+                    self._api_state.tracked_pods.pop(replacement, None)  # the rollout requests this replica itself
 
 
 class RecreateRollout(WorkloadRollout):

@@ -20,11 +20,7 @@ class StatefulSetRollout(WorkloadRollout):
     """
 
     def __init__(
-        self,
-        api_state: ApiState,
-        workload: StatefulSet,
-        new_pods: Sequence[Pod],
-        updated_pods: Sequence[Pod] = (),
+        self, api_state: ApiState, workload: StatefulSet, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
     ) -> None:
         super().__init__(api_state, workload, new_pods, updated_pods)
         self._workload, self._desired_ordinals = workload, desired_ordinals(workload)
@@ -42,9 +38,7 @@ class StatefulSetRollout(WorkloadRollout):
         ):
             self._delete_pods(outdated_pods)
             return True
-        if missing_ordinals := sorted(
-            self._new_pod_by_ordinal.keys() - {pod_ordinal(pod.name) for pod in old_pods}
-        ):
+        if missing_ordinals := sorted(self._new_pod_by_ordinal.keys() - {pod_ordinal(pod.name) for pod in old_pods}):
             self._step_count += len(missing_ordinals)
             self._create_pods([self._new_pod_by_ordinal.pop(ordinal) for ordinal in missing_ordinals])
             return True
@@ -57,8 +51,7 @@ class StatefulSetRollout(WorkloadRollout):
         ):
             return False
         pod = max(
-            outdated_pods,
-            key=lambda p: (pod_ordinal(p.name) not in self._desired_ordinals, pod_ordinal(p.name)),
+            outdated_pods, key=lambda p: (pod_ordinal(p.name) not in self._desired_ordinals, pod_ordinal(p.name))
         )
         self._step_count += 1
         self._delete_pods([pod])
@@ -69,15 +62,12 @@ class StatefulSetRollout(WorkloadRollout):
         return [
             p
             for p in old_pods
-            if (ordinal := pod_ordinal(p.name)) in self._new_pod_by_ordinal
-            or ordinal not in self._desired_ordinals
+            if (ordinal := pod_ordinal(p.name)) in self._new_pod_by_ordinal or ordinal not in self._desired_ordinals
         ]
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
         unready_pods = [
-            pod
-            for pod in self._split_by_readiness(old_pods)[0]
-            if pod_ordinal(pod.name) in self._desired_ordinals
+            pod for pod in self._split_by_readiness(old_pods)[0] if pod_ordinal(pod.name) in self._desired_ordinals
         ]
         if not unready_pods or not creates_in_order(self._workload) or not self._outdated_pods(old_pods):
             return ""

@@ -73,9 +73,7 @@ class WorkloadController(Controller):
             api_state, workload, Expansion((), expansion.others, expansion.counted) if old_pods else expansion
         )
         if old_pods:
-            new_pods, updated_pods = remaining_rollout(
-                workload, api_state.pods_of(workload), old_pods, expansion.pods
-            )
+            new_pods, updated_pods = remaining_rollout(workload, api_state.pods_of(workload), old_pods, expansion.pods)
             self.rollouts.append(_new_rollout(api_state, workload, new_pods, updated_pods))
 
 
@@ -110,20 +108,14 @@ def _expand_applied_workload(
     api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload, old_pods: Sequence[Pod]
 ) -> Expansion:
     max_pods = _max_pods(api_state, workload)
-    if isinstance(workload, StatefulSet) and (
-        old_pods or (applied_workload.rolls and applied_workload.before)
-    ):
-        old_stateful_set = (
-            applied_workload.before if isinstance(applied_workload.before, StatefulSet) else workload
-        )
+    if isinstance(workload, StatefulSet) and (old_pods or (applied_workload.rolls and applied_workload.before)):
+        old_stateful_set = applied_workload.before if isinstance(applied_workload.before, StatefulSet) else workload
         return replicas_created_by_update(
             workload, old_stateful_set, {pod_ordinal(pod.name) for pod in old_pods if not pod.is_terminating}
         )
     if isinstance(workload, StatefulSet) and applied_workload.rollout is RolloutMode.ADD:
         replica_names = [
-            p.name
-            for p in api_state.pods_in(workload.namespace)
-            if p.name.rpartition("-")[0] == workload.name
+            p.name for p in api_state.pods_in(workload.namespace) if p.name.rpartition("-")[0] == workload.name
         ]
         return expand_missing_replicas(workload, map(pod_ordinal, replica_names), max_pods)
     nodes, used_names = (

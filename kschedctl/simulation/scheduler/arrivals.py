@@ -73,9 +73,7 @@ def load_arrivals(path: str, stdin: BinaryIO | None = None) -> list[Arrival]:
     input_errors: list[KschedError] = []
     arrivals: list[Arrival] = []
     raw_entries = (
-        _trace_entries(path)
-        if is_spreadsheet(path)
-        else _document_entries(load_documents(path, stdin), input_errors)
+        _trace_entries(path) if is_spreadsheet(path) else _document_entries(load_documents(path, stdin), input_errors)
     )
     for raw_entry, source_location in raw_entries:
         try:
@@ -97,9 +95,7 @@ def _document_entries(
         if not isinstance(raw_entries, list):
             hint = "Each entry needs at: and an action such as create:. Name a CSV trace *.csv."
             input_errors.append(
-                InputError(
-                    "expected kind Arrivals with a list of arrivals", place=document.place(), hint=hint
-                )
+                InputError("expected kind Arrivals with a list of arrivals", place=document.place(), hint=hint)
             )
             continue
         for i, raw_entry in enumerate(raw_entries):
@@ -150,17 +146,13 @@ def _parse_int(cell_text: str, field_name: str, source_location: Place) -> int:
     try:
         return int(re.sub(r"\.0+$", "", cell_text))  # pandas writes 7.0 if the column has empty cells
     except ValueError:
-        raise InputError(
-            f"{field_name}: expected a whole number, got {cell_text!r}", place=source_location
-        ) from None
+        raise InputError(f"{field_name}: expected a whole number, got {cell_text!r}", place=source_location) from None
 
 
 def _parse_arrival(raw_entry: Mapping[str, Any], source_location: Place) -> Arrival:
     if unknown_fields := [field_name for field_name in raw_entry if field_name not in _FIELDS]:
         raise InputError(
-            f"unknown field {unknown_fields[0]}",
-            place=source_location,
-            hint=f"Valid fields: {', '.join(_FIELDS)}.",
+            f"unknown field {unknown_fields[0]}", place=source_location, hint=f"Valid fields: {', '.join(_FIELDS)}."
         )
     action_names = [field_name for field_name in ACTIONS if field_name in raw_entry]
     if len(action_names) != 1:
@@ -174,9 +166,9 @@ def _parse_arrival(raw_entry: Mapping[str, Any], source_location: Place) -> Arri
             obj = decode_manifest(raw_entry[action])
             _check_fields(raw_entry[action], type(obj))
             pod = obj if action == "create" and isinstance(obj, Pod) else None
-        elif not all(
-            isinstance(raw_entry[action].get(field_name), str) for field_name in ("kind", "name")
-        ) or (action == "patch" and "merge" not in raw_entry["patch"]):
+        elif not all(isinstance(raw_entry[action].get(field_name), str) for field_name in ("kind", "name")) or (
+            action == "patch" and "merge" not in raw_entry["patch"]
+        ):
             raise InputError("expected kind and name of an object")
         else:
             kind, *_ = resolve_reference(raw_entry[action])
@@ -186,16 +178,12 @@ def _parse_arrival(raw_entry: Mapping[str, Any], source_location: Place) -> Arri
     except (UnsupportedError, AttributeError, TypeError) as error:
         raise InputError(f"{action}: {error}", place=source_location) from None
     grace_seconds = raw_entry.get("grace")
-    if grace_seconds is not None and (
-        type(grace_seconds) is not int or not 0 <= grace_seconds <= _MAX_OFFSET_SECONDS
-    ):
+    if grace_seconds is not None and (type(grace_seconds) is not int or not 0 <= grace_seconds <= _MAX_OFFSET_SECONDS):
         raise InputError("grace: expected a whole number of seconds", place=source_location)
     arrival_time = _parse_time(raw_entry, "at", source_location)
     if arrival_time is None:
         raise InputError(
-            "at is required",
-            place=source_location,
-            hint="Set it to seconds from the start, or to a timestamp.",
+            "at is required", place=source_location, hint="Set it to seconds from the start, or to a timestamp."
         )
     end_time, duration = (
         _parse_time(raw_entry, "end", source_location),
@@ -223,9 +211,7 @@ def _parse_time(raw_entry: Mapping[str, Any], field_name: str, source_location: 
     except (TypeError, ValueError):
         timestamp = None if field_name == "duration" else _parse_timestamp(raw_time)
         if timestamp is None:
-            timestamp_hint = (
-                "" if field_name == "duration" else ", or a timestamp such as 2026-03-01T12:00:00Z"
-            )
+            timestamp_hint = "" if field_name == "duration" else ", or a timestamp such as 2026-03-01T12:00:00Z"
             hint = f"Use a number of seconds{timestamp_hint}."
             raise InputError(
                 f"{field_name}: invalid time {raw_time!r:.40}", place=source_location, hint=hint

@@ -22,11 +22,7 @@ def record_cycle(api_state: ApiState, tracked_pod: TrackedPod, cycle_result: Cyc
         for victim in preemption_candidate.unique_victims:
             violates_pdb = victim in preemption_candidate.violating_victims
             api_state.preempt(
-                cluster.pods.records[victim],
-                node,
-                tracked_pod,
-                ShutdownMode.IMMEDIATE,
-                violates_pdb=violates_pdb,
+                cluster.pods.records[victim], node, tracked_pod, ShutdownMode.IMMEDIATE, violates_pdb=violates_pdb
             )
     if cycle_result.node is None:
         tracked_pod.record_failure(cycle_result.decision)

@@ -35,9 +35,7 @@ class InFlightLoop(SchedulerLoop):
 
     skips_futile_retries = True
 
-    def __init__(
-        self, informer: Informer, reporting_options: ReportingOptions, epoch: datetime | None = None
-    ) -> None:
+    def __init__(self, informer: Informer, reporting_options: ReportingOptions, epoch: datetime | None = None) -> None:
         super().__init__(informer, reporting_options)
         informer.sync()  # cheaper before there is a queue to notify
         cluster, scheduler = self._session.cluster, self._session.scheduler
@@ -56,8 +54,7 @@ class InFlightLoop(SchedulerLoop):
             on_event=self._on_event,
             record_events=reporting_options.record_events,
             on_decision=self._on_decision,
-            epoch=epoch
-            or _start_time(cluster.looked_at, [pod_record.pod for pod_record in terminating_pods]),
+            epoch=epoch or _start_time(cluster.looked_at, [pod_record.pod for pod_record in terminating_pods]),
             on_idle=self._on_rest,
             on_delivered=self._sync,
             skips_futile_retries=self.skips_futile_retries,
@@ -141,9 +138,7 @@ class InFlightLoop(SchedulerLoop):
         return self._run.queue.pending_count
 
     def _on_decision(self, decision: Decision) -> None:
-        tracked_pod = self._api_state.tracked_by_key.get(
-            (decision.pod.pod.namespace, decision.pod.pod.metadata.name)
-        )
+        tracked_pod = self._api_state.tracked_by_key.get((decision.pod.pod.namespace, decision.pod.pod.metadata.name))
         self._on_cycle(tracked_pod, decision, self._queue_length)
         if tracked_pod is not None and decision.event:
             tracked_pod.post_filter_message = decision.message
@@ -187,11 +182,9 @@ class InFlightLoop(SchedulerLoop):
             if event.message == ERR_NO_NODES_AVAILABLE:
                 tracked_pod.outcome, self._pods_that_saw_no_nodes[event.pod] = Outcome.UNSCHEDULABLE, None
             failed_individually = event.plugins and GANG_PLUGIN not in event.plugins
-            (
-                self._individually_failed_pods.add
-                if failed_individually
-                else self._individually_failed_pods.discard
-            )(tracked_pod)
+            (self._individually_failed_pods.add if failed_individually else self._individually_failed_pods.discard)(
+                tracked_pod
+            )
 
     def _on_rest(self) -> None:
         """Let a subclass observe the queue whenever nothing is left to do at an instant."""

@@ -83,14 +83,10 @@ class SchedulerLoop(ABC):
                 )
             tracked_pod.inspected = self._inspection_cache[inspection_key][1]
 
-    def _on_cycle(
-        self, tracked_pod: TrackedPod | None, decision: Decision, queue_length: Callable[[], int]
-    ) -> None:
+    def _on_cycle(self, tracked_pod: TrackedPod | None, decision: Decision, queue_length: Callable[[], int]) -> None:
         self._cycle_count += 1
         if self._cycle_count % _PROGRESS_INTERVAL == 0:
-            self._reporting_options.observer.progress(
-                "pods", self._cycle_count, self._cycle_count + queue_length()
-            )
+            self._reporting_options.observer.progress("pods", self._cycle_count, self._cycle_count + queue_length())
         if (
             tracked_pod is not None
             and self._reporting_options.inspect_all

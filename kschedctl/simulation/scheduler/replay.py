@@ -153,17 +153,14 @@ class ReplayLoop(InFlightLoop):
                 self._run.track_running_pod(pod_record)
         for arrival in replay_settings.arrivals:
             self._schedule_at(arrival.at.offset_from(self._start_time), partial(self._on_arrival, arrival))
-        creation_offset_by_pod = {
-            tracked_pod: self._creation_offset(tracked_pod) for tracked_pod in delayed_pods
-        }
+        creation_offset_by_pod = {tracked_pod: self._creation_offset(tracked_pod) for tracked_pod in delayed_pods}
         last_offset = max(filter(None, creation_offset_by_pod.values()), default=0.0)
         for tracked_pod, creation_offset in creation_offset_by_pod.items():
             del api_state.tracked_pods[tracked_pod]
             if tracked_pod.record is not None:
                 cluster.drop_nomination(tracked_pod.record.id)
             self._schedule_at(
-                last_offset if creation_offset is None else creation_offset,
-                partial(self._submit_pod, tracked_pod),
+                last_offset if creation_offset is None else creation_offset, partial(self._submit_pod, tracked_pod)
             )
 
     def _schedule_at(self, seconds: float, action: Callable[[], None]) -> None:
@@ -171,9 +168,7 @@ class ReplayLoop(InFlightLoop):
 
     def _creation_offset(self, tracked_pod: TrackedPod) -> float | None:
         created_ns = (
-            parse_start_time(tracked_pod.pod.metadata.creation_timestamp)
-            if tracked_pod.was_pending
-            else NO_START_TIME
+            parse_start_time(tracked_pod.pod.metadata.creation_timestamp) if tracked_pod.was_pending else NO_START_TIME
         )
         return None if created_ns == NO_START_TIME else created_ns / _NANOSECONDS - self._start_time
 
@@ -195,9 +190,7 @@ class ReplayLoop(InFlightLoop):
         elif api_state.pod(pod_key(pod)) is not None:
             message = f"pods {pod.name!r} already exists"
             api_state.tracked_pods[
-                TrackedPod(
-                    pod, None, api_state.workload_of(pod), PodOrigin.NEW, Outcome.INVALID, None, message
-                )
+                TrackedPod(pod, None, api_state.workload_of(pod), PodOrigin.NEW, Outcome.INVALID, None, message)
             ] = None
         else:
             tracked_pod = api_state.create_pod(pod)
@@ -205,8 +198,7 @@ class ReplayLoop(InFlightLoop):
                 self._duration_by_pod[tracked_pod] = arrival.duration
             if arrival.end is not None:
                 self._schedule_at(
-                    arrival.end.offset_from(self._start_time),
-                    partial(self._end_pod, tracked_pod, tracked_pod.key),
+                    arrival.end.offset_from(self._start_time), partial(self._end_pod, tracked_pod, tracked_pod.key)
                 )
 
     def _apply_action(self, action: Mapping[str, Any]) -> None:
@@ -221,10 +213,7 @@ class ReplayLoop(InFlightLoop):
                     add_nodes(api_state, node, 1)
                 case Node() as node, None:
                     remove_nodes(api_state, [node])
-                case (_, Node() as new_object) | (
-                    None,
-                    PersistentVolume() | PersistentVolumeClaim() as new_object,
-                ):
+                case (_, Node() as new_object) | (None, PersistentVolume() | PersistentVolumeClaim() as new_object):
                     apply_object(api_state, new_object)
                 case _, new_object if self._has_controller(new_object):
                     apply_object(api_state, new_object)
@@ -254,13 +243,8 @@ class ReplayLoop(InFlightLoop):
         api_state.finish_pod(pod)
 
     def _on_event(self, event: RunEvent) -> None:
-        if (
-            tracked_pod := self._find_tracked_pod(event.pod)
-        ) is not None and tracked_pod in self._times_by_pod:
-            self._times_by_pod[tracked_pod].attempts += event.event_type in (
-                EventType.SCHEDULED,
-                EventType.FAILED,
-            )
+        if (tracked_pod := self._find_tracked_pod(event.pod)) is not None and tracked_pod in self._times_by_pod:
+            self._times_by_pod[tracked_pod].attempts += event.event_type in (EventType.SCHEDULED, EventType.FAILED)
         super()._on_event(event)
 
     def _bind_pod(self, tracked_pod: TrackedPod, pod_record: PodRecord, node: str) -> None:
@@ -278,10 +262,7 @@ class ReplayLoop(InFlightLoop):
             self._run.clock.seconds, queue.backoff_count, queue.unschedulable_count - gated_count, gated_count
         )
         previous_length = self._queue_lengths[-1] if self._queue_lengths else None
-        if (
-            previous_length is not None
-            and with_fields(queue_length, at=previous_length.at) == previous_length
-        ):
+        if previous_length is not None and with_fields(queue_length, at=previous_length.at) == previous_length:
             return
         if previous_length is not None and previous_length.at == queue_length.at:
             self._queue_lengths.pop()
@@ -311,9 +292,7 @@ class ReplayLoop(InFlightLoop):
             if queued_pod is None or queued_pod.subqueue is None:
                 continue
             framework = self._session.scheduler.frameworks[queued_pod.record.pod.spec.scheduler_name]
-            plugins = tuple(
-                plugin for plugin in framework.plugins if plugin.name in queued_pod.unschedulable_plugins
-            )
+            plugins = tuple(plugin for plugin in framework.plugins if plugin.name in queued_pod.unschedulable_plugins)
             yield StillQueuedPod(tracked_pod, queued_pod.subqueue, bool(queued_pod.gating_plugin), plugins)
 
 
@@ -324,9 +303,7 @@ def _replay_start(session: Session, arrivals: Sequence[Arrival]) -> float:
         parse_start_time(pod_record.pod.metadata.creation_timestamp) for pod_record in session.pending()
     )
     timestamps += [
-        timestamp_ns / _NANOSECONDS
-        for timestamp_ns in pending_creation_times
-        if timestamp_ns != NO_START_TIME
+        timestamp_ns / _NANOSECONDS for timestamp_ns in pending_creation_times if timestamp_ns != NO_START_TIME
     ]
     timestamp_ns = session.cluster.looked_at
     return min(timestamps, default=0.0 if timestamp_ns is None else timestamp_ns / _NANOSECONDS)

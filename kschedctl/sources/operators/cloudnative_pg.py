@@ -49,9 +49,7 @@ def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     )
     storage_by_suffix = {"": spec["storage"], "-wal": spec["walStorage"]}
     for tablespace in spec["tablespaces"].entries():
-        storage_by_suffix[f"-tbs-{re.sub('[_$]', '-', tablespace['name'].text()).lower()}"] = tablespace[
-            "storage"
-        ]
+        storage_by_suffix[f"-tbs-{re.sub('[_$]', '-', tablespace['name'].text()).lower()}"] = tablespace["storage"]
     for instance_number in range(1, spec["instances"].group_count() + 1):
         claims = {
             f"{cluster_name}-{instance_number}{suffix}": _pvc_spec(storage_config)
@@ -60,9 +58,7 @@ def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
         }
         volumes = [claim_volume(f"data-{index}", claim) for index, claim in enumerate(claims)]
         yield replace(
-            with_spec(with_labels(pod_template, labels), volumes=volumes),
-            name=str(instance_number),
-            claims=claims,
+            with_spec(with_labels(pod_template, labels), volumes=volumes), name=str(instance_number), claims=claims
         )
 
 
@@ -84,9 +80,7 @@ def _affinity(affinity_config: CustomField, labels: Mapping[str, str]) -> dict[s
     anti_affinity_by_type = {
         "required": {REQUIRED_AFFINITY_FIELD: [affinity_term]},
         "preferred": {
-            "preferredDuringSchedulingIgnoredDuringExecution": [
-                {"weight": 100, "podAffinityTerm": affinity_term}
-            ]
+            "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": affinity_term}]
         },
     }
     is_anti_affinity_enabled = affinity_config["enablePodAntiAffinity"].flag(default=True)

@@ -37,10 +37,7 @@ class CustomField(Struct, frozen=True):
     def entries(self) -> list[CustomField]:
         """Return the entries of a list."""
         self._expect(list, "a list")
-        return [
-            CustomField(list_element, (*self.path, index))
-            for index, list_element in enumerate(self.value or ())
-        ]
+        return [CustomField(list_element, (*self.path, index)) for index, list_element in enumerate(self.value or ())]
 
     def mappings(self) -> list[dict[str, Any]]:
         """Return a list of mappings."""
@@ -85,9 +82,7 @@ class CustomField(Struct, frozen=True):
 
     def claim_spec(self) -> dict[str, Any]:
         """Return the spec of a PVC, which is ReadWriteOnce by default."""
-        spec = (
-            {"accessModes": ["ReadWriteOnce"]} | self.mapping() | {"resources": self["resources"].resources()}
-        )
+        spec = {"accessModes": ["ReadWriteOnce"]} | self.mapping() | {"resources": self["resources"].resources()}
         try:
             decode(spec, PersistentVolumeClaimSpec)
         except SchemaMismatchError as error:

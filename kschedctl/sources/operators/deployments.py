@@ -8,9 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
-from kschedctl.sources.operators.templates import (
-    template_at,
-)
+from kschedctl.sources.operators.templates import template_at
 
 
 def rollout(resource: CustomField) -> Iterator[EmbeddedTemplate]:
@@ -20,12 +18,7 @@ def rollout(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     if workload_ref:
         referenced_workload = f"{workload_ref['kind'].text()}/{workload_ref['name'].text()}"
         pod_template = EmbeddedTemplate(
-            {"spec": {}},
-            workload_ref.path,
-            replicas,
-            "",
-            is_synthesized=True,
-            template_from=referenced_workload,
+            {"spec": {}}, workload_ref.path, replicas, "", is_synthesized=True, template_from=referenced_workload
         )
         if workload_ref["scaleDown"].text() == "progressively":
             pod_template = replace(pod_template, unmodeled=workload_ref.paths_in_use("scaleDown"))
@@ -49,13 +42,9 @@ def clone_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
             for name, claim in claim_specs_by_name.items()
         ]
         volumes += [
-            volume.mapping()
-            for volume in pod["volumes"].entries()
-            if volume["name"].text() not in claim_specs_by_name
+            volume.mapping() for volume in pod["volumes"].entries() if volume["name"].text() not in claim_specs_by_name
         ]
         pod_template = replace(
-            pod_template,
-            data={**pod_template.data, "spec": pod.mapping() | {"volumes": volumes}},
-            is_synthesized=True,
+            pod_template, data={**pod_template.data, "spec": pod.mapping() | {"volumes": volumes}}, is_synthesized=True
         )
     yield replace(pod_template, unmodeled_update=spec["updateStrategy"].paths_in_use("maxSurge", "partition"))

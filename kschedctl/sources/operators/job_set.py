@@ -30,9 +30,7 @@ def job_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
         job, replicated_job_name = replicated_job["template"], replicated_job["name"].text()
         job_annotations, parallelism = job["metadata"]["annotations"], job["spec"]["parallelism"].count()
         pods_per_job = min(parallelism, job["spec"]["completions"].count(parallelism))
-        pod_template = _with_claims(
-            template_at(job["spec"]["template"], pods_per_job, replicated_job_name), resource
-        )
+        pod_template = _with_claims(template_at(job["spec"]["template"], pods_per_job, replicated_job_name), resource)
         pod_template = with_labels(
             pod_template,
             {f"{_PREFIX}/jobset-name": job_set_name, f"{_PREFIX}/replicatedjob-name": replicated_job_name},
@@ -41,9 +39,7 @@ def job_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
             *annotations.paths_in_use(_BY_NODE_SELECTOR),
             *job_annotations.paths_in_use(_BY_NODE_SELECTOR),
         )
-        if any(
-            dependency["status"].text() == "Complete" for dependency in replicated_job["dependsOn"].entries()
-        ):
+        if any(dependency["status"].text() == "Complete" for dependency in replicated_job["dependsOn"].entries()):
             unmodeled_paths += replicated_job.paths_in_use("dependsOn")
         pod_template = replace(pod_template, unmodeled=unmodeled_paths)
         topology_key = (job_annotations[_EXCLUSIVE] or annotations[_EXCLUSIVE]).text()
@@ -51,9 +47,7 @@ def job_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
             yield replace(pod_template, replicas=pods_per_job * replicated_job["replicas"].count())
             continue
         for index in range(replicated_job["replicas"].group_count()):
-            job_key = (
-                f"{resource['metadata']['namespace'].text()}/{job_set_name}-{replicated_job_name}-{index}"
-            )
+            job_key = f"{resource['metadata']['namespace'].text()}/{job_set_name}-{replicated_job_name}-{index}"
             job_template = replace(pod_template, name=f"{replicated_job_name}-{index}")
             yield with_exclusive_placement(
                 job_template, f"{_PREFIX}/job-key", job_key, topology_key, namespaceSelector={}
@@ -65,9 +59,7 @@ def _with_claims(pod_template: EmbeddedTemplate, resource: CustomField) -> Embed
     pod = CustomField(pod_template.data, pod_template.path)["spec"]
     containers = (*pod["containers"].entries(), *pod["initContainers"].entries())
     mounted_volume_names = {
-        mount["name"].text()
-        for container_field in containers
-        for mount in container_field["volumeMounts"].entries()
+        mount["name"].text() for container_field in containers for mount in container_field["volumeMounts"].entries()
     }
     for volume_claim_policy in resource["spec"]["volumeClaimPolicies"].entries():
         for template in volume_claim_policy["templates"].entries():

@@ -9,13 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
-from kschedctl.sources.operators.templates import (
-    container,
-    resource_name,
-    template_at,
-    with_labels,
-    with_spec,
-)
+from kschedctl.sources.operators.templates import container, resource_name, template_at, with_labels, with_spec
 
 _REVISION_FIELDS: Final = (
     "containerConcurrency",
@@ -39,15 +33,11 @@ def revision(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     replicas = max(annotated_scale("min", 0), annotated_scale("initial", 1))
     pod_template = template_at(template, min(replicas, annotated_scale("max", 0) or replicas))
     spec = {key: value for key, value in template["spec"].mapping().items() if key not in _REVISION_FIELDS}
-    for key, container_name_prefix in (
-        ("containers", "user-container"),
-        ("initContainers", "init-container"),
-    ):
+    for key, container_name_prefix in (("containers", "user-container"), ("initContainers", "init-container")):
         container_fields = template["spec"][key].entries()
         spec[key] = [
             _defaulted_container(
-                container_field,
-                f"{container_name_prefix}-{i}" if len(container_fields) > 1 else container_name_prefix,
+                container_field, f"{container_name_prefix}-{i}" if len(container_fields) > 1 else container_name_prefix
             )
             for i, container_field in enumerate(container_fields)
         ]

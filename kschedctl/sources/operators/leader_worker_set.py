@@ -9,12 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
-from kschedctl.sources.operators.templates import (
-    resource_name,
-    template_at,
-    with_exclusive_placement,
-    with_labels,
-)
+from kschedctl.sources.operators.templates import resource_name, template_at, with_exclusive_placement, with_labels
 
 _PREFIX: Final = "leaderworkerset.sigs.k8s.io"
 
@@ -29,9 +24,7 @@ def leader_worker_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
         for claim_template in group_template["volumeClaimTemplates"].entries()
     ]
 
-    def stateful_set(
-        template: CustomField, replicas: int, full_name: str, first_ordinal: int
-    ) -> EmbeddedTemplate:
+    def stateful_set(template: CustomField, replicas: int, full_name: str, first_ordinal: int) -> EmbeddedTemplate:
         pod_template = with_labels(template_at(template, replicas), {f"{_PREFIX}/name": name})
         return replace(
             pod_template,
@@ -42,29 +35,22 @@ def leader_worker_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     def in_group(pod_template: EmbeddedTemplate, group_index: int) -> EmbeddedTemplate:
         pod_template = with_labels(pod_template, {f"{_PREFIX}/group-index": str(group_index)})
         return (
-            with_exclusive_placement(
-                pod_template, f"{_PREFIX}/group-key", f"{name}-{group_index}", topology_key
-            )
+            with_exclusive_placement(pod_template, f"{_PREFIX}/group-key", f"{name}-{group_index}", topology_key)
             if topology_key
             else pod_template
         )
 
     leaders_template = replace(
-        stateful_set(
-            group_template["leaderTemplate"] or group_template["workerTemplate"], group_count, name, 0
-        ),
+        stateful_set(group_template["leaderTemplate"] or group_template["workerTemplate"], group_count, name, 0),
         unmodeled=annotations.paths_in_use(f"{_PREFIX}/subgroup-exclusive-topology"),
-        unmodeled_update=spec["rolloutStrategy"]["rollingUpdateConfiguration"].paths_in_use(
-            "maxSurge", "partition"
-        ),
+        unmodeled_update=spec["rolloutStrategy"]["rollingUpdateConfiguration"].paths_in_use("maxSurge", "partition"),
     )
     leaders_template = with_labels(leaders_template, {f"{_PREFIX}/worker-index": "0"})
     if topology_key and group_count:
         # Each leader has its own affinity, so its name and the names of its PVCs are not the real ones.
         leaders_template = replace(
             leaders_template,
-            unmodeled_update=leaders_template.unmodeled_update
-            + group_template.paths_in_use("volumeClaimTemplates"),
+            unmodeled_update=leaders_template.unmodeled_update + group_template.paths_in_use("volumeClaimTemplates"),
         )
         yield from (
             in_group(replace(leaders_template, replicas=1, full_name=f"{name}-leader-{i}"), i)

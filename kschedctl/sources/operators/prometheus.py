@@ -9,24 +9,11 @@ from msgspec.structs import replace
 
 from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
-from kschedctl.sources.operators.templates import (
-    container,
-    deep_merge,
-    resource_name,
-    with_labels,
-    with_spec,
-)
+from kschedctl.sources.operators.templates import container, deep_merge, resource_name, with_labels, with_spec
 
 _RELOADER: Final = {side: {"cpu": "10m", "memory": "50Mi"} for side in ("requests", "limits")}
 """The defaults of the operator's --config-reloader-* flags."""
-_POD_FIELDS: Final = (
-    "nodeSelector",
-    "affinity",
-    "tolerations",
-    "priorityClassName",
-    "schedulerName",
-    "volumes",
-)
+_POD_FIELDS: Final = ("nodeSelector", "affinity", "tolerations", "priorityClassName", "schedulerName", "volumes")
 _SHARD: Final = "operator.prometheus.io/shard"
 
 
@@ -37,28 +24,18 @@ def prometheus(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     if spec["thanos"]:
         containers.append(container("thanos-sidecar", spec["thanos"]["resources"].resources()))
     for shard in range(max(spec["shards"].group_count(), 1)):
-        pod_template = _stateful_set(
-            resource, containers, {"operator.prometheus.io/name": name, _SHARD: str(shard)}
-        )
-        yield (
-            replace(pod_template, full_name=f"{pod_template.full_name}-shard-{shard}")
-            if shard
-            else pod_template
-        )
+        pod_template = _stateful_set(resource, containers, {"operator.prometheus.io/name": name, _SHARD: str(shard)})
+        yield (replace(pod_template, full_name=f"{pod_template.full_name}-shard-{shard}") if shard else pod_template)
 
 
 def alertmanager(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield the StatefulSet."""
     resources = resource["spec"]["resources"].resources()
     resources["requests"].setdefault("memory", "200Mi")
-    yield _stateful_set(
-        resource, [container("alertmanager", resources, resource["spec"]["image"].text())], {}
-    )
+    yield _stateful_set(resource, [container("alertmanager", resources, resource["spec"]["image"].text())], {})
 
 
-def _stateful_set(
-    resource: CustomField, containers: list[dict[str, Any]], labels: dict[str, str]
-) -> EmbeddedTemplate:
+def _stateful_set(resource: CustomField, containers: list[dict[str, Any]], labels: dict[str, str]) -> EmbeddedTemplate:
     app_name, name, spec = resource["kind"].text().lower(), resource_name(resource), resource["spec"]
     labels = labels | {
         app_name: name,
@@ -67,22 +44,15 @@ def _stateful_set(
         "app.kubernetes.io/managed-by": "prometheus-operator",
     }
     pod = spec.pick(*_POD_FIELDS) | {
-        "containers": _merge_containers(
-            [*containers, container("config-reloader", _RELOADER)], spec["containers"]
-        ),
-        "initContainers": _merge_containers(
-            [container("init-config-reloader", _RELOADER)], spec["initContainers"]
-        ),
+        "containers": _merge_containers([*containers, container("config-reloader", _RELOADER)], spec["containers"]),
+        "initContainers": _merge_containers([container("init-config-reloader", _RELOADER)], spec["initContainers"]),
         "topologySpreadConstraints": [
             _spread_constraint(spread_constraint, labels)
             for spread_constraint in spec["topologySpreadConstraints"].entries()
         ],
     }
     pod_template = EmbeddedTemplate(
-        {
-            "metadata": {key: spec["podMetadata"][key].mapping() for key in ("labels", "annotations")},
-            "spec": pod,
-        },
+        {"metadata": {key: spec["podMetadata"][key].mapping() for key in ("labels", "annotations")}, "spec": pod},
         (),
         spec["replicas"].count(),
         "",
@@ -92,25 +62,18 @@ def _stateful_set(
     )
     storage, volume, claim_templates = spec["storage"], f"{app_name}-{name}-db", []
     if storage["ephemeral"] and not storage["emptyDir"]:
-        pod_template = with_spec(
-            pod_template, volumes=[{"name": volume, "ephemeral": storage["ephemeral"].mapping()}]
-        )
+        pod_template = with_spec(pod_template, volumes=[{"name": volume, "ephemeral": storage["ephemeral"].mapping()}])
     elif (template := storage["volumeClaimTemplate"]) and not storage["emptyDir"]:
         metadata = template["metadata"].mapping() | {"name": template["metadata"]["name"].text(volume)}
         claim_templates.append({"metadata": metadata, "spec": template["spec"].claim_spec()})
     pod_management_policy = spec["podManagementPolicy"].text("Parallel")
     return replace(
         with_labels(pod_template, labels),
-        stateful_set_spec={
-            "volumeClaimTemplates": claim_templates,
-            "podManagementPolicy": pod_management_policy,
-        },
+        stateful_set_spec={"volumeClaimTemplates": claim_templates, "podManagementPolicy": pod_management_policy},
     )
 
 
-def _merge_containers(
-    generated_containers: list[dict[str, Any]], patches: CustomField
-) -> list[dict[str, Any]]:
+def _merge_containers(generated_containers: list[dict[str, Any]], patches: CustomField) -> list[dict[str, Any]]:
     """Merge containers by name. Mounts and probes are left out, as they refer to generated volumes and ports."""
     containers_by_name = {
         generated_container["name"]: generated_container for generated_container in generated_containers
@@ -129,10 +92,6 @@ def _spread_constraint(constraint: CustomField, labels: Mapping[str, str]) -> di
     """Follow MakeK8sTopologySpreadConstraint."""
     constraint_fields = constraint.mapping()
     if selector_scope := constraint_fields.pop("additionalLabelSelectors", None):
-        added_labels = {
-            key: value for key, value in labels.items() if key != _SHARD or selector_scope == "OnShard"
-        }
-        constraint_fields["labelSelector"] = deep_merge(
-            constraint["labelSelector"], {"matchLabels": added_labels}
-        )
+        added_labels = {key: value for key, value in labels.items() if key != _SHARD or selector_scope == "OnShard"}
+        constraint_fields["labelSelector"] = deep_merge(constraint["labelSelector"], {"matchLabels": added_labels})
     return constraint_fields

@@ -9,18 +9,11 @@ from msgspec.structs import replace
 
 from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.custom_field import CustomField
-from kschedctl.sources.operators.templates import (
-    container,
-    resource_name,
-    template_at,
-    with_labels,
-    with_spec,
-)
+from kschedctl.sources.operators.templates import container, resource_name, template_at, with_labels, with_spec
 
 _AUTOSCALER: Final = {side: {"cpu": "500m", "memory": "512Mi"} for side in ("requests", "limits")}
 _SUBMITTER: Final = container(
-    "ray-job-submitter",
-    {"requests": {"cpu": "500m", "memory": "200Mi"}, "limits": {"cpu": "1", "memory": "1Gi"}},
+    "ray-job-submitter", {"requests": {"cpu": "500m", "memory": "200Mi"}, "limits": {"cpu": "1", "memory": "1Gi"}}
 )
 
 
@@ -45,9 +38,7 @@ def ray_job(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     if submission_mode == "K8sJobMode" and spec["submitterPodTemplate"]:
         yield template_at(spec["submitterPodTemplate"], 1, "submitter")
     elif submission_mode == "K8sJobMode":
-        yield EmbeddedTemplate(
-            {"spec": {"containers": [_SUBMITTER]}}, spec.path, 1, "submitter", is_synthesized=True
-        )
+        yield EmbeddedTemplate({"spec": {"containers": [_SUBMITTER]}}, spec.path, 1, "submitter", is_synthesized=True)
 
 
 def _cluster_templates(
@@ -65,20 +56,14 @@ def _cluster_templates(
     if is_autoscaled := spec["enableInTreeAutoscaling"].flag():
         resources = spec["autoscalerOptions"]["resources"]
         sidecars = [*sidecars, container("autoscaler", resources.resources() if resources else _AUTOSCALER)]
-    head_template = with_spec(
-        template_at(spec["headGroupSpec"]["template"], 1, "head"), containers=list(sidecars)
-    )
+    head_template = with_spec(template_at(spec["headGroupSpec"]["template"], 1, "head"), containers=list(sidecars))
     unmodeled_paths = (
         *spec.paths_in_use("historyServerOptions"),
         *spec["gcsFaultToleranceOptions"].paths_in_use("storage"),
-        *resource["metadata"]["labels"].paths_in_use(
-            "ray.io/scheduler-name", "ray.io/gang-scheduling-enabled"
-        ),
+        *resource["metadata"]["labels"].paths_in_use("ray.io/scheduler-name", "ray.io/gang-scheduling-enabled"),
     )
     yield replace(
-        with_labels(head_template, labels("head", "headgroup")),
-        unmodeled=unmodeled_paths,
-        elastic=is_autoscaled,
+        with_labels(head_template, labels("head", "headgroup")), unmodeled=unmodeled_paths, elastic=is_autoscaled
     )
     for index, group in enumerate(spec["workerGroupSpecs"].entries()):
         group_name = group["groupName"].text(str(index))

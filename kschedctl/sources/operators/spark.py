@@ -16,23 +16,13 @@ from msgspec.structs import replace
 from kschedctl.sources.embedded_template import BadValueError, EmbeddedTemplate
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.operators.custom_field import CustomField
-from kschedctl.sources.operators.templates import (
-    deep_merge,
-    resource_name,
-    with_labels,
-    with_spec,
-)
+from kschedctl.sources.operators.templates import deep_merge, resource_name, with_labels, with_spec
 
 _MEMORY: Final = re.compile(r"([0-9]{1,15})\s*([kmgt]?)(b?)", re.IGNORECASE | re.ASCII)
 _MEBIBYTES: Final = {"b": 1 / 1024**2, "k": 1 / 1024, "m": 1, "g": 1024, "t": 1024**2}
 _MIN_OVERHEAD: Final = 384
 _JVM_FACTOR, _NON_JVM_FACTOR = 0.1, 0.4
-_UNMODELED_CONF: Final = (
-    "podTemplateFile",
-    ".volumes.persistentVolumeClaim.",
-    ".resource.",
-    ".pod.featureSteps",
-)
+_UNMODELED_CONF: Final = ("podTemplateFile", ".volumes.persistentVolumeClaim.", ".resource.", ".pod.featureSteps")
 
 
 class SparkPods(Struct, frozen=True):
@@ -85,9 +75,7 @@ def _initial_executor_number(spec: CustomField) -> int:
         for name in ("initialExecutors", "minExecutors")
     )
     # An application that starts without executors needs one for its first task.
-    return max(
-        1, executor_instances.count(0), *(executor_bound.count(0) for executor_bound in executor_bounds)
-    )
+    return max(1, executor_instances.count(0), *(executor_bound.count(0) for executor_bound in executor_bounds))
 
 
 def _role_pod_template(spec: CustomField, spark_role: str, replica_count: int) -> EmbeddedTemplate:
@@ -120,9 +108,7 @@ def _role_pod_template(spec: CustomField, spark_role: str, replica_count: int) -
         *role_spec["initContainers"].entries(),
     )
     mounted_volume_names = {
-        mount["name"].text()
-        for volume_user in volume_users
-        for mount in volume_user["volumeMounts"].entries()
+        mount["name"].text() for volume_user in volume_users for mount in volume_user["volumeMounts"].entries()
     }
     scheduler = role_spec["schedulerName"] or spark_conf[f"spark.kubernetes.{spark_role}.scheduler.name"]
     return with_spec(
@@ -131,9 +117,7 @@ def _role_pod_template(spec: CustomField, spark_role: str, replica_count: int) -
         initContainers=role_spec["initContainers"].mappings(),
         tolerations=role_spec["tolerations"].mappings(),
         volumes=[
-            volume.mapping()
-            for volume in spec["volumes"].entries()
-            if volume["name"].text() in mounted_volume_names
+            volume.mapping() for volume in spec["volumes"].entries() if volume["name"].text() in mounted_volume_names
         ],
         schedulerName=(scheduler or spark_conf["spark.kubernetes.scheduler.name"]).text(),
         nodeSelector=_conf_with_prefix(spark_conf, "node.selector")
@@ -146,9 +130,7 @@ def _role_pod_template(spec: CustomField, spark_role: str, replica_count: int) -
 def _conf_with_prefix(spark_conf: CustomField, name: str) -> dict[str, str]:
     prefix = f"spark.kubernetes.{name}."
     return {
-        key.removeprefix(prefix): spark_conf[key].text()
-        for key in spark_conf.mapping()
-        if str(key).startswith(prefix)
+        key.removeprefix(prefix): spark_conf[key].text() for key in spark_conf.mapping() if str(key).startswith(prefix)
     }
 
 
@@ -166,10 +148,7 @@ def _role_resources(spec: CustomField, spark_role: str) -> dict[str, Any]:
         limits["cpu"] = limit.quantity()
     if gpu := role_spec["gpu"]["name"].text():
         limits[gpu] = str(role_spec["gpu"]["quantity"].count())
-    return {
-        "requests": {"cpu": cores.quantity() if cores else "1", "memory": f"{memory}Mi"},
-        "limits": limits,
-    }
+    return {"requests": {"cpu": cores.quantity() if cores else "1", "memory": f"{memory}Mi"}, "limits": limits}
 
 
 def _memory_mebibytes(spec: CustomField, spark_role: str) -> int:

@@ -29,9 +29,7 @@ def template_at(template: CustomField, replicas: int, suffix: str = "") -> Embed
 def deep_merge(base_field: CustomField, added_fields: Any) -> Any:
     """Merge mappings by key and append lists. Any other value replaces the old one."""
     if isinstance(added_fields, Mapping):
-        return base_field.mapping() | {
-            key: deep_merge(base_field[key], value) for key, value in added_fields.items()
-        }
+        return base_field.mapping() | {key: deep_merge(base_field[key], value) for key, value in added_fields.items()}
     return (
         [*(list_element.value for list_element in base_field.entries()), *added_fields]
         if isinstance(added_fields, list)
@@ -79,15 +77,11 @@ def with_exclusive_placement(
     def required_terms(*expressions: Mapping[str, Any]) -> dict[str, Any]:
         selector = {"matchExpressions": [{"key": label, **expression} for expression in expressions]}
         return {
-            REQUIRED_AFFINITY_FIELD: [
-                {"labelSelector": selector, "topologyKey": topology_key, **extra_term_fields}
-            ]
+            REQUIRED_AFFINITY_FIELD: [{"labelSelector": selector, "topologyKey": topology_key, **extra_term_fields}]
         }
 
     affinity = {
         "podAffinity": required_terms({"operator": "In", "values": [group_hash]}),
-        "podAntiAffinity": required_terms(
-            {"operator": "Exists"}, {"operator": "NotIn", "values": [group_hash]}
-        ),
+        "podAntiAffinity": required_terms({"operator": "Exists"}, {"operator": "NotIn", "values": [group_hash]}),
     }
     return with_spec(with_labels(pod_template, {label: group_hash}), affinity=affinity)

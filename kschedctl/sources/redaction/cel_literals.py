@@ -26,29 +26,8 @@ _SAFE_FUNCTIONS: Final = frozenset(
             "add",
             "sub",
         ),
-        *(
-            "sign",
-            "isInteger",
-            "asInteger",
-            "asApproximateFloat",
-            "major",
-            "minor",
-            "patch",
-            "orValue",
-            "hasValue",
-        ),
-        *(
-            "value",
-            "exists",
-            "all",
-            "exists_one",
-            "existsOne",
-            "filter",
-            "map",
-            "bind",
-            "includes",
-            "distinct",
-        ),
+        *("sign", "isInteger", "asInteger", "asApproximateFloat", "major", "minor", "patch", "orValue", "hasValue"),
+        *("value", "exists", "all", "exists_one", "existsOne", "filter", "map", "bind", "includes", "distinct"),
         *("int", "double", "bool"),
     )
 )
@@ -65,10 +44,7 @@ def only_compares_strings(expression: str) -> bool:
         if token_kind == "string" and _PLAIN_STRING.fullmatch(token_text) is None:
             return False
         if (
-            token_kind == "name"
-            and next_token == "("
-            and token_text not in _SAFE_FUNCTIONS
-            and token_text != "in"
+            token_kind == "name" and next_token == "(" and token_text not in _SAFE_FUNCTIONS and token_text != "in"
         ) or token_text == "+":
             return False
     return True
@@ -82,9 +58,7 @@ def compared_literals(expression: str) -> Iterator[str]:
 
 def replace_literals(expression: str, replace_literal: Callable[[str], str]) -> str:
     """Replace the compared literals in an expression and remove its comments."""
-    token_matches = [
-        token_match for token_match in _TOKEN.finditer(expression) if token_match.lastgroup != "comment"
-    ]
+    token_matches = [token_match for token_match in _TOKEN.finditer(expression) if token_match.lastgroup != "comment"]
     literal_offsets = {offset for offset, _ in _find_literals(expression)}
     return "".join(
         token_match.group()
@@ -105,9 +79,7 @@ def _significant_tokens(expression: str) -> list[tuple[str, str]]:
 def _find_literals(expression: str) -> Iterator[tuple[int, str]]:
     """Find the compared literals and their positions, excluding domains, attribute names, quantities and versions."""
     token_matches = [
-        token_match
-        for token_match in _TOKEN.finditer(expression)
-        if token_match.lastgroup not in ("space", "comment")
+        token_match for token_match in _TOKEN.finditer(expression) if token_match.lastgroup not in ("space", "comment")
     ]
     token_texts = [token_match.group() for token_match in token_matches]
 
@@ -123,8 +95,7 @@ def _find_literals(expression: str) -> Iterator[tuple[int, str]]:
         is_optional = token_at(i - 1) == "?" and token_at(i - 2) == "["
         is_argument = token_at(i - 1) == "(" and token_at(i - 2) in _PARSING_FUNCTIONS
         is_driver = (
-            token_at(i - 1) in ("==", "!=")
-            and token_texts[max(i - 4, 0) : i - 1] == ["device", ".", "driver"]
+            token_at(i - 1) in ("==", "!=") and token_texts[max(i - 4, 0) : i - 1] == ["device", ".", "driver"]
         ) or (token_at(i + 1) in ("==", "!=") and token_texts[i + 2 : i + 5] == ["device", ".", "driver"])
         is_key = token_at(i + 1) == "in" and _is_map(token_texts, i + 2)
         if not (is_index or is_optional or is_argument or is_driver or is_key):

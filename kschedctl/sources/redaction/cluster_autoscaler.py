@@ -34,9 +34,7 @@ def with_resolved_groups(objects: Sequence[TopLevel]) -> Sequence[TopLevel]:
             annotations = {**obj.metadata.annotations, NODE_GROUP_ANNOTATION: group}
             return replace(obj, metadata=replace(obj.metadata, annotations=annotations))
         if isinstance(obj, AutoscalerConfigMap) and obj.kschedctl_priorities:
-            return replace(
-                obj, kschedctl_priorities=resolve_priorities(obj.kschedctl_priorities, node_group_names)
-            )
+            return replace(obj, kschedctl_priorities=resolve_priorities(obj.kschedctl_priorities, node_group_names))
         return obj
 
     return list(map(resolve_groups, objects)) if node_group_names else objects
@@ -45,9 +43,7 @@ def with_resolved_groups(objects: Sequence[TopLevel]) -> Sequence[TopLevel]:
 def redact_command(command: AutoscalerCommand, redaction_scope: RedactionScope) -> AutoscalerCommand:
     """Replace the names in flags. Numbers, and the keys of labels and taints, are kept."""
     known_flags = [
-        (flag_name, flag_value)
-        for flag_name, flag_value in split_flags(command.flags)
-        if flag_name in FLAG_FIELDS
+        (flag_name, flag_value) for flag_name, flag_value in split_flags(command.flags) if flag_name in FLAG_FIELDS
     ]
     return replace(
         command,
@@ -68,8 +64,7 @@ def _redact_flag_value(flag_name: str, flag_value: str, redaction_scope: Redacti
             return redaction_scope.names.namespace(flag_value)
         case "status-config-map-name" | "scheduler-config-file" | "allowed-scheduler-names":
             return ",".join(
-                v if v == "default-scheduler" else redaction_scope.names.text(v)
-                for v in flag_value.split(",")
+                v if v == "default-scheduler" else redaction_scope.names.text(v) for v in flag_value.split(",")
             )
         case "gpu-total":
             gpu_type, _, gpu_bounds = flag_value.partition(":")

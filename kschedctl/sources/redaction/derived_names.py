@@ -47,9 +47,7 @@ def ordered_tokens(
     replacement_by_name = _assign_replacements(original_names, derivations, first_number, digit_count)
     if _preserves_order(original_names, derivations, replacement_by_name):
         return replacement_by_name
-    derived_claims = {
-        name: derived_name for name, derived_name in derivations.items() if derived_name.is_claim
-    }
+    derived_claims = {name: derived_name for name, derived_name in derivations.items() if derived_name.is_claim}
     return _assign_replacements(original_names, derived_claims, first_number, digit_count)
 
 
@@ -64,9 +62,7 @@ def _assign_replacements(
     )  # the root owner of the last derived name, and that name's replacement
     for number, name in enumerate(original_names, start=first_number):
         derived_name = derivations.get(name)
-        if derived_name is None or not (
-            derived_name.is_claim or derived_name.base_name in replacement_by_name
-        ):
+        if derived_name is None or not (derived_name.is_claim or derived_name.base_name in replacement_by_name):
             sorts_under_owner = last_derived_token and name.startswith(f"{root_owner_name}-")
             replacement_by_name[name] = (
                 f"{last_derived_token}-x{number:0{digit_count}d}"
@@ -76,15 +72,11 @@ def _assign_replacements(
         elif derived_name.is_claim:
             derived_claims.append((name, derived_name))
         else:
-            root_owner_name = (
-                root_owner_name if derived_name.base_name in derivations else derived_name.base_name
-            )
+            root_owner_name = root_owner_name if derived_name.base_name in derivations else derived_name.base_name
             replacement_by_name[name] = last_derived_token = (
                 f"{replacement_by_name[derived_name.base_name]}{derived_name.suffix}"
             )
-    for name, derived_name in sorted(
-        derived_claims, key=lambda entry: len(entry[0])
-    ):  # shorter inner names first
+    for name, derived_name in sorted(derived_claims, key=lambda entry: len(entry[0])):  # shorter inner names first
         replacement_by_name[name] = (
             f"{derived_name.prefix}{replacement_by_name[derived_name.base_name]}{derived_name.suffix}"
         )
@@ -92,9 +84,7 @@ def _assign_replacements(
 
 
 def _preserves_order(
-    original_names: Sequence[str],
-    derivations: Mapping[str, DerivedName],
-    replacement_by_name: Mapping[str, str],
+    original_names: Sequence[str], derivations: Mapping[str, DerivedName], replacement_by_name: Mapping[str, str]
 ) -> bool:
     tokens_in_name_order = [
         replacement_by_name[original_name]

@@ -55,13 +55,7 @@ KEPT: Final = MappingProxyType(
         constraints.PodAffinityTerm: ("topology_key", "match_label_keys", "mismatch_label_keys"),
         constraints.Toleration: ("key", "operator", "effect"),
         constraints.TopologySpreadConstraint: (
-            *(
-                "topology_key",
-                "when_unsatisfiable",
-                "node_affinity_policy",
-                "node_taints_policy",
-                "match_label_keys",
-            ),
+            *("topology_key", "when_unsatisfiable", "node_affinity_policy", "node_taints_policy", "match_label_keys"),
         ),
         pod_volumes.CsiVolumeSource: ("driver",),
         pod_volumes.AzureDisk: ("kind",),
@@ -231,11 +225,7 @@ REPLACED_FIELDS: Final = MappingProxyType(
 @cache
 def unclassified_fields(type_: type[msgspec.Struct]) -> frozenset[str]:
     """Return the string fields that no table lists, which get a generic replacement."""
-    return (
-        string_fields(type_)
-        - kept_fields(type_)
-        - {*REFERENCES.get(type_, ()), *REPLACED_FIELDS.get(type_, ())}
-    )
+    return string_fields(type_) - kept_fields(type_) - {*REFERENCES.get(type_, ()), *REPLACED_FIELDS.get(type_, ())}
 
 
 @cache

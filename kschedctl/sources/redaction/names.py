@@ -15,11 +15,7 @@ from kschedctl.objects.name_validation import label_value_problems
 from kschedctl.objects.platforms import PLATFORM_BY_SCHEDULER
 from kschedctl.objects.sidecar_injectors import INJECTED_CONTAINERS
 from kschedctl.objects.well_known import TOPOLOGY_LABELS, ZONE_SEPARATOR
-from kschedctl.sources.redaction.cel_literals import (
-    compared_literals,
-    only_compares_strings,
-    replace_literals,
-)
+from kschedctl.sources.redaction.cel_literals import compared_literals, only_compares_strings, replace_literals
 from kschedctl.sources.redaction.derived_names import DerivedName, ordered_tokens
 
 _FIRST_NAMESPACE_PREFIX: Final = "a"
@@ -35,18 +31,7 @@ _LIST_SEPARATOR = "/"
 _MIN_DIGITS = 4
 _HANDLE_KEYWORDS: Final = frozenset(
     {
-        *(
-            "",
-            "aws:",
-            "https:",
-            "projects",
-            "UNSPECIFIED",
-            "zones",
-            "regions",
-            "disks",
-            "subscriptions",
-            "providers",
-        ),
+        *("", "aws:", "https:", "projects", "UNSPECIFIED", "zones", "regions", "disks", "subscriptions", "providers"),
         *("resourceGroups", "resourcegroups", "Microsoft.Compute", "microsoft.compute"),
     }
 )
@@ -232,9 +217,7 @@ class NameReplacer:
         self._tag_replacements = self._number_in_order("t", collected_names.tags - {_LATEST})
         self._address_replacements = self._assign_addresses(collected_names.addresses)
         device_texts = set() if collected_names.inspects_strings else collected_names.device_texts
-        self._device_texts = (
-            self._number_in_order("w", device_texts - node_replacements.keys()) | node_replacements
-        )
+        self._device_texts = self._number_in_order("w", device_texts - node_replacements.keys()) | node_replacements
 
     def cluster_scoped(self, category: NameCategory, name: str) -> str:
         """Return the replacement for a cluster-scoped name."""
@@ -258,11 +241,7 @@ class NameReplacer:
         """Replace a label value. An invalid one is kept, because being invalid affects the result."""
         if key in TOPOLOGY_LABELS:
             return ZONE_SEPARATOR.join(map(self._redact_zone, value.split(ZONE_SEPARATOR)))
-        if (
-            not value
-            or (key in self._numeric_labels and _NUMBER.fullmatch(value))
-            or label_value_problems(value)
-        ):
+        if not value or (key in self._numeric_labels and _NUMBER.fullmatch(value)) or label_value_problems(value):
             return value
         return self._redact_zone(value) if value in self._zones else self._value_replacements[value]
 
@@ -330,9 +309,7 @@ class NameReplacer:
         node = self._cluster_scoped.get(NameCategory.NODE, {}).get(zone)
         return node or "-".join(self._segment_replacements.get(part, part) for part in zone.split("-"))
 
-    def _number_in_order(
-        self, prefix: str, original_names: Iterable[str], sort_suffix: str = ""
-    ) -> dict[str, str]:
+    def _number_in_order(self, prefix: str, original_names: Iterable[str], sort_suffix: str = "") -> dict[str, str]:
         """Number the names in their sort order when followed by `sort_suffix`."""
         sorted_originals = sorted(set(original_names) - {""}, key=lambda name: name + sort_suffix)
         digit_count = max(_MIN_DIGITS, len(str(len(sorted_originals))))
@@ -352,9 +329,7 @@ class NameReplacer:
                 if _list_key(built_in_namespace) < _list_key(name)
             ]
             namespaces_by_prefix[
-                _PREFIX_AFTER_NAMESPACE[preceding_built_ins[-1]]
-                if preceding_built_ins
-                else _FIRST_NAMESPACE_PREFIX
+                _PREFIX_AFTER_NAMESPACE[preceding_built_ins[-1]] if preceding_built_ins else _FIRST_NAMESPACE_PREFIX
             ].append(name)
         replacements: dict[str, str] = {}
         for prefix, original_names in namespaces_by_prefix.items():
@@ -376,9 +351,7 @@ class NameReplacer:
             replacement_by_name = ordered_tokens(original_names, derivations, first_number, digit_count)
             first_number += len(original_names)
             self.originals |= {replacement: name for name, replacement in replacement_by_name.items()}
-            replacements |= {
-                (namespace, name): replacement for name, replacement in replacement_by_name.items()
-            }
+            replacements |= {(namespace, name): replacement for name, replacement in replacement_by_name.items()}
         return replacements
 
 

@@ -58,15 +58,10 @@ def redact_names(snapshot: Snapshot) -> Redacted:
 
 
 def _rewrite_all(
-    non_pod_objects: Iterable[TopLevel],
-    templates: list[Pod],
-    pod_rows: Iterable[PodRow],
-    name_mapper: NameMapper,
+    non_pod_objects: Iterable[TopLevel], templates: list[Pod], pod_rows: Iterable[PodRow], name_mapper: NameMapper
 ) -> list[TopLevel]:
     objects = [rewrite_object(obj, _redaction_scope(obj, name_mapper)) for obj in non_pod_objects]
-    rewritten_templates = [
-        rewrite_object(template, _redaction_scope(template, name_mapper)) for template in templates
-    ]
+    rewritten_templates = [rewrite_object(template, _redaction_scope(template, name_mapper)) for template in templates]
     template_scopes = [_redaction_scope(template, name_mapper) for template in templates]
     new_rows = [_redact_row(pod_row, template_scopes[pod_row.template]) for pod_row in pod_rows]
     return [*objects, *unfold_pods([pod for pod in rewritten_templates if isinstance(pod, Pod)], new_rows)]
@@ -85,9 +80,7 @@ def _redact_row(pod_row: PodRow, redaction_scope: RedactionScope) -> PodRow:
     )
 
 
-def _record_derivations(
-    pods: Iterable[Pod], non_pod_objects: Iterable[TopLevel], name_mapper: NameMapper
-) -> None:
+def _record_derivations(pods: Iterable[Pod], non_pod_objects: Iterable[TopLevel], name_mapper: NameMapper) -> None:
     """Record the names derived from others: StatefulSet pods and generated PVCs."""
     for pod in pods:
         if pod.name:
@@ -101,9 +94,7 @@ def _record_derivations(
                 claim_name_match = claim_pattern.fullmatch(claim.name)
                 if claim_name_match and claim.namespace == owner.namespace:
                     pod_name = f"{owner.name}{claim_name_match[1]}"
-                    name_mapper.derived(
-                        owner.namespace, pod_name, DerivedName("", owner.name, claim_name_match[1])
-                    )
+                    name_mapper.derived(owner.namespace, pod_name, DerivedName("", owner.name, claim_name_match[1]))
                     name_mapper.derived(owner.namespace, claim.name, DerivedName(prefix, pod_name, ""))
 
 
@@ -120,10 +111,7 @@ def _record_pod_derivations(pod: Pod, name_mapper: NameMapper) -> None:
 def _claims_named_after(pod: Pod) -> Iterator[tuple[str, DerivedName]]:
     for volume in pod.spec.volumes:
         if volume.ephemeral is not None:
-            yield (
-                f"{pod.name}-{volume.name}",
-                DerivedName("", pod.name, f"-{volume.name}", is_ephemeral_claim=True),
-            )
+            yield (f"{pod.name}-{volume.name}", DerivedName("", pod.name, f"-{volume.name}", is_ephemeral_claim=True))
         elif volume.persistent_volume_claim is not None:
             name = volume.persistent_volume_claim.claim_name
             if name.endswith(f"-{pod.name}"):

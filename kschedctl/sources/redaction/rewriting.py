@@ -29,9 +29,7 @@ def rewrite(api_struct: _S, redaction_scope: RedactionScope, rules_by_type: dict
     }
     for field_name, referenced_type in REFERENCES.get(type(api_struct), {}).items():
         if reference := getattr(api_struct, field_name):
-            rewritten_fields[field_name] = object_name(
-                KIND_BY_TYPE[referenced_type], reference, redaction_scope
-            )
+            rewritten_fields[field_name] = object_name(KIND_BY_TYPE[referenced_type], reference, redaction_scope)
     for field_name in _struct_fields(type(api_struct)):
         field_value = getattr(api_struct, field_name)
         if isinstance(field_value, tuple):

@@ -67,8 +67,7 @@ def rewrite_object(obj: m.TopLevel, redaction_scope: RedactionScope) -> m.TopLev
     namespace = redaction_scope.names.namespace(metadata.namespace) if metadata.namespace else ""
     name = object_name(kind, metadata.name, redaction_scope)
     return replace(
-        obj,
-        metadata=replace(metadata, name=name, namespace=namespace, uid=uid(metadata.uid, redaction_scope)),
+        obj, metadata=replace(metadata, name=name, namespace=namespace, uid=uid(metadata.uid, redaction_scope))
     )
 
 
@@ -76,8 +75,7 @@ def _redact_metadata(metadata: m.ObjectMeta, redaction_scope: RedactionScope) ->
     annotations = {
         key: annotation_value(key, value, redaction_scope)
         for key, value in metadata.annotations.items()
-        if key in NODE_SELECTOR_ANNOTATIONS
-        or (key in KEPT_ANNOTATIONS and not key.startswith(_DROPPED_ANNOTATIONS))
+        if key in NODE_SELECTOR_ANNOTATIONS or (key in KEPT_ANNOTATIONS and not key.startswith(_DROPPED_ANNOTATIONS))
     }
     return replace(metadata, labels=labels(metadata.labels, redaction_scope), annotations=annotations)
 
@@ -92,8 +90,7 @@ def _label_selector(selector: m.LabelSelector, redaction_scope: RedactionScope) 
         replace(
             label_requirement,
             values=tuple(
-                label_value(label_requirement.key, value, redaction_scope)
-                for value in label_requirement.values
+                label_value(label_requirement.key, value, redaction_scope) for value in label_requirement.values
             ),
         )
         for label_requirement in selector.match_expressions
@@ -111,16 +108,14 @@ def _node_selector_term(term: m.NodeSelectorTerm, redaction_scope: RedactionScop
         replace(
             label_requirement,
             values=tuple(
-                label_value(label_requirement.key, value, redaction_scope)
-                for value in label_requirement.values
+                label_value(label_requirement.key, value, redaction_scope) for value in label_requirement.values
             ),
         )
         for label_requirement in term.match_expressions
     )
     match_fields = tuple(
         replace(
-            field_requirement,
-            values=tuple(node_name(value, redaction_scope) for value in field_requirement.values),
+            field_requirement, values=tuple(node_name(value, redaction_scope) for value in field_requirement.values)
         )
         for field_requirement in term.match_fields
     )
@@ -133,14 +128,11 @@ def _node_claim_requirement(
     if requirement.operator in karpenter_labels.BOUND_OPERATORS:
         redaction_scope.names.record_numeric_label(requirement.key)
     return replace(
-        requirement,
-        values=tuple(label_value(requirement.key, v, redaction_scope) for v in requirement.values),
+        requirement, values=tuple(label_value(requirement.key, v, redaction_scope) for v in requirement.values)
     )
 
 
-def _toleration(
-    toleration: constraints.Toleration, redaction_scope: RedactionScope
-) -> constraints.Toleration:
+def _toleration(toleration: constraints.Toleration, redaction_scope: RedactionScope) -> constraints.Toleration:
     if toleration.operator in _COMPARISONS:
         redaction_scope.names.record_numeric_label(toleration.key)
     return replace(toleration, value=redaction_scope.names.value(toleration.key, toleration.value))
@@ -162,12 +154,9 @@ def _pod_spec(spec: p.PodSpec, redaction_scope: RedactionScope) -> p.PodSpec:
     )
 
 
-def _workload_reference(
-    reference: p.WorkloadReference, redaction_scope: RedactionScope
-) -> p.WorkloadReference:
+def _workload_reference(reference: p.WorkloadReference, redaction_scope: RedactionScope) -> p.WorkloadReference:
     name, group = (
-        redaction_scope.names.local(redaction_scope.namespace, n)
-        for n in (reference.name, reference.pod_group)
+        redaction_scope.names.local(redaction_scope.namespace, n) for n in (reference.name, reference.pod_group)
     )
     return replace(reference, name=name, pod_group=group, pod_group_replica_key="")
 
@@ -203,22 +192,16 @@ def _images(image_names: Iterable[str], redaction_scope: RedactionScope) -> tupl
     return tuple(redaction_scope.names.image(image_name) for image_name in image_names)
 
 
-def _affinity_term(
-    term: constraints.PodAffinityTerm, redaction_scope: RedactionScope
-) -> constraints.PodAffinityTerm:
+def _affinity_term(term: constraints.PodAffinityTerm, redaction_scope: RedactionScope) -> constraints.PodAffinityTerm:
     return replace(term, namespaces=tuple(map(redaction_scope.names.namespace, term.namespaces)))
 
 
-def _claim_reference(
-    reference: storage.ObjectReference, redaction_scope: RedactionScope
-) -> storage.ObjectReference:
+def _claim_reference(reference: storage.ObjectReference, redaction_scope: RedactionScope) -> storage.ObjectReference:
     claim_scope = RedactionScope(redaction_scope.names, reference.namespace or "default")
     return replace(
         reference,
         namespace=redaction_scope.names.namespace(reference.namespace),
-        name=object_name(
-            kind_of("v1", reference.kind or "PersistentVolumeClaim"), reference.name, claim_scope
-        ),
+        name=object_name(kind_of("v1", reference.kind or "PersistentVolumeClaim"), reference.name, claim_scope),
         uid=uid(reference.uid, redaction_scope),
     )
 
@@ -234,14 +217,8 @@ def _redact_pool(pool: str, redaction_scope: RedactionScope) -> str:
     return redaction_scope.names.cluster_scoped(NameCategory.POOL, pool)
 
 
-def _taint_selector(
-    selector: dra.DeviceTaintSelector, redaction_scope: RedactionScope
-) -> dra.DeviceTaintSelector:
-    return (
-        selector
-        if selector.pool is None
-        else replace(selector, pool=_redact_pool(selector.pool, redaction_scope))
-    )
+def _taint_selector(selector: dra.DeviceTaintSelector, redaction_scope: RedactionScope) -> dra.DeviceTaintSelector:
+    return selector if selector.pool is None else replace(selector, pool=_redact_pool(selector.pool, redaction_scope))
 
 
 def _volume_id(disk: Any, redaction_scope: RedactionScope) -> Any:
@@ -261,9 +238,7 @@ def _redact_attribute(attribute: dra.DeviceAttribute, redaction_scope: Redaction
     return replace(
         attribute,
         string_value=None if string_value is None else redaction_scope.names.device_text(string_value),
-        string_values=None
-        if string_values is None
-        else tuple(map(redaction_scope.names.device_text, string_values)),
+        string_values=None if string_values is None else tuple(map(redaction_scope.names.device_text, string_values)),
     )
 
 
@@ -281,10 +256,7 @@ def _stateful_set(spec: apps.StatefulSetSpec, redaction_scope: RedactionScope) -
     """Replace the name of a claim template like that of a volume, because it becomes one."""
     claims = tuple(
         replace(
-            claim,
-            metadata=replace(
-                claim.metadata, name=redaction_scope.names.text(claim.name), namespace="", uid=""
-            ),
+            claim, metadata=replace(claim.metadata, name=redaction_scope.names.text(claim.name), namespace="", uid="")
         )
         for claim in spec.volume_claim_templates
     )
@@ -298,9 +270,7 @@ RULES: Final[dict[type, Rule]] = {
     m.NodeSelectorTerm: _node_selector_term,
     m.Condition: lambda condition, _: replace(condition, message=""),
     n.Taint: _taint,
-    n.ContainerImage: lambda image, redaction_scope: replace(
-        image, names=_images(image.names, redaction_scope)
-    ),
+    n.ContainerImage: lambda image, redaction_scope: replace(image, names=_images(image.names, redaction_scope)),
     p.PodSpec: _pod_spec,
     containers.Container: lambda container, redaction_scope: replace(
         container, image=redaction_scope.names.image(container.image)
@@ -321,9 +291,7 @@ RULES: Final[dict[type, Rule]] = {
     core.PodDisruptionBudgetStatus: lambda status, redaction_scope: replace(
         status,
         disrupted_pods={
-            redaction_scope.names.local(redaction_scope.namespace, name): time
-            if _TIME.fullmatch(time)
-            else ""
+            redaction_scope.names.local(redaction_scope.namespace, name): time if _TIME.fullmatch(time) else ""
             for name, time in status.disrupted_pods.items()
         },
     ),
@@ -339,13 +307,10 @@ RULES: Final[dict[type, Rule]] = {
         source, volume_handle=redaction_scope.names.volume_handle(source.volume_handle)
     ),
     storage.TopologySelectorLabelRequirement: lambda requirement, redaction_scope: replace(
-        requirement,
-        values=tuple(label_value(requirement.key, value, redaction_scope) for value in requirement.values),
+        requirement, values=tuple(label_value(requirement.key, value, redaction_scope) for value in requirement.values)
     ),
     storage.CsiNodeDriver: lambda driver, _: replace(driver, node_id=""),
-    dra.ResourcePool: lambda pool, redaction_scope: replace(
-        pool, name=_redact_pool(pool.name, redaction_scope)
-    ),
+    dra.ResourcePool: lambda pool, redaction_scope: replace(pool, name=_redact_pool(pool.name, redaction_scope)),
     dra.DeviceTaint: _taint,
     dra.DeviceTaintSelector: _taint_selector,
     dra.DeviceAllocationResult: lambda allocation_result, redaction_scope: replace(
@@ -377,8 +342,7 @@ RULES: Final[dict[type, Rule]] = {
     dra.DerivedAttribute: _redact_expression,
     dra.DeviceAttribute: _redact_attribute,
     apps.StatefulSetStatus: lambda status, redaction_scope: replace(
-        status,
-        update_revision=label_value("controller-revision-hash", status.update_revision, redaction_scope),
+        status, update_revision=label_value("controller-revision-hash", status.update_revision, redaction_scope)
     ),
     workload_autoscalers.AutoscalerTarget: lambda target, redaction_scope: replace(
         target, name=redaction_scope.names.local(redaction_scope.namespace, target.name)

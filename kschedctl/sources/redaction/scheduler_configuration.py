@@ -7,16 +7,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects import (
-    platforms,
-)
+from kschedctl.objects import platforms
 from kschedctl.sources.auxiliary_objects import embedded_configuration
-from kschedctl.sources.redaction.values import (
-    RedactionScope,
-    label_value,
-    node_name,
-    scheduler_name,
-)
+from kschedctl.sources.redaction.values import RedactionScope, label_value, node_name, scheduler_name
 
 _KEPT_CONFIGURATION_FIELDS: Final = frozenset(
     {"apiVersion", "kind", "name", "type", "key", "operator", "ignoredResources", "ignoredResourceGroups"}
@@ -28,12 +21,8 @@ def redact_aks_scheduler(
     spec: platforms.AksSchedulerSpec, redaction_scope: RedactionScope
 ) -> platforms.AksSchedulerSpec:
     """Redact the configuration that an AKS SchedulerConfiguration embeds."""
-    redacted_configuration = _redact_configuration(
-        embedded_configuration(spec.raw_config), "", redaction_scope
-    )
-    return replace(
-        spec, raw_config=json.dumps(redacted_configuration, default=str) if redacted_configuration else ""
-    )
+    redacted_configuration = _redact_configuration(embedded_configuration(spec.raw_config), "", redaction_scope)
+    return replace(spec, raw_config=json.dumps(redacted_configuration, default=str) if redacted_configuration else "")
 
 
 def _redact_configuration(config_value: Any, field: str, redaction_scope: RedactionScope) -> Any:
@@ -53,9 +42,7 @@ def _redact_configuration(config_value: Any, field: str, redaction_scope: Redact
                 for key, nested_value in config_value.items()
             }
         case list():
-            return [
-                _redact_configuration(nested_value, field, redaction_scope) for nested_value in config_value
-            ]
+            return [_redact_configuration(nested_value, field, redaction_scope) for nested_value in config_value]
         case str() if field not in _KEPT_CONFIGURATION_FIELDS:
             return scheduler_name(config_value, redaction_scope)
         case _:

@@ -8,10 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects import (
-    karpenter_labels,
-    platforms,
-)
+from kschedctl.objects import karpenter_labels, platforms
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.kinds import Kind, RedactedName
 from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
@@ -75,11 +72,7 @@ def uid(original_uid: str, redaction_scope: RedactionScope) -> str:
     """Keep a generated UID. Replace a handwritten one, which often contains the object's name."""
     namespace, slash, name = original_uid.partition("/")
     if not slash:
-        return (
-            original_uid
-            if _GENERATED_UID.fullmatch(original_uid)
-            else redaction_scope.names.text(original_uid)
-        )
+        return original_uid if _GENERATED_UID.fullmatch(original_uid) else redaction_scope.names.text(original_uid)
     return f"{redaction_scope.names.namespace(namespace)}/{redaction_scope.names.local(namespace, name)}"
 
 

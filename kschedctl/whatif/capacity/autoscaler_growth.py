@@ -56,9 +56,7 @@ class ClusterGrowth:
         """
         self._set_count_history.append(fill_result.sets)
         if self._set_count_history[-3:] == [fill_result.sets] * 3:
-            self._scale_up.add_assumptions(
-                ["new nodes were added, but no further complete set of pods fits on them"]
-            )
+            self._scale_up.add_assumptions(["new nodes were added, but no further complete set of pods fits on them"])
             return False
         pods_gained = (fill_result.sets - self._set_count_history[0]) * self._pods_per_set
         if self._target_sets is not None:
@@ -66,9 +64,7 @@ class ClusterGrowth:
         else:
             additional_pod_count = min(max(_FIRST_BATCH, 3 * pods_gained), _MAX_PODS - pods_gained)
             additional_sets = (
-                -(-additional_pod_count // self._pods_per_set)
-                if len(self._scale_up.nodes) < _MAX_NODES
-                else 0
+                -(-additional_pod_count // self._pods_per_set) if len(self._scale_up.nodes) < _MAX_NODES else 0
             )
         launched_nodes = self._launch_nodes_for_sets(
             max(min(additional_sets, max_sets - fill_result.sets), 1), fill_result
@@ -104,9 +100,7 @@ class ClusterGrowth:
                 return []
             admitted_pods = NewPods(session).admit(list(filter(None, next_pods)))
             with Simulator.attach(session).fork() as forked_simulator:
-                for pod_record in (
-                    pod_record for pod_record in admitted_pods if isinstance(pod_record, PodRecord)
-                ):
+                for pod_record in (pod_record for pod_record in admitted_pods if isinstance(pod_record, PodRecord)):
                     GroupMembers.for_cluster(session.cluster).add_queued_pod(pod_record)
                     forked_simulator.api_state.enqueue(to_api_pod(pod_record.pod), pod_record)
                 forked_simulator.settle()
@@ -115,10 +109,6 @@ class ClusterGrowth:
                 self.pods_without_new_node = (
                     []
                     if fork_scale_up.nodes
-                    else [
-                        tracked_pod
-                        for tracked_pod in forked_simulator.tasks
-                        if tracked_pod.no_scale_up_reasons
-                    ][:1]
+                    else [tracked_pod for tracked_pod in forked_simulator.tasks if tracked_pod.no_scale_up_reasons][:1]
                 )
                 return fork_scale_up.nodes

@@ -179,10 +179,7 @@ class CapacityCounter:
         )
 
     def _fill(
-        self,
-        fill_request: FillRequest,
-        batch_size: int,
-        on_settled: Callable[[SimulationResult], None] | None,
+        self, fill_request: FillRequest, batch_size: int, on_settled: Callable[[SimulationResult], None] | None
     ) -> CapacityResult:
         api_state = ApiState(self._base_session.objects)
         for api_object in fill_request.other_objects:
@@ -193,9 +190,7 @@ class CapacityCounter:
         for change in fill_request.changes:
             change.apply(api_state)
         reserve_headroom(api_state, fill_request.headroom)
-        simulator = Simulator.start(
-            api_state, self._base_session, self._options, pending=fill_request.place_pending
-        )
+        simulator = Simulator.start(api_state, self._base_session, self._options, pending=fill_request.place_pending)
         session = simulator.session
         ignored_pending_count = (
             0
@@ -204,14 +199,10 @@ class CapacityCounter:
         )
         simulator.settle()
         if on_settled is not None:
-            on_settled(
-                SimulationResult(simulator, SimulationSpec(changes=fill_request.changes), self._base_session)
-            )
+            on_settled(SimulationResult(simulator, SimulationSpec(changes=fill_request.changes), self._base_session))
         for new_node in api_state.scale_up.nodes if fill_request.headroom else ():
             api_state.put(without_headroom(new_node.node, fill_request.headroom))
-        source_pods = [
-            create_extra_replicas(api_state, replica_source, 1) for replica_source in fill_request.wanted
-        ]
+        source_pods = [create_extra_replicas(api_state, replica_source, 1) for replica_source in fill_request.wanted]
         own_claims_flags = list(map(needs_own_claims, (pods[0] for pods in source_pods), fill_request.wanted))
         for i, replica_source in enumerate(fill_request.wanted):
             if own_claims_flags[i]:
@@ -232,26 +223,17 @@ class CapacityCounter:
             api_state, session, pod_supplies, fill_request.headroom, fill_request.target_sets
         )
         set_limit = (
-            fill_request.max_sets
-            if fill_request.past_room or can_autoscale
-            else _max_sets(session, fill_request)
+            fill_request.max_sets if fill_request.past_room or can_autoscale else _max_sets(session, fill_request)
         )
         required_sets = fill_request.target_sets or 1
         exceeded_quotas = session.quotas.exceeded_limits(
             [
-                (
-                    pod_supply.template_pod or pod_supply.records[0].pod,
-                    pod_supply.pods_per_set * required_sets,
-                )
+                (pod_supply.template_pod or pod_supply.records[0].pod, pod_supply.pods_per_set * required_sets)
                 for pod_supply in pod_supplies
             ]
         )
         fill_result = fill_cluster(
-            session,
-            pod_supplies,
-            set_limit,
-            decision_inspector,
-            cluster_growth.grow if can_autoscale else None,
+            session, pod_supplies, set_limit, decision_inspector, cluster_growth.grow if can_autoscale else None
         )
         if can_autoscale and fill_result.blocking_supply is None:
             set_limit = fill_result.sets

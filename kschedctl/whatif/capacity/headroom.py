@@ -46,18 +46,12 @@ def parse_headroom(headroom_text: str) -> Headroom:
     if resource and _PERCENTAGE.fullmatch(amount_text) and float(amount_text[:-1]) <= 100:
         return Headroom(resource, percent=float(amount_text[:-1]))
     try:
-        if (
-            resource
-            and equals_sign
-            and not amount_text.endswith("%")
-            and parse_quantity(amount_text).nano >= 0
-        ):
+        if resource and equals_sign and not amount_text.endswith("%") and parse_quantity(amount_text).nano >= 0:
             return Headroom(resource, amount=parse_quantity(amount_text))
     except QuantityError:
         pass
     raise UsageError(
-        f"invalid headroom {headroom_text!r}",
-        hint="Use a percentage or a quantity, such as cpu=10% or memory=2Gi.",
+        f"invalid headroom {headroom_text!r}", hint="Use a percentage or a quantity, such as cpu=10% or memory=2Gi."
     )
 
 

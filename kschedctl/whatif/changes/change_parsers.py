@@ -132,9 +132,7 @@ def parse_taint(argument_text: str, change_context: ChangeContext) -> list[Chang
     elif not colon:
         raise MalformedChangeError(f"taint {taint_text!r} is missing an effect")
     if effect not in (*_TAINT_EFFECTS, "") or (not effect and not should_remove):
-        raise MalformedChangeError(
-            f"invalid taint effect {effect!r}; expected one of {', '.join(_TAINT_EFFECTS)}"
-        )
+        raise MalformedChangeError(f"invalid taint effect {effect!r}; expected one of {', '.join(_TAINT_EFFECTS)}")
     taint_key, _, taint_value = key_and_value.partition("=")
     _check_label(taint_key, taint_value)
     return [TaintNodes(node_selection, Taint(key=taint_key, value=taint_value, effect=effect), should_remove)]

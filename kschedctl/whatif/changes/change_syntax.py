@@ -25,23 +25,15 @@ class ChangeSyntax(Struct, frozen=True):
 
 CHANGE_SYNTAXES: Final[Mapping[str, ChangeSyntax]] = MappingProxyType(
     {
-        "drain": ChangeSyntax(
-            "NODE|SELECTOR", "zone=eu-1b", "Cordon nodes and evict their pods, all at once."
-        ),
-        "remove-node": ChangeSyntax(
-            "NODE|SELECTOR", "n4", "Remove nodes without draining them (see --fail-mode)."
-        ),
+        "drain": ChangeSyntax("NODE|SELECTOR", "zone=eu-1b", "Cordon nodes and evict their pods, all at once."),
+        "remove-node": ChangeSyntax("NODE|SELECTOR", "n4", "Remove nodes without draining them (see --fail-mode)."),
         "cordon": ChangeSyntax("NODE|SELECTOR", "n4", "Mark nodes as unschedulable."),
         "uncordon": ChangeSyntax("NODE|SELECTOR", "n4", "Mark nodes as schedulable."),
         "fail-domain": ChangeSyntax(
-            "KEY=VALUE",
-            "topology.kubernetes.io/zone=eu-1b",
-            "Fail all nodes with this label (see --fail-mode).",
+            "KEY=VALUE", "topology.kubernetes.io/zone=eu-1b", "Fail all nodes with this label (see --fail-mode)."
         ),
         "add-node": ChangeSyntax(
-            "FILE[=N]|like=NODE[=N]",
-            "like=n4=3",
-            "Add N copies of each node in a file, or of an existing node.",
+            "FILE[=N]|like=NODE[=N]", "like=n4=3", "Add N copies of each node in a file, or of an existing node."
         ),
         "scale": ChangeSyntax("KIND/NAME=N", "deployment/web=5", "Set a workload's replica count."),
         "replicas": ChangeSyntax("current|min|max", "max", "Scale autoscaled workloads to a bound."),
@@ -50,9 +42,7 @@ CHANGE_SYNTAXES: Final[Mapping[str, ChangeSyntax]] = MappingProxyType(
             "deployment/web=urgent",
             "Set the priority of a pod or workload without restarting pods.",
         ),
-        "delete": ChangeSyntax(
-            "KIND/NAME", "deployment/web", "Delete an object, including a workload's pods."
-        ),
+        "delete": ChangeSyntax("KIND/NAME", "deployment/web", "Delete an object, including a workload's pods."),
         "taint": ChangeSyntax(
             "'NODE|SELECTOR KEY[=VALUE]:EFFECT[-]'",
             "n4 dedicated=gpu:NoSchedule",
@@ -61,9 +51,7 @@ CHANGE_SYNTAXES: Final[Mapping[str, ChangeSyntax]] = MappingProxyType(
         "label": ChangeSyntax(
             "'NODE|SELECTOR KEY=VALUE|KEY-'", "n4 disk=ssd", "Set a node label; a trailing - removes it."
         ),
-        "patch": ChangeSyntax(
-            "FILE", "patch.yaml", "Apply JSON merge patches to objects, by kind and metadata.name."
-        ),
+        "patch": ChangeSyntax("FILE", "patch.yaml", "Apply JSON merge patches to objects, by kind and metadata.name."),
     }
 )
 """The syntax of each change, by option name."""

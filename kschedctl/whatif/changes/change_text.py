@@ -55,12 +55,8 @@ def parse_change(
 
 def describe_change_argument(change_kind: str, argument_text: str, context: ChangeContext) -> str:
     """Describe a change for a report."""
-    is_unreachable = (
-        change_kind in ("fail-domain", "remove-node") and context.fail_mode is FailMode.UNREACHABLE
-    )
-    return (
-        f"{change_kind} {argument_text} (unreachable)" if is_unreachable else f"{change_kind} {argument_text}"
-    )
+    is_unreachable = change_kind in ("fail-domain", "remove-node") and context.fail_mode is FailMode.UNREACHABLE
+    return f"{change_kind} {argument_text} (unreachable)" if is_unreachable else f"{change_kind} {argument_text}"
 
 
 def describe_change(change: Change) -> str:
@@ -73,13 +69,9 @@ def describe_change(change: Change) -> str:
         case Cordon(node_selection, cordoned):
             return f"{'cordon' if cordoned else 'uncordon'} {node_selection}"
         case FailDomain(label_key, label_value, mode):
-            return describe_change_argument(
-                "fail-domain", f"{label_key}={label_value}", ChangeContext(fail_mode=mode)
-            )
+            return describe_change_argument("fail-domain", f"{label_key}={label_value}", ChangeContext(fail_mode=mode))
         case AddNode(node_count, source_node_name, template):
-            node_source = (
-                f"like={source_node_name}" if source_node_name else template.name if template else ""
-            )
+            node_source = f"like={source_node_name}" if source_node_name else template.name if template else ""
             return f"add-node {node_source}" if node_count == 1 else f"add-node {node_source}={node_count}"
         case Scale(workload, replicas):
             return f"scale {workload}={replicas}"

@@ -29,25 +29,14 @@ from kschedctl.simulation.apply import apply_object, delete_workload
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
-from kschedctl.simulation.nodes import (
-    add_nodes,
-    evict_intolerant_pods,
-    fail_domain,
-    remove_nodes,
-    shutdown_mode,
-)
+from kschedctl.simulation.nodes import add_nodes, evict_intolerant_pods, fail_domain, remove_nodes, shutdown_mode
 from kschedctl.simulation.replicas import scale
 from kschedctl.sources.auxiliary_objects import auxiliary_problems
 from kschedctl.sources.line_map import path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.unknown_fields import unknown_field_text
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
-from kschedctl.whatif.changes.targets import (
-    DEFAULT_NAMESPACE,
-    find_nodes,
-    find_nodes_to_drain,
-    find_object,
-)
+from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_nodes, find_nodes_to_drain, find_object
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.replica_sets import with_changed_template
@@ -130,12 +119,8 @@ class FailDomain(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        nodes_by_name = {
-            node.name: node for node in (*world.loaded.all(Node), *world.all(Node))
-        }  # some may be gone
-        nodes = select_nodes(
-            [nodes_by_name[name] for name in sorted(nodes_by_name)], f"{self.key}={self.value}"
-        )
+        nodes_by_name = {node.name: node for node in (*world.loaded.all(Node), *world.all(Node))}  # some may be gone
+        nodes = select_nodes([nodes_by_name[name] for name in sorted(nodes_by_name)], f"{self.key}={self.value}")
         fail_domain(world, self.key, self.value, nodes, self.mode)
 
 
@@ -200,9 +185,7 @@ class Scale(Change):
 
 def _owning_deployment(world: ApiState, workload: Workload) -> WorkloadKey | None:
     owner = workload.metadata.controller
-    deployment = (
-        owner and owner.kind == "Deployment" and world.find(Deployment, owner.name, workload.namespace)
-    )
+    deployment = owner and owner.kind == "Deployment" and world.find(Deployment, owner.name, workload.namespace)
     return workload_key(deployment) if deployment else None
 
 

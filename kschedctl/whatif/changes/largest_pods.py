@@ -21,9 +21,9 @@ def largest_pods(cluster: ClusterState, max_pods: int) -> list[list[str]]:
     node_rows = pod_table.node[bound_pods]
     pod_requests = pod_table.classes.requests[pod_table.pod_class[bound_pods]]
     allocatable = cluster.nodes.allocatable[node_rows]
-    dominant_share = np.divide(
-        pod_requests, allocatable, out=np.zeros(pod_requests.shape), where=allocatable > 0
-    ).max(axis=1)
+    dominant_share = np.divide(pod_requests, allocatable, out=np.zeros(pod_requests.shape), where=allocatable > 0).max(
+        axis=1
+    )
     sort_order = np.lexsort((bound_pods, -dominant_share, node_rows))
     sorted_nodes = node_rows[sort_order]
     rank_on_node = np.arange(len(sort_order)) - np.searchsorted(sorted_nodes, sorted_nodes)

@@ -9,9 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.context import SYSTEM_PRIORITY_CLASSES
 from kschedctl.errors import UsageError
-from kschedctl.objects.apps import (
-    CronJob,
-)
+from kschedctl.objects.apps import CronJob
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
@@ -58,8 +56,7 @@ def with_priority(api_object: _T, priority: int | str) -> _T:
             return replace(api_object, spec=_with_spec_priority(api_object.spec, priority))
         case CronJob():
             job_template = replace(
-                api_object.spec.job_template,
-                spec=_with_template_priority(api_object.spec.job_template.spec, priority),
+                api_object.spec.job_template, spec=_with_template_priority(api_object.spec.job_template.spec, priority)
             )
             return replace(api_object, spec=replace(api_object.spec, job_template=job_template))
         case _ if isinstance(api_object, WORKLOAD_TYPES):
@@ -68,9 +65,7 @@ def with_priority(api_object: _T, priority: int | str) -> _T:
 
 
 def _with_template_priority(spec: Any, priority: int | str) -> Any:
-    return replace(
-        spec, template=replace(spec.template, spec=_with_spec_priority(spec.template.spec, priority))
-    )
+    return replace(spec, template=replace(spec.template, spec=_with_spec_priority(spec.template.spec, priority)))
 
 
 def _with_spec_priority(spec: PodSpec, priority: int | str) -> PodSpec:

@@ -8,15 +8,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
-from kschedctl.objects.apps import (
-    CronJob,
-    DaemonSet,
-    Deployment,
-    Job,
-    ReplicaSet,
-    ReplicationController,
-    StatefulSet,
-)
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.replacement import replacement_pod
@@ -48,9 +40,7 @@ class ReplicaSource(Struct, frozen=True):
         return source_key if source_key.name else source_key._replace(name=self.source.metadata.generate_name)
 
 
-def create_extra_replicas(
-    api_state: ApiState, replica_source: ReplicaSource, replica_count: int
-) -> list[Pod]:
+def create_extra_replicas(api_state: ApiState, replica_source: ReplicaSource, replica_count: int) -> list[Pod]:
     """Return additional pods, and create the ReplicaSet, Job or claims that they need.
 
     Raises:
@@ -83,9 +73,7 @@ def _expand_source(api_state: ApiState, pod_or_workload: Pod | Workload, replica
     match pod_or_workload:
         case Pod():
             new_pod_names = islice(
-                generated_names(
-                    f"{pod_or_workload.name or pod_or_workload.metadata.generate_name}-", used_names
-                ),
+                generated_names(f"{pod_or_workload.name or pod_or_workload.metadata.generate_name}-", used_names),
                 replica_count,
             )
             return Expansion(tuple(replacement_pod(pod_or_workload, pod_name) for pod_name in new_pod_names))
@@ -109,17 +97,11 @@ def _expand_source(api_state: ApiState, pod_or_workload: Pod | Workload, replica
             return expand_job(_with_parallelism(pod_or_workload, replica_count), used_names)
         case CronJob():
             job_template = pod_or_workload.spec.job_template
-            job = _with_parallelism(
-                Job(metadata=pod_or_workload.metadata, spec=job_template.spec), replica_count
-            )
-            spec = replace(
-                pod_or_workload.spec, suspend=False, job_template=replace(job_template, spec=job.spec)
-            )
+            job = _with_parallelism(Job(metadata=pod_or_workload.metadata, spec=job_template.spec), replica_count)
+            spec = replace(pod_or_workload.spec, suspend=False, job_template=replace(job_template, spec=job.spec))
             return expand_cron_job(replace(pod_or_workload, spec=spec))
         case DaemonSet():
-            raise UsageError(
-                f"cannot count replicas of {workload_key(pod_or_workload)}: it runs one pod per node"
-            )
+            raise UsageError(f"cannot count replicas of {workload_key(pod_or_workload)}: it runs one pod per node")
 
 
 def _with_parallelism(job: Job, replica_count: int) -> Job:

@@ -9,13 +9,7 @@ from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_selection import (
-    ALL_NODES,
-    SELECTOR_CHARS,
-    did_you_mean,
-    parse_selector,
-    select_nodes,
-)
+from kschedctl.objects.node_selection import ALL_NODES, SELECTOR_CHARS, did_you_mean, parse_selector, select_nodes
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Store
 
@@ -56,9 +50,7 @@ def find_nodes_to_drain(world: ApiState, *names_or_selectors: str) -> list[Node]
         if name_or_selector == ALL_NODES or SELECTOR_CHARS.search(name_or_selector):
             nodes = [node for node in matching_nodes if world.loaded.find(Node, node.name) is not None]
         if not nodes:
-            hint = (
-                f"A selector never drains added nodes. Select them by name, such as {matching_nodes[0].name}."
-            )
+            hint = f"A selector never drains added nodes. Select them by name, such as {matching_nodes[0].name}."
             raise UsageError(f"{name_or_selector!r} matches only nodes that this command added", hint=hint)
         selected_nodes.update((node.name, node) for node in nodes)
     return list(selected_nodes.values())

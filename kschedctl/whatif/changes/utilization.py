@@ -66,9 +66,7 @@ def unschedulable_reason(node: Node) -> UnschedulableReason | None:
 def is_tainted_control_plane(node: Node) -> bool:
     """Return whether a node belongs to the control plane and has a taint that keeps ordinary pods away."""
     hard_taint_keys = {taint.key for taint in node.spec.taints if taint.is_hard}
-    return bool(hard_taint_keys) and not CONTROL_PLANE_ROLES.isdisjoint(
-        hard_taint_keys | node.metadata.labels.keys()
-    )
+    return bool(hard_taint_keys) and not CONTROL_PLANE_ROLES.isdisjoint(hard_taint_keys | node.metadata.labels.keys())
 
 
 class ResourceUsage(Struct, frozen=True):
@@ -84,19 +82,12 @@ class ResourceUsage(Struct, frozen=True):
 
     def shortfall_text(self, resource: str, percent: float) -> str:
         """Say how much to free or to add so that a percentage is free."""
-        usable_fraction, format_amount = (
-            1 - Fraction(str(percent)) / 100,
-            partial(format_resource_amount, resource),
-        )
+        usable_fraction, format_amount = (1 - Fraction(str(percent)) / 100, partial(format_resource_amount, resource))
         excess_requests = self.requested - usable_fraction * self.allocatable
         add_nodes_text = (
-            f", or add nodes with {format_amount(ceil(excess_requests / usable_fraction))}"
-            if usable_fraction
-            else ""
+            f", or add nodes with {format_amount(ceil(excess_requests / usable_fraction))}" if usable_fraction else ""
         )
-        usage_text = (
-            f"pods request {format_amount(self.requested)} of {format_amount(self.allocatable)} {resource}"
-        )
+        usage_text = f"pods request {format_amount(self.requested)} of {format_amount(self.allocatable)} {resource}"
         return f"{usage_text}; lower requests by {format_amount(ceil(excess_requests))}{add_nodes_text} {resource}"
 
 
@@ -142,9 +133,7 @@ class Utilization(Struct, frozen=True):
 
     def total(self, node_names: Container[str] | None = None) -> Mapping[str, ResourceUsage]:
         """Return the usage of each resource on all schedulable nodes, or on the named ones among them."""
-        return self._sum_usage(
-            np.array([node_names is None or node.name in node_names for node in self.nodes], bool)
-        )
+        return self._sum_usage(np.array([node_names is None or node.name in node_names for node in self.nodes], bool))
 
     def by_label(self, label_keys: Sequence[str]) -> Mapping[str, Mapping[str, ResourceUsage]]:
         """Return usage grouped by the first of `label_keys` that each node has.
@@ -205,9 +194,7 @@ def _requests_per_node(cluster: ClusterState) -> npt.NDArray[np.int64]:
         return int64_sums
     bound_pods = np.flatnonzero(pod_table.node >= 0)
     exact_sums = np.zeros(int64_sums.shape, object)
-    np.add.at(
-        exact_sums, pod_table.node[bound_pods], requests.astype(object)[pod_table.pod_class[bound_pods]]
-    )
+    np.add.at(exact_sums, pod_table.node[bound_pods], requests.astype(object)[pod_table.pod_class[bound_pods]])
     return np.clip(exact_sums, INT64_MIN, INT64_MAX).astype(np.int64)
 
 

@@ -12,12 +12,7 @@ from msgspec.structs import replace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.controllers.node_drainer import (
-    DrainAction,
-    DrainOptions,
-    NodeDrainer,
-    PodOnDrainedNode,
-)
+from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions, NodeDrainer, PodOnDrainedNode
 from kschedctl.simulation.disruption_budgets import PdbState
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
@@ -87,11 +82,7 @@ class DrainSimulation(SimulationResult):
         simulator.settle()
         self.simulator, self.api_state, self._options = simulator, simulator.api_state, options
         self.tasks, self.evictions = simulator.tasks, simulator.api_state.evictions
-        self.pods, self.waves, self.unscheduled_per_batch = (
-            list[PodOnDrainedNode](),
-            0,
-            list[list[TrackedPod]](),
-        )
+        self.pods, self.waves, self.unscheduled_per_batch = (list[PodOnDrainedNode](), 0, list[list[TrackedPod]]())
         self._already_pending_pods = {
             tracked_pod for tracked_pod in self.tasks if tracked_pod.was_pending and not tracked_pod.placed
         }
@@ -130,10 +121,7 @@ class DrainSimulation(SimulationResult):
     def returning_pods(self) -> list[TrackedPod]:
         """The replacement pods that are scheduled on a drained node because they tolerate the cordon."""
         nodes = set(self.nodes)
-        evicted_pods = [
-            *(pod.task for pod in self.pods),
-            *(eviction.successor for eviction in self.evictions),
-        ]
+        evicted_pods = [*(pod.task for pod in self.pods), *(eviction.successor for eviction in self.evictions)]
         return [
             tracked_pod
             for tracked_pod in dict.fromkeys(evicted_pods)

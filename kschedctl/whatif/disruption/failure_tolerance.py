@@ -79,10 +79,7 @@ class FailureTolerance(Struct, frozen=True):
         simulator.api_state.commit_claims()  # once, not in every fork
         simulator.sync()
         has_fatal_failure = False
-        for failure_unit, simultaneous_failures in (
-            (FailureUnit.ZONES, self.zones),
-            (FailureUnit.NODES, self.nodes),
-        ):
+        for failure_unit, simultaneous_failures in ((FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)):
             for failure in (
                 self._simulate_failures(simulator, failure_unit, simultaneous_failures, observer, workers)
                 if simultaneous_failures and not has_fatal_failure
@@ -109,9 +106,7 @@ class FailureTolerance(Struct, frozen=True):
     ) -> Iterator[FatalFailure]:
         nodes_by_domain: dict[str, list[str]] = {}
         for node in simulator.api_state.nodes:
-            domain_name = (
-                node.name if failure_unit is FailureUnit.NODES else node.metadata.first_label(ZONE_KEYS)
-            )
+            domain_name = node.name if failure_unit is FailureUnit.NODES else node.metadata.first_label(ZONE_KEYS)
             if domain_name is not None:
                 nodes_by_domain.setdefault(domain_name, []).append(node.name)
         if not (combination_count := comb(len(nodes_by_domain), simultaneous_failures)):
@@ -179,14 +174,11 @@ def unscheduled_after_node_loss(
         forked_simulator.settle()
         if explain:
             forked_simulator.explain(forked_simulator.newly_unscheduled)
-        return tuple(
-            sorted(forked_simulator.newly_unscheduled, key=lambda tracked_pod: not tracked_pod.pending)
-        )
+        return tuple(sorted(forked_simulator.newly_unscheduled, key=lambda tracked_pod: not tracked_pod.pending))
 
 
 def _simulate_failure(
-    shared_args: tuple[Simulator, Mapping[str, Sequence[str]], FailMode, FailureUnit],
-    failed_domains: tuple[str, ...],
+    shared_args: tuple[Simulator, Mapping[str, Sequence[str]], FailMode, FailureUnit], failed_domains: tuple[str, ...]
 ) -> FatalFailure:
     simulator, nodes_by_domain, fail_mode, failure_unit = shared_args
     zones = failed_domains if failure_unit is FailureUnit.ZONES else ()

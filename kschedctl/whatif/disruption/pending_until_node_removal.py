@@ -68,15 +68,10 @@ def find_pending_until_node_removal(drain_result: DrainSimulation) -> list[Pendi
         ):
             pod_class = tracked_pod.record.pod_class
             if pod_class.index not in fits_by_class or pod_class.has_own_claims:
-                fits_by_class[pod_class.index] = _fits_when_honoring_taints(
-                    drain_result.session, tracked_pod.record
-                )
+                fits_by_class[pod_class.index] = _fits_when_honoring_taints(drain_result.session, tracked_pod.record)
             unblocked_pods.append(
                 PendingUntilNodeRemoval(
-                    tracked_pod.name,
-                    node,
-                    _required_spread_keys(tracked_pod.pod),
-                    fits_by_class[pod_class.index],
+                    tracked_pod.name, node, _required_spread_keys(tracked_pod.pod), fits_by_class[pod_class.index]
                 )
             )
     return unblocked_pods

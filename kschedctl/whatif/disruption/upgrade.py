@@ -89,9 +89,7 @@ class UpgradeSimulation(DrainSimulation):
     @property
     def karpenter_blockers(self) -> list[str]:
         """What keeps Karpenter from starting the last step."""
-        return [
-            obstacle_text for obstacle_text, is_blocking in self.karpenter_obstacles.items() if is_blocking
-        ]
+        return [obstacle_text for obstacle_text, is_blocking in self.karpenter_obstacles.items() if is_blocking]
 
     @property
     def succeeds(self) -> bool:
@@ -116,9 +114,7 @@ class UpgradeSimulation(DrainSimulation):
         evicted_pods = [*(pod.task for pod in pods), *(eviction.successor for eviction in self.evictions)]
         blocked_pod_names = {pod.pod.full_name for pod in pods if not pod.wave}
         returned_pods_by_key = {
-            tracked_pod.key: tracked_pod
-            for tracked_pod in evicted_pods
-            if tracked_pod and tracked_pod.node in nodes
+            tracked_pod.key: tracked_pod for tracked_pod in evicted_pods if tracked_pod and tracked_pod.node in nodes
         }
         return [
             returned_pod
@@ -135,9 +131,7 @@ class UpgradeSimulation(DrainSimulation):
                 from kschedctl.whatif.disruption.upgrade_karpenter import drift_obstacles
 
                 for obstacle_text, is_permanent in drift_obstacles(self.api_state, node_batch):
-                    self.karpenter_obstacles[obstacle_text] = (
-                        is_permanent and not self._options.disable_eviction
-                    )
+                    self.karpenter_obstacles[obstacle_text] = is_permanent and not self._options.disable_eviction
                 if self.karpenter_blockers:
                     self.steps.append(UpgradeStep(pool, (), node_batch, False, (), 0, ()))
                     return False
@@ -150,10 +144,7 @@ class UpgradeSimulation(DrainSimulation):
                 _cordon(self.api_state, pool.nodes)
             self._drain(pool, added_nodes, node_batch, removes_surge=False)
             if strategy.in_place:
-                take_nodes_down, finish_replacement = (
-                    partial(_shut_down, node_batch),
-                    partial(_reimage, node_batch),
-                )
+                take_nodes_down, finish_replacement = (partial(_shut_down, node_batch), partial(_reimage, node_batch))
             else:
                 take_nodes_down, finish_replacement = (
                     partial(_replace_nodes, node_batch, ()),
@@ -180,18 +171,14 @@ class UpgradeSimulation(DrainSimulation):
         pods = self._evict(self.nodes)
         terminating_pods = [pod.full_name for pod in api_state.pods_on(self.nodes) if pod.is_terminating]
         drain_seconds = simulator.loop.seconds - start_seconds
-        self.steps.append(
-            UpgradeStep(pool, surge_nodes, nodes, removes_surge, pods, drain_seconds, terminating_pods)
-        )
+        self.steps.append(UpgradeStep(pool, surge_nodes, nodes, removes_surge, pods, drain_seconds, terminating_pods))
 
     def _complete_step(
         self, take_nodes_down: Callable[[ApiState], None], finish_replacement: Callable[[ApiState], None]
     ) -> bool:
         """Call `finish_replacement` and return True if the drain completed and every pod has a node after `take_nodes_down`."""
         upgrade_step, returning_pods = self.steps[-1], self.returning_pods
-        strategy = (
-            upgrade_step.pool.strategy
-        )  # in place, a returning pod would be down for as long as its node
+        strategy = upgrade_step.pool.strategy  # in place, a returning pod would be down for as long as its node
         if (
             self.pdb_blocked_pods
             or self.unmanaged_pods
@@ -218,9 +205,7 @@ class UpgradeSimulation(DrainSimulation):
         )
         with self.simulator.fork() as forked_simulator:
             if is_at_limit:  # a node that can launch only after the old one is gone comes too late
-                forked_simulator.api_state.autoscaling = replace(
-                    forked_simulator.api_state.autoscaling, enabled=False
-                )
+                forked_simulator.api_state.autoscaling = replace(forked_simulator.api_state.autoscaling, enabled=False)
             apply_node_change(forked_simulator.api_state)
             forked_simulator.settle()
             tracked_pods = map(forked_simulator.api_state.tracked_by_key.get, unscheduled_pod_keys)
@@ -247,9 +232,7 @@ def _cordon(api_state: ApiState, nodes: Sequence[Node]) -> None:
 
 
 def _replace_nodes(nodes: Sequence[Node], nodes_to_recreate: Sequence[Node], api_state: ApiState) -> None:
-    _add_node_copies(
-        api_state, nodes_to_recreate
-    )  # first, because a copy takes its static pods from the original
+    _add_node_copies(api_state, nodes_to_recreate)  # first, because a copy takes its static pods from the original
     remove_nodes(api_state, nodes)
 
 

@@ -7,13 +7,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.karpenter.pod_batch import has_do_not_disrupt
-from kschedctl.autoscaling.karpenter.resources import (
-    NANOS_PER_UNIT,
-    NODES,
-    Amounts,
-    parse_amounts,
-    sum_amounts,
-)
+from kschedctl.autoscaling.karpenter.resources import NANOS_PER_UNIT, NODES, Amounts, parse_amounts, sum_amounts
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -29,9 +23,7 @@ def limit_surge_to_node_pool(api_state: ApiState, pool: UpgradePool) -> UpgradeP
     node_pool = api_state.find(NodePool, pool.nodes[0].metadata.labels.get(NODE_POOL, ""))
     if node_pool is None:
         return pool
-    allowed_surge, restriction_text = min(
-        _surge_bounds(api_state, pool, node_pool), default=(pool.max_surge, "")
-    )
+    allowed_surge, restriction_text = min(_surge_bounds(api_state, pool, node_pool), default=(pool.max_surge, ""))
     if allowed_surge >= pool.max_surge and node_pool.is_ready:
         return pool
     return replace(
@@ -45,10 +37,7 @@ def limit_surge_to_node_pool(api_state: ApiState, pool: UpgradePool) -> UpgradeP
 def _surge_bounds(api_state: ApiState, pool: UpgradePool, node_pool: NodePool) -> Iterator[tuple[int, str]]:
     pool_name = node_pool.name
     if not node_pool.is_ready:
-        yield (
-            0,
-            f"NodePool {pool_name} is not Ready, so it adds no surge node and may not replace drained nodes",
-        )
+        yield (0, f"NodePool {pool_name} is not Ready, so it adds no surge node and may not replace drained nodes")
         return
     used_pool_capacity = sum_amounts(
         _capacity(node) for node in api_state.all(Node) if node.metadata.labels.get(NODE_POOL) == pool_name
@@ -78,25 +67,18 @@ def drift_obstacles(api_state: ApiState, nodes: Sequence[Node]) -> Iterator[tupl
         yield f"Karpenter is stopped: {reason}", True
     node_pool = api_state.find(NodePool, nodes[0].metadata.labels[NODE_POOL]) or NodePool()
     for disruption_budget in node_pool.spec.disruption.budgets:
-        if not disruption_budget.nodes.strip("0%") and "Drifted" in (
-            disruption_budget.reasons or ["Drifted"]
-        ):
+        if not disruption_budget.nodes.strip("0%") and "Drifted" in (disruption_budget.reasons or ["Drifted"]):
             schedule_text = (
                 f' for {disruption_budget.duration} from "{disruption_budget.schedule}" UTC'
                 if disruption_budget.schedule
                 else ""
             )
             yield f"NodePool {node_pool.name} has a disruption budget of 0{schedule_text}", not schedule_text
-    permanent_blockers = [
-        node.name for node in nodes if node.metadata.annotations.get(DO_NOT_DISRUPT) == "true"
-    ]
+    permanent_blockers = [node.name for node in nodes if node.metadata.annotations.get(DO_NOT_DISRUPT) == "true"]
     temporary_blockers: list[str] = []
-    claim_by_provider_id = {
-        node_claim.status.provider_id: node_claim.spec for node_claim in api_state.all(NodeClaim)
-    }
+    claim_by_provider_id = {node_claim.status.provider_id: node_claim.spec for node_claim in api_state.all(NodeClaim)}
     claim_spec_by_node = {
-        node.name: claim_by_provider_id.get(node.spec.provider_id, node_pool.spec.template.spec)
-        for node in nodes
+        node.name: claim_by_provider_id.get(node.spec.provider_id, node_pool.spec.template.spec) for node in nodes
     }
     for pod in api_state.pods_on(node_names):
         if not pod.is_terminating and has_do_not_disrupt(pod, now):
@@ -107,7 +89,4 @@ def drift_obstacles(api_state: ApiState, nodes: Sequence[Node]) -> Iterator[tupl
             )
             (temporary_blockers if is_temporary else permanent_blockers).append(pod.full_name)
     for annotated_names in filter(None, (permanent_blockers, temporary_blockers)):
-        yield (
-            f"{DO_NOT_DISRUPT} is set on {format_names(annotated_names)}",
-            annotated_names is permanent_blockers,
-        )
+        yield (f"{DO_NOT_DISRUPT} is set on {format_names(annotated_names)}", annotated_names is permanent_blockers)

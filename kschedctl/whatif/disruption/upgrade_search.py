@@ -54,13 +54,9 @@ class UpgradeTrials(Struct, frozen=True):
         first_result = self._run(upgrade_settings, 0)
         layout_count = max(pool.surge_layouts for pool in first_result.pools) if first_result.succeeds else 1
         other_results = (self._run(upgrade_settings, zone) for zone in range(1, layout_count))
-        return next(
-            (layout_result for layout_result in other_results if not layout_result.succeeds), first_result
-        )
+        return next((layout_result for layout_result in other_results if not layout_result.succeeds), first_result)
 
-    def smallest_surge(
-        self, upgrade_settings: UpgradeSettings, upgrade_result: UpgradeSimulation
-    ) -> int | None:
+    def smallest_surge(self, upgrade_settings: UpgradeSettings, upgrade_result: UpgradeSimulation) -> int | None:
         """Return the smallest surge that was seen to work, or None.
 
         `upgrade_result` is what `run(settings)` returned.
@@ -79,16 +75,12 @@ class UpgradeTrials(Struct, frozen=True):
             )
 
         surge_limit = (
-            current_surge
-            if upgrade_result.succeeds and is_uniform
-            else max(len(pool.nodes) for pool in pools)
+            current_surge if upgrade_result.succeeds and is_uniform else max(len(pool.nodes) for pool in pools)
         )
         surge_count = 0 if all(pool.max_unavailable for pool in pools) else 1
         failed_surge = surge_count - 1
         while not (trial_upgrade := run(surge_count)).succeeds:
-            if surge_count >= surge_limit or (
-                not upgrade_result.succeeds and _fails_with_any_surge(trial_upgrade)
-            ):
+            if surge_count >= surge_limit or (not upgrade_result.succeeds and _fails_with_any_surge(trial_upgrade)):
                 return None
             failed_surge, surge_count = (
                 surge_count,
@@ -97,18 +89,14 @@ class UpgradeTrials(Struct, frozen=True):
         while surge_count - failed_surge > 1:
             midpoint_surge = (failed_surge + surge_count) // 2
             failed_surge, surge_count = (
-                (failed_surge, midpoint_surge)
-                if run(midpoint_surge).succeeds
-                else (midpoint_surge, surge_count)
+                (failed_surge, midpoint_surge) if run(midpoint_surge).succeeds else (midpoint_surge, surge_count)
             )
         return surge_count
 
     def _run(self, upgrade_settings: UpgradeSettings, first_zone: int) -> UpgradeSimulation:
         platform = self.base_session.mutator.platform.name if self.base_session.mutator else ""
         with self.start_simulator() as simulator:
-            pools = upgrade_pools(
-                find_nodes_to_drain(simulator.api_state, *self.targets), platform, upgrade_settings
-            )
+            pools = upgrade_pools(find_nodes_to_drain(simulator.api_state, *self.targets), platform, upgrade_settings)
             if simulator.api_state.all(NodePool):
                 from kschedctl.whatif.disruption.upgrade_karpenter import limit_surge_to_node_pool
 
@@ -150,16 +138,12 @@ def simulate_upgrade(
         simulator = start_simulator(
             base_session, options, spec
         )  # not a fork, because the report reads the final state
-        simulator.reporting = ReportingOptions(
-            make_inspector(simulator.session), record_events=spec.record_events
-        )
+        simulator.reporting = ReportingOptions(make_inspector(simulator.session), record_events=spec.record_events)
         return nullcontext(simulator)
 
     upgrade_trials = UpgradeTrials(start_trial, spec, base_session, targets, drain_options, observer)
     upgrade_result = upgrade_trials.run(upgrade_settings)
-    return upgrade_result, upgrade_trials.smallest_surge(
-        upgrade_settings, upgrade_result
-    ) if find_surge else None
+    return upgrade_result, upgrade_trials.smallest_surge(upgrade_settings, upgrade_result) if find_surge else None
 
 
 def _fails_with_any_surge(upgrade_result: UpgradeSimulation) -> bool:

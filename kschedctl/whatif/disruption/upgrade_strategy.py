@@ -45,9 +45,7 @@ class UpgradeSettings(Struct, frozen=True):
                     hint="Use a node count or a percentage, such as 2 or 33%.",
                 )
         if _resolve_count(self.max_surge, 1) == _resolve_count(self.max_unavailable, 1) == 0:
-            raise UsageError(
-                "max surge and max unavailable cannot both be 0", hint="Set one of them to at least 1."
-            )
+            raise UsageError("max surge and max unavailable cannot both be 0", hint="Set one of them to at least 1.")
 
 
 class UpgradeStrategy(Struct, frozen=True):
@@ -149,19 +147,11 @@ class UpgradePool(Struct, frozen=True):
 
 def upgrade_pools(nodes: Iterable[Node], platform: str, settings: UpgradeSettings) -> list[UpgradePool]:
     """Group nodes by pool, and fill in the platform's defaults."""
-    platform_strategy = next(
-        (strategy for strategy in _STRATEGIES if strategy.name == platform), _GENERIC_STRATEGY
-    )
+    platform_strategy = next((strategy for strategy in _STRATEGIES if strategy.name == platform), _GENERIC_STRATEGY)
     pools = []
-    for pool_name, pool_nodes in _group_by_label(
-        sorted(nodes, key=lambda node: node.name), _POOL_KEYS
-    ).items():
+    for pool_name, pool_nodes in _group_by_label(sorted(nodes, key=lambda node: node.name), _POOL_KEYS).items():
         # The platform does not upgrade Karpenter's nodes.
-        strategy = (
-            _GENERIC_STRATEGY
-            if "karpenter.sh/nodepool" in pool_nodes[0].metadata.labels
-            else platform_strategy
-        )
+        strategy = _GENERIC_STRATEGY if "karpenter.sh/nodepool" in pool_nodes[0].metadata.labels else platform_strategy
         max_surge = _resolve_count(settings.max_surge, len(pool_nodes))
         max_unavailable = _resolve_count(settings.max_unavailable, len(pool_nodes))
         if max_unavailable is None:

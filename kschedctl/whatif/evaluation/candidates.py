@@ -92,9 +92,7 @@ def _daemon_set_pods(workload: DaemonSet, objects: Sequence[TopLevel], used_name
     store = Store(objects)
     pod_name_by_node = {pinned_node(pod): pod.name for pod in store.pods_of(workload)}
     for pod in expand(workload, nodes=store.nodes, taken=used_names).pods:
-        yield replace(
-            pod, metadata=replace(pod.metadata, name=pod_name_by_node.get(pinned_node(pod), pod.name))
-        )
+        yield replace(pod, metadata=replace(pod.metadata, name=pod_name_by_node.get(pinned_node(pod), pod.name)))
 
 
 class PodCandidate(Struct, frozen=True):
@@ -177,9 +175,7 @@ def candidates_from_manifests(
     ignored_hook_ids = ignored_hooks(manifest_set.objects, objects)
     located_objects = [
         (api_object, source_location)
-        for api_object, source_location in zip(
-            manifest_set.objects, manifest_set.source_locations, strict=True
-        )
+        for api_object, source_location in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
         if id(api_object) not in ignored_hook_ids
     ]
     other_entries = [
@@ -210,35 +206,24 @@ def candidates_from_manifests(
     )
     other_object_files = tuple(file for _, file in other_entries)
     return replace(
-        built_candidates,
-        candidates=candidates,
-        other_objects=other_objects,
-        other_object_files=other_object_files,
+        built_candidates, candidates=candidates, other_objects=other_objects, other_object_files=other_object_files
     )
 
 
-def _with_unknown_fields(
-    candidates: Sequence[PodCandidate], manifest_set: ManifestSet
-) -> tuple[PodCandidate, ...]:
+def _with_unknown_fields(candidates: Sequence[PodCandidate], manifest_set: ManifestSet) -> tuple[PodCandidate, ...]:
     """Attach to each candidate the unknown fields that could affect its result."""
     fields_by_location: dict[Place, list[UnknownField]] = {}
     shared_fields: list[UnknownField] = []
     for unknown_field in manifest_set.unknown_fields:
         if isinstance(manifest_set.objects[unknown_field.index], (Pod, *WORKLOAD_TYPES)):
-            fields_by_location.setdefault(manifest_set.source_locations[unknown_field.index], []).append(
-                unknown_field
-            )
+            fields_by_location.setdefault(manifest_set.source_locations[unknown_field.index], []).append(unknown_field)
         else:
             shared_fields.append(unknown_field)
     return tuple(
         replace(
             pod_candidate,
             unknown_fields=(
-                *(
-                    fields_by_location.get(pod_candidate.source_location, ())
-                    if pod_candidate.source_location
-                    else ()
-                ),
+                *(fields_by_location.get(pod_candidate.source_location, ()) if pod_candidate.source_location else ()),
                 *shared_fields,
             ),
         )
@@ -271,9 +256,7 @@ def build_candidates(
                 pods_with_claims.append(pod_with_claims)
                 generated_objects += generated_claims
             candidates.append(
-                PodCandidate(
-                    pods_with_claims[0], source_location, workload, gang_members=tuple(pods_with_claims[1:])
-                )
+                PodCandidate(pods_with_claims[0], source_location, workload, gang_members=tuple(pods_with_claims[1:]))
             )
     return PodCandidates(tuple(candidates), generated_objects=tuple(generated_objects))
 
@@ -281,18 +264,11 @@ def build_candidates(
 def one_per_daemon_set(pod_candidates: PodCandidates, session: Session) -> PodCandidates:
     """Keep one pod of each DaemonSet: the first that does not fit its node, or else the first."""
     kept_candidates: list[PodCandidate] = []
-    for _, workload_candidates in groupby(
-        pod_candidates.candidates, key=lambda candidate: id(candidate.workload)
-    ):
+    for _, workload_candidates in groupby(pod_candidates.candidates, key=lambda candidate: id(candidate.workload)):
         pods = list(workload_candidates)
         is_daemon_set = isinstance(pods[0].workload, DaemonSet)
         kept_candidates += (
-            [
-                next(
-                    (pod_candidate for pod_candidate in pods if not _fits(session, pod_candidate.pod)),
-                    pods[0],
-                )
-            ]
+            [next((pod_candidate for pod_candidate in pods if not _fits(session, pod_candidate.pod)), pods[0])]
             if is_daemon_set
             else pods
         )

@@ -46,18 +46,14 @@ def evaluate_pod(
             else:
                 decision_context = evaluate_member(session, pod)
         elif isinstance(pod_record := _create_or_readmit_pod(session, pod), PodRecord):
-            decision_context = session.deciding(
-                _prepare_record(session, pod_record, is_new=pod_record is not pod)
-            )
+            decision_context = session.deciding(_prepare_record(session, pod_record, is_new=pod_record is not pod))
         else:
             decision_context = nullcontext(pod_record)
         with decision_context as decision:
             yield decision
 
 
-def _create_or_readmit_pod(
-    session: Session, pod: Pod | PodRecord
-) -> PodRecord | AdmissionRejection | BlockedDecision:
+def _create_or_readmit_pod(session: Session, pod: Pod | PodRecord) -> PodRecord | AdmissionRejection | BlockedDecision:
     """Create a new pod, or recreate a running one if a hook applies to it. A pending pod already exists."""
     new_pods = NewPods(session)
     if isinstance(pod, Pod):

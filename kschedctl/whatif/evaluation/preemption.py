@@ -121,19 +121,9 @@ def _pdb_charges_for_group(decision: Decision, group: GroupSummary) -> dict[int,
     """Return the PDB charges for a group's victims on all nodes."""
     if decision.framework is None or not group.victims:
         return {}
-    victim_names, cluster, version_facts = (
-        set(group.victims),
-        decision.cluster,
-        decision.framework.version.facts,
-    )
-    pods = [
-        pod.id
-        for pod in cluster.pods.records
-        if pod.full_name in victim_names and cluster.pods.node[pod.id] >= 0
-    ]
-    victims = sort_by_importance(
-        cluster, ranked_victims(np.array(pods), np.zeros(len(pods), np.int64)), version_facts
-    )
+    victim_names, cluster, version_facts = (set(group.victims), decision.cluster, decision.framework.version.facts)
+    pods = [pod.id for pod in cluster.pods.records if pod.full_name in victim_names and cluster.pods.node[pod.id] >= 0]
+    victims = sort_by_importance(cluster, ranked_victims(np.array(pods), np.zeros(len(pods), np.int64)), version_facts)
     pdb_charges = _pdb_charges(cluster, victims, version_facts)
     return {pod: pdb_charges.get(pod, ()) for pod in victims.pods.tolist()}
 
@@ -159,16 +149,14 @@ def non_candidate_nodes(decision: Decision) -> tuple[NonCandidateNode, ...]:
     preemption, nodes = decision.preemption, decision.cluster.nodes
     assert preemption is not None
     unfit_by_row = {
-        non_candidate.row: non_candidate
-        for non_candidate in _unfit_without_victims(decision, preemption.failed)
+        non_candidate.row: non_candidate for non_candidate in _unfit_without_victims(decision, preemption.failed)
     }
     non_candidates = []
     for node_row in [nodes.row_of[decision.pod.pod.node_name]] if decision.is_resize else range(nodes.count):
         status = preemption.failed.get(node_row)
         if status is not None and (status.plugin or status.code is not Code.ERROR):
             non_candidates.append(
-                unfit_by_row.get(node_row)
-                or NonCandidateNode(node_row, NonCandidateReason.NO_VICTIMS, status, (), 0)
+                unfit_by_row.get(node_row) or NonCandidateNode(node_row, NonCandidateReason.NO_VICTIMS, status, (), 0)
             )
         elif node_row not in preemption.candidates:
             status = decision.row_status(node_row)
@@ -182,14 +170,10 @@ def non_candidate_nodes(decision: Decision) -> tuple[NonCandidateNode, ...]:
     return tuple(non_candidates)
 
 
-def _unfit_without_victims(
-    decision: Decision, status_by_row: Mapping[int, Status]
-) -> Iterator[NonCandidateNode]:
+def _unfit_without_victims(decision: Decision, status_by_row: Mapping[int, Status]) -> Iterator[NonCandidateNode]:
     """Explain the nodes that a plugin rejected in the dry run, by filtering them without lower-priority pods."""
     framework, pre_filter_phase, cluster = decision.framework, decision.pre_filter_phase, decision.cluster
-    row_indexes = np.array(
-        sorted(node_row for node_row, status in status_by_row.items() if status.plugin), np.int64
-    )
+    row_indexes = np.array(sorted(node_row for node_row, status in status_by_row.items() if status.plugin), np.int64)
     if not len(row_indexes) or framework is None or pre_filter_phase is None:
         return
     filters_with_victims = framework.run_filter_plugins(
@@ -204,16 +188,10 @@ def _unfit_without_victims(
     rows_without_victims = framework.hypothetical_rows(pre_filter_phase, cluster, row_indexes)
     for pods in victims.by_rank(len(row_indexes)):
         framework.add_or_remove_pods(pre_filter_phase, rows_without_victims, pods, -1)
-    filters_without_victims = framework.run_filter_plugins(
-        decision.pod, pre_filter_phase, rows_without_victims
-    )
+    filters_without_victims = framework.run_filter_plugins(decision.pod, pre_filter_phase, rows_without_victims)
     lower_priority_counts = np.bincount(victims.rows, minlength=len(row_indexes)).tolist()
     for row_position, node_row in enumerate(row_indexes.tolist()):
-        status, reason, failure_details = (
-            status_by_row[node_row],
-            NonCandidateReason.STILL_UNFIT,
-            list[Detail](),
-        )
+        status, reason, failure_details = (status_by_row[node_row], NonCandidateReason.STILL_UNFIT, list[Detail]())
         for plugin, verdicts in filters_without_victims.verdicts:
             if plugin.name == status.plugin and verdicts.codes is not None and verdicts.codes[row_position]:
                 if (
@@ -226,6 +204,4 @@ def _unfit_without_victims(
                     failure_details += plugin.details(
                         pre_filter_phase.states[plugin.name], rows_without_victims, row_position
                     )
-        yield NonCandidateNode(
-            node_row, reason, status, tuple(failure_details), lower_priority_counts[row_position]
-        )
+        yield NonCandidateNode(node_row, reason, status, tuple(failure_details), lower_priority_counts[row_position])

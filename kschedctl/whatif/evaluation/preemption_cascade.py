@@ -82,9 +82,7 @@ def simulate_cascade(session: Session, decision: Decision) -> PreemptionCascade:
     node = cluster.nodes.names[candidate.row]
     nominated_pods = [cluster.pods.records[pod_index] for pod_index in cluster.nominations.get(node, ())]
     lost_nominations = tuple(
-        nominated_record
-        for nominated_record in nominated_pods
-        if nominated_record.priority < preemptor.priority
+        nominated_record for nominated_record in nominated_pods if nominated_record.priority < preemptor.priority
     )
     victims = [cluster.pods.records[pod_index] for pod_index in candidate.unique_victims]
     with Simulator.attach(
@@ -116,18 +114,12 @@ def simulate_cascade(session: Session, decision: Decision) -> PreemptionCascade:
         for eviction in evictions_by_preemptor.pop(tracked_pod.name, ())
     ]
     direct_victims += [
-        CascadeVictim(
-            victim_record, node, victim_record.id in candidate.violating_victims, VictimOutcome.TERMINATING
-        )
+        CascadeVictim(victim_record, node, victim_record.id in candidate.violating_victims, VictimOutcome.TERMINATING)
         for victim_record in victims
         if victim_record.pod.is_terminating
     ]
     return PreemptionCascade(
-        tracked_pod.node,
-        _pending_message(tracked_pod),
-        tuple(direct_victims),
-        lost_nominations,
-        len(tracked_pods) - 1,
+        tracked_pod.node, _pending_message(tracked_pod), tuple(direct_victims), lost_nominations, len(tracked_pods) - 1
     )
 
 
@@ -136,15 +128,11 @@ def _preemptor_name(eviction: PreemptedPod, tracked_pods: list[TrackedPod]) -> s
     if any(tracked_pod.name == eviction.preemptor for tracked_pod in tracked_pods):
         return eviction.preemptor
     earlier_pods = takewhile(lambda tracked_pod: tracked_pod is not eviction.successor, tracked_pods)
-    group_members = [
-        tracked_pod for tracked_pod in earlier_pods if tracked_pod.pod.spec.pod_group
-    ] or tracked_pods[:1]
+    group_members = [tracked_pod for tracked_pod in earlier_pods if tracked_pod.pod.spec.pod_group] or tracked_pods[:1]
     return min(group_members, key=lambda tracked_pod: tracked_pod.node != eviction.node).name
 
 
-def _build_victim(
-    eviction: PreemptedPod, evictions_by_preemptor: dict[str, list[PreemptedPod]]
-) -> CascadeVictim:
+def _build_victim(eviction: PreemptedPod, evictions_by_preemptor: dict[str, list[PreemptedPod]]) -> CascadeVictim:
     pod, tracked_pod = eviction.pod, eviction.successor
     if tracked_pod is None:
         outcome = (
@@ -160,11 +148,7 @@ def _build_victim(
         for next_eviction in evictions_by_preemptor.pop(tracked_pod.name, ())
     )
     outcome = (
-        VictimOutcome.PREEMPTS
-        if victims
-        else VictimOutcome.MOVES
-        if tracked_pod.placed
-        else VictimOutcome.PENDING
+        VictimOutcome.PREEMPTS if victims else VictimOutcome.MOVES if tracked_pod.placed else VictimOutcome.PENDING
     )
     return CascadeVictim(
         eviction.record,

@@ -33,9 +33,7 @@ class ResolvedReference(Struct, frozen=True):
         return f"{self.namespace}/{self.kind}/{self.name}"
 
 
-def resolve_reference(
-    objects: Sequence[TopLevel], reference_text: str, namespace: str | None
-) -> ResolvedReference:
+def resolve_reference(objects: Sequence[TopLevel], reference_text: str, namespace: str | None) -> ResolvedReference:
     """Resolve `POD`, `NAMESPACE/POD`, `TYPE/NAME` or `NAMESPACE/TYPE/NAME`.
 
     A namespace can be named like a type (`jobs/report`). The type wins unless only the pod exists.
@@ -100,9 +98,7 @@ def find_candidate(session: Session, kind_name: str, name: str, namespace: str) 
         if (pod_record := session.find(namespace, name)) is not None:
             return pod_record
         hint = _not_found_hint(
-            namespace,
-            name,
-            [(pod_record.namespace, pod_record.name) for pod_record in session.cluster.pods.records],
+            namespace, name, [(pod_record.namespace, pod_record.name) for pod_record in session.cluster.pods.records]
         )
         raise UsageError(f"pod {namespace}/{name} not found, or already terminated", hint=hint)
     api_object = session.cluster.objects.all(kind.type).get((namespace if kind.namespaced else "", name))
@@ -115,9 +111,7 @@ def find_candidate(session: Session, kind_name: str, name: str, namespace: str) 
     if isinstance(api_object, Service) and (
         selected_workloads := list(_workloads_selected_by(session, api_object))[:_MAX_NAMES]
     ):
-        workload_titles = " and ".join(
-            f"{workload_key(owner).kind} {owner.name}" for owner in selected_workloads
-        )
+        workload_titles = " and ".join(f"{workload_key(owner).kind} {owner.name}" for owner in selected_workloads)
         hint = f"Use {' or '.join(map(_format_reference, selected_workloads))}."
         raise UsageError(f"{message}; it selects those of {workload_titles}", hint=hint)
     raise UsageError(message, hint="Name a pod or workload, such as pod/NAME or deployment/NAME.")
@@ -130,8 +124,7 @@ def _not_found_hint(namespace: str, name: str, known_object_keys: Collection[tup
     ):
         return f"It exists in {', '.join(namespaces[:_MAX_NAMES])}: use -n {namespaces[0]}."
     return _similar_names_hint(
-        name,
-        [known_name for known_namespace, known_name in known_object_keys if known_namespace == namespace],
+        name, [known_name for known_namespace, known_name in known_object_keys if known_namespace == namespace]
     )
 
 
@@ -146,9 +139,7 @@ def _workloads_selected_by(session: Session, service: Service) -> Iterator[Workl
     selector_items = (service.spec.selector or {}).items()
     for kind in WORKLOAD_TYPES if selector_items else ():
         for api_object in session.cluster.objects.all(kind).values():
-            is_top_level = (
-                api_object.namespace == service.namespace and api_object.metadata.controller is None
-            )
+            is_top_level = api_object.namespace == service.namespace and api_object.metadata.controller is None
             if (
                 isinstance(api_object, WORKLOAD_TYPES)
                 and is_top_level

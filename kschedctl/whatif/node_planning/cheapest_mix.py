@@ -136,11 +136,7 @@ class _MixSearch:
         self._trials_by_mix = {self._best_mix.tobytes(): baseline_trial}
         self._failed_mixes = [self._best_mix]
         # Whether a pod is preempted depends on the mix, so replacements are not part of the demand.
-        pods = [
-            tracked_pod
-            for tracked_pod in baseline_trial.pods
-            if tracked_pod.origin is not PodOrigin.PREEMPTED
-        ]
+        pods = [tracked_pod for tracked_pod in baseline_trial.pods if tracked_pod.origin is not PodOrigin.PREEMPTED]
         packing_problem, pods_by_class = self._sample_cluster.packing_problem(pods, use_existing_nodes=True)
         class_fits_somewhere = packing_problem.most.any(axis=1) | (packing_problem.at_home > 0)
         self._unplaceable_pod_names = {
@@ -151,9 +147,7 @@ class _MixSearch:
             and all(reason.code is not NoScaleUpCode.LIMIT for reason in tracked_pod.no_scale_up_reasons)
         }
         # A hook frees its resources when it ends, so it does not raise the lower bound.
-        run_once_workloads = {
-            workload_key(obj) for obj in requirements.spec.manifests if runs_to_completion(obj)
-        }
+        run_once_workloads = {workload_key(obj) for obj in requirements.spec.manifests if runs_to_completion(obj)}
         long_running_mask = class_fits_somewhere & np.array(
             [tracked_pods[0].workload not in run_once_workloads for tracked_pods in pods_by_class], bool
         )
@@ -163,20 +157,15 @@ class _MixSearch:
         ]
         # The relaxation does not know the nodes of autoscalers, so with them it rules nothing out.
         self._autoscales = base_session.autoscaling.enabled
-        self._required_coverage = (
-            np.zeros((0, len(zones))) if self._autoscales else self._full_problem.coverage()
-        )
+        self._required_coverage = np.zeros((0, len(zones))) if self._autoscales else self._full_problem.coverage()
         self._flat_price = float(packing_problem.price[0]) if len(set(packing_problem.price)) == 1 else 0.0
-        self._price_by_column = (
-            packing_problem.price
-            + self._flat_price * _SIZE_TIE_BREAK * self._node_size_ranks(packing_problem.room)
+        self._price_by_column = packing_problem.price + self._flat_price * _SIZE_TIE_BREAK * self._node_size_ranks(
+            packing_problem.room
         )
 
     def _node_size_ranks(self, node_capacity: Floats) -> Floats:
         """Rank nodes from 0 to 1 by size. New architectures rank last, because images may not run on them."""
-        known_architectures = ClusterLabels(self._base_session.cluster.nodes.objects).architectures or (
-            "amd64",
-        )
+        known_architectures = ClusterLabels(self._base_session.cluster.nodes.objects).architectures or ("amd64",)
         is_new_architecture = np.array(
             [
                 node.metadata.labels.get(ARCH, known_architectures[0]) not in known_architectures
@@ -245,9 +234,7 @@ class _MixSearch:
             simulation=simulation_result,
             unscheduled_pods=mix_trial.unscheduled,
             unplaceable_pods=[
-                tracked_pod
-                for tracked_pod in mix_trial.unscheduled
-                if tracked_pod.name in self._unplaceable_pod_names
+                tracked_pod for tracked_pod in mix_trial.unscheduled if tracked_pod.name in self._unplaceable_pod_names
             ],
             failed=mix_trial.failed,
             blocker=mix_trial.blocker,
@@ -312,10 +299,7 @@ class _MixSearch:
     def _add_nodes_until_solved(self, node_mix: Ints, max_attempts: int | None = 2) -> None:
         """Add nodes until the mix works, costs more than one that does, or `max_attempts` additions do not help."""
         cost_limit, round_count = self._price_by_column @ self._best_mix if self._is_solved else inf, 0
-        while (
-            self._price_by_column @ node_mix < cost_limit
-            and (deficit := self._deficit(node_mix)) != _NO_DEFICIT
-        ):
+        while self._price_by_column @ node_mix < cost_limit and (deficit := self._deficit(node_mix)) != _NO_DEFICIT:
             larger_mixes = (
                 larger_mix
                 for larger_mix in islice(self._larger_mixes(node_mix, 1 + round_count // 3), max_attempts)
@@ -332,11 +316,7 @@ class _MixSearch:
         """Yield ever more generous additions for the pods that a mix leaves unscheduled."""
         mix_trial = self._cached_trial(node_mix)
         packing_problem = self._packing_problem(
-            [
-                tracked_pod
-                for tracked_pod in mix_trial.worst_case_unscheduled
-                if not tracked_pod.blocked_by_quota
-            ]
+            [tracked_pod for tracked_pod in mix_trial.worst_case_unscheduled if not tracked_pod.blocked_by_quota]
         )
         packing_problem = replace(packing_problem, count=packing_problem.count * demand_factor)
         avoided_zones = np.flatnonzero(np.isin(self._zone_names, mix_trial.failed)).tolist()
@@ -349,8 +329,7 @@ class _MixSearch:
             )
         yield all_zones_mix
         yield all_zones_mix + np.minimum(
-            all_zones_mix,
-            mix_proposals.remaining_node_allowance(packing_problem, all_zones_mix) // len(zone_numbers),
+            all_zones_mix, mix_proposals.remaining_node_allowance(packing_problem, all_zones_mix) // len(zone_numbers)
         )
         # Or they need a label that only some types have. Try the largest node of each kind.
         pod_specs_json = msgspec.json.encode(
@@ -361,10 +340,7 @@ class _MixSearch:
             for label_key in {k for n in self._sample_cluster.nodes for k in n.metadata.labels}
             if f'"{label_key}"' in pod_specs_json
         }
-        column_by_kind, available_counts = (
-            {},
-            mix_proposals.remaining_node_allowance(packing_problem, node_mix),
-        )
+        column_by_kind, available_counts = ({}, mix_proposals.remaining_node_allowance(packing_problem, node_mix))
         for column in np.lexsort((-self._price_by_column, packing_problem.most.sum(axis=0))):
             if available_counts[column] and (mix_trial.blocker or packing_problem.most[:, column].any()):
                 labels = self._sample_cluster.nodes[column].metadata.labels
@@ -373,9 +349,7 @@ class _MixSearch:
                 ] = column
         for extra_node_count in (1, max(len(mix_trial.worst_case_unscheduled), 4)):
             for column in column_by_kind.values():
-                yield node_mix + min(extra_node_count, available_counts[column]) * (
-                    np.arange(len(node_mix)) == column
-                )
+                yield node_mix + min(extra_node_count, available_counts[column]) * (np.arange(len(node_mix)) == column)
 
     def _reduce_cost(self, cost_bound: float) -> None:
         """Try large and small savings in turn, until the bound is reached or trials stop paying off."""
@@ -387,8 +361,7 @@ class _MixSearch:
             trials_before, cost = len(self._trials_by_mix), self._variable_cost
             for saving_fraction in _SAVING_TARGETS:
                 while (
-                    self._try_next_mix(self._cheaper_mixes(saving_fraction))
-                    and saving_fraction >= _SAVING_TARGETS[1]
+                    self._try_next_mix(self._cheaper_mixes(saving_fraction)) and saving_fraction >= _SAVING_TARGETS[1]
                 ):
                     pass
             if self._variable_cost < cost * (1 - _MIN_GAIN):
@@ -424,9 +397,7 @@ class _MixSearch:
                     break
             if consecutive_misses > _MAX_MISSES:
                 return False
-            rounds_without_gain = (
-                0 if self._variable_cost < cost * (1 - _MIN_GAIN) else rounds_without_gain + 1
-            )
+            rounds_without_gain = 0 if self._variable_cost < cost * (1 - _MIN_GAIN) else rounds_without_gain + 1
         self._remove_nodes()
         # A forecast that is far too pessimistic has hidden cheaper mixes.
         return evolutionary_search.forecast_pending(self._best_mix) <= len(self._long_running_pods) / 10
@@ -475,18 +446,13 @@ class _MixSearch:
 
     def _packing_problem(self, tracked_pods: Sequence[TrackedPod]) -> PackingProblem:
         packing_problem, _ = self._sample_cluster.packing_problem(tracked_pods, use_existing_nodes=False)
-        return replace(
-            packing_problem.restrict_to(packing_problem.most.sum(axis=1) > 0), price=self._price_by_column
-        )
+        return replace(packing_problem.restrict_to(packing_problem.most.sum(axis=1) > 0), price=self._price_by_column)
 
     def _cost_sort_key(self, node_mix: Ints) -> tuple[float, int]:
         return round(float(self._price_by_column @ node_mix), 12), int(node_mix.sum())
 
     def _is_nearly_solved(self, node_mix: Ints) -> bool:
-        return (
-            len(self._cached_trial(node_mix).worst_case_unscheduled)
-            < len(self._cached_trial(node_mix).pods) / 4
-        )
+        return len(self._cached_trial(node_mix).worst_case_unscheduled) < len(self._cached_trial(node_mix).pods) / 4
 
     def _is_untried(self, node_mix: Ints) -> bool:
         return node_mix.tobytes() not in self._trials_by_mix
@@ -519,9 +485,7 @@ class _MixSearch:
         if node_mix.tobytes() not in self._trials_by_mix:
             if len(self._trials_by_mix) >= self._requirements.max_trials:
                 raise _OutOfTrialsError
-            self._observer.progress(
-                "mixes simulated", len(self._trials_by_mix), self._requirements.max_trials
-            )
+            self._observer.progress("mixes simulated", len(self._trials_by_mix), self._requirements.max_trials)
             self._trials_by_mix[node_mix.tobytes()], simulation_result = self._simulate(node_mix)
             if self._deficit(node_mix) != _NO_DEFICIT:
                 self._failed_mixes.append(node_mix)

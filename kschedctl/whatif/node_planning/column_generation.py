@@ -103,9 +103,7 @@ def pattern_lower_bound(packing_problem: PackingProblem) -> PatternBound | None:
 class _MasterProblem:
     """The master problem: the cheapest mix of the patterns generated so far."""
 
-    def __init__(
-        self, packing_problem: PackingProblem, class_requests: Floats, free_capacity: Floats
-    ) -> None:
+    def __init__(self, packing_problem: PackingProblem, class_requests: Floats, free_capacity: Floats) -> None:
         self._problem = packing_problem
         self._column_by_pattern: list[int] = []  # of each pattern
         self._solver = solver = new_solver()
@@ -131,10 +129,7 @@ class _MasterProblem:
 
     def add_pattern(self, column: int, pods_per_class: Ints) -> None:
         pod_classes = np.flatnonzero(pods_per_class)
-        constraint_rows, coefficients = (
-            pod_classes.tolist(),
-            pods_per_class[pod_classes].astype(np.float64).tolist(),
-        )
+        constraint_rows, coefficients = (pod_classes.tolist(), pods_per_class[pod_classes].astype(np.float64).tolist())
         node_type = int(self._problem.shape[column])
         if node_type in self._limited_types:
             constraint_rows.append(self._first_limit_row + self._limited_types.index(node_type))
@@ -203,11 +198,5 @@ class _Knapsack:
         variable_indexes = np.arange(len(self._pod_classes), dtype=np.int32)
         self._solver.changeColsCost(len(variable_indexes), variable_indexes, -dual_values[self._pod_classes])
         self._solver.run()
-        pods_per_class[self._pod_classes] = np.rint(np.array(self._solver.getSolution().col_value)).astype(
-            np.int64
-        )
-        return (
-            float(dual_values @ pods_per_class),
-            -float(self._solver.getInfo().mip_dual_bound),
-            pods_per_class,
-        )
+        pods_per_class[self._pod_classes] = np.rint(np.array(self._solver.getSolution().col_value)).astype(np.int64)
+        return (float(dual_values @ pods_per_class), -float(self._solver.getInfo().mip_dual_bound), pods_per_class)

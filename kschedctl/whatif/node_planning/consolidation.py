@@ -69,20 +69,13 @@ class NodeTypeMatcher:
 
     def match(self, node: Node) -> NodeType | None:
         """Return a node's type, or None if no type matches."""
-        instance_type, zone = (
-            node.metadata.first_label(INSTANCE_TYPE_LABELS),
-            node.metadata.first_label(ZONE_KEYS),
-        )
+        instance_type, zone = (node.metadata.first_label(INSTANCE_TYPE_LABELS), node.metadata.first_label(ZONE_KEYS))
         resources = _priced_resources(node)
         offered_in_zone = [
-            known_type
-            for known_type in self._known_types
-            if not known_type[0].zones or zone in known_type[0].zones
+            known_type for known_type in self._known_types if not known_type[0].zones or zone in known_type[0].zones
         ]
         matching_node_types = [
-            node_type
-            for node_type, instance_type_names, _ in offered_in_zone
-            if instance_type in instance_type_names
+            node_type for node_type, instance_type_names, _ in offered_in_zone if instance_type in instance_type_names
         ]
         matching_node_types += [
             node_type for node_type, _, offered_resources in offered_in_zone if offered_resources == resources
@@ -210,9 +203,7 @@ def consolidate(
         InputError: An object is invalid.
     """
     make_inspector = None if decision_inspector is None else lambda _: decision_inspector
-    initial_simulation = simulate(
-        base_session, options, requirements.spec_with_headroom, inspector=make_inspector
-    )
+    initial_simulation = simulate(base_session, options, requirements.spec_with_headroom, inspector=make_inspector)
     api_state, session = (
         build_api_state(base_session.objects, requirements.spec),
         settled_session(initial_simulation),
@@ -232,18 +223,12 @@ def consolidate(
         initial_simulation.simulator.newly_unscheduled,
         next(requirements.survival.fatal_failures(initial_simulation.simulator), None),
     )
-    keep_reasons, drains, node_removals = (
-        dict[str, KeepReason](),
-        list[DrainSimulation](),
-        list[NodeRemoval](),
-    )
+    keep_reasons, drains, node_removals = (dict[str, KeepReason](), list[DrainSimulation](), list[NodeRemoval]())
     lower_bound, orders_tried, search_finished = None, 0, True
     while not (unscheduled_pods or fatal_failure):
         simulator = start_simulator(session, options, SimulationSpec(), pending=False)
         nodes_to_keep = {
-            node.name
-            for name_or_selector in requirements.keep
-            for node in find_nodes(api_state, name_or_selector)
+            node.name for name_or_selector in requirements.keep for node in find_nodes(api_state, name_or_selector)
         }
         keep_reasons = find_unremovable_nodes(simulator.api_state, nodes_to_keep, unpriced_nodes)
         remaining_nodes = price_by_node.keys() & session.cluster.nodes.names
@@ -251,12 +236,7 @@ def consolidate(
             node_name: price_by_node[node_name] for node_name in sorted(remaining_nodes - keep_reasons.keys())
         }
         removal_search = RemovalSearch(
-            simulator,
-            candidate_prices,
-            requirements.survival,
-            orders_tried,
-            requirements.max_removal_orders,
-            observer,
+            simulator, candidate_prices, requirements.survival, orders_tried, requirements.max_removal_orders, observer
         )
         if not drains and removal_search.lower_bound is not None:
             lower_bound = removal_search.lower_bound.cost + sum(
@@ -284,9 +264,7 @@ def consolidate(
             pods_by_removable_node[pod.node].append(pod)
         for node_name, pods in pods_by_removable_node.items():
             node_removals.append(
-                NodeRemoval(
-                    nodes[node_name], len(drains), node_types[node_name], price_by_node[node_name], pods
-                )
+                NodeRemoval(nodes[node_name], len(drains), node_types[node_name], price_by_node[node_name], pods)
             )
         session = settled_session(drain_result)
     return ConsolidationResult(
@@ -308,12 +286,10 @@ def consolidate(
 
 def _first_undrainable_node(drain_result: DrainSimulation, failure_tolerance: FailureTolerance) -> str | None:
     """Return the first node whose drain fails. If none does, delete the nodes and check that failures are survived."""
-    undrainable_nodes = {
-        pod.node for pod in (*drain_result.unmanaged_pods, *drain_result.pdb_blocked_pods)
-    } | {returning_pod.running_on for returning_pod in drain_result.returning_pods}
-    for node_name, unscheduled_pods in zip(
-        drain_result.nodes, drain_result.unscheduled_per_batch, strict=True
-    ):
+    undrainable_nodes = {pod.node for pod in (*drain_result.unmanaged_pods, *drain_result.pdb_blocked_pods)} | {
+        returning_pod.running_on for returning_pod in drain_result.returning_pods
+    }
+    for node_name, unscheduled_pods in zip(drain_result.nodes, drain_result.unscheduled_per_batch, strict=True):
         if unscheduled_pods or node_name in undrainable_nodes:
             return node_name
     for node_name in drain_result.nodes:
@@ -329,7 +305,5 @@ def _utilization_without_headroom(session: Session, api_state: ApiState) -> Util
     """Return the utilization relative to the nodes' real allocatable resources, ignoring headroom."""
     cluster = session.cluster
     with cluster.fork():
-        cluster.patch_nodes(
-            [default_node(node) for node in api_state.nodes if node.name in cluster.nodes.row_of]
-        )
+        cluster.patch_nodes([default_node(node) for node in api_state.nodes if node.name in cluster.nodes.row_of])
         return Utilization.from_cluster(cluster)

@@ -12,12 +12,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.session import Session, as_unbound
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound
-from kschedctl.whatif.node_planning.node_fit import (
-    pods_per_node,
-    request_matrix,
-    usable_capacity,
-    usable_nodes,
-)
+from kschedctl.whatif.node_planning.node_fit import pods_per_node, request_matrix, usable_capacity, usable_nodes
 from kschedctl.workloads.controllers import is_recreated
 
 
@@ -55,11 +50,7 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
     running_pod_counts = np.zeros((len(pods_by_class), cluster.nodes.count), np.int64)
     class_fits_node = np.zeros(running_pod_counts.shape, bool)
     for class_index, class_pods in enumerate(pods_by_class):
-        np.add.at(
-            running_pod_counts[class_index],
-            cluster.pods.node[[pod_record.id for pod_record in class_pods]],
-            1,
-        )
+        np.add.at(running_pod_counts[class_index], cluster.pods.node[[pod_record.id for pod_record in class_pods]], 1)
         class_fits_node[class_index] = usable_nodes(session, as_unbound(class_pods[0]))[0]
     # A running pod may stay on its node even if it could not be scheduled there now.
     class_fits_node |= running_pod_counts > 0
@@ -104,9 +95,7 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
         for row in node_kind_rows
     }
     return KeptNodesBound(
-        cost_bound.cost,
-        list(zip(equivalent_node_rows, cost_bound.nodes.tolist(), strict=True)),
-        coverage_by_row,
+        cost_bound.cost, list(zip(equivalent_node_rows, cost_bound.nodes.tolist(), strict=True)), coverage_by_row
     )
 
 

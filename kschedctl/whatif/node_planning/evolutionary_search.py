@@ -39,9 +39,7 @@ class EvolutionarySearch:
         required_coverage: The coverage that every mix must meet.
     """
 
-    def __init__(
-        self, forecast: PendingPodForecast, problem: PackingProblem, required_coverage: Floats
-    ) -> None:
+    def __init__(self, forecast: PendingPodForecast, problem: PackingProblem, required_coverage: Floats) -> None:
         self._forecast, self._problem, self._required_coverage = forecast, problem, required_coverage
         self._rng, self._tie_break_rng = random.Random(0), np.random.RandomState(0)
         zones = forecast.zone[: len(problem.price)]
@@ -50,9 +48,7 @@ class EvolutionarySearch:
         self._price_by_column: list[float] = np.maximum(problem.price, _EPSILON).tolist()
         self._column_by_type_and_zone = {
             type_and_zone: column
-            for column, type_and_zone in enumerate(
-                zip(self._node_type_by_column, self._zone_by_column, strict=True)
-            )
+            for column, type_and_zone in enumerate(zip(self._node_type_by_column, self._zone_by_column, strict=True))
         }
         fits_any_pod = problem.most.any(axis=0)
         columns = np.concatenate(
@@ -64,9 +60,7 @@ class EvolutionarySearch:
         self._candidate_columns: list[int] = columns.tolist()
         # Draw types by their rank in capacity for the price.
         capacity_per_price = problem.coverage().clip(0, 1).sum(axis=0) / self._price_by_column
-        value_ranks = np.searchsorted(
-            np.sort(capacity_per_price[columns]), capacity_per_price[columns], side="right"
-        )
+        value_ranks = np.searchsorted(np.sort(capacity_per_price[columns]), capacity_per_price[columns], side="right")
         self._cumulative_weights: list[int] = np.cumsum(value_ranks + len(value_ranks) // 4).tolist()
         self._max_nodes = int(problem.count.sum())
         self._cost_and_pending_by_mix: dict[_NodeColumns, tuple[float, float]] = {}
@@ -78,18 +72,12 @@ class EvolutionarySearch:
 
     def forecast_pending(self, mix: Ints) -> float:
         """Return the forecast for a mix."""
-        return float(
-            self._forecast.estimate_pending(_pad_mixes([_mix_to_columns(mix)]), self._tie_break_rng)[0]
-        )
+        return float(self._forecast.estimate_pending(_pad_mixes([_mix_to_columns(mix)]), self._tie_break_rng)[0])
 
     def generation_size(self, mix: Ints) -> int:
         """Return how many mixes like this one a generation has, or 0 if too few for a search."""
         population_size = _NODES_PER_GENERATION // (len(self._forecast.existing_nodes) + int(mix.sum()))
-        return (
-            min(population_size, _MAX_MIXES)
-            if population_size >= _MIN_MIXES and self._candidate_columns
-            else 0
-        )
+        return min(population_size, _MAX_MIXES) if population_size >= _MIN_MIXES and self._candidate_columns else 0
 
     def propose(self, best_mix: Ints) -> list[Ints]:
         """Advance some generations, and return mixes that cost less than `best_mix`, the largest expected saving first."""
@@ -114,19 +102,14 @@ class EvolutionarySearch:
         ).reshape(_RECHECK_COUNT, -1)
         expected_savings = {}
         for node_columns, rechecked_pending in zip(finalist_mixes, pending_counts.T, strict=True):
-            self._cost_and_pending_by_mix[node_columns] = (
-                self._cost(node_columns),
-                float(rechecked_pending.mean()),
-            )
+            self._cost_and_pending_by_mix[node_columns] = (self._cost(node_columns), float(rechecked_pending.mean()))
             if not rechecked_pending.all():
                 expected_savings[node_columns] = (max_cost - self._cost(node_columns)) * (
                     rechecked_pending == 0
                 ).mean()
         return [
             np.bincount(mix_columns, minlength=len(best_mix))
-            for mix_columns in sorted(
-                expected_savings, key=lambda mix_columns: -expected_savings[mix_columns]
-            )
+            for mix_columns in sorted(expected_savings, key=lambda mix_columns: -expected_savings[mix_columns])
         ]
 
     def _breed(self, population_size: int) -> None:
@@ -155,9 +138,7 @@ class EvolutionarySearch:
         )
         if child_mixes := list(islice(covering_mixes, population_size)):
             for node_columns, pending_count in zip(
-                child_mixes,
-                self._forecast.estimate_pending(_pad_mixes(child_mixes), self._tie_break_rng),
-                strict=True,
+                child_mixes, self._forecast.estimate_pending(_pad_mixes(child_mixes), self._tie_break_rng), strict=True
             ):
                 self._cost_and_pending_by_mix[node_columns] = self._cost(node_columns), float(pending_count)
 
@@ -171,9 +152,7 @@ class EvolutionarySearch:
             node_columns = []
         remaining_budget = target_cost * (1.03 - 0.25 * rng.random() ** 3) - self._cost(node_columns)
         for budget_share in rng.choice(((1.0,), (rng.random(), 1.0))):
-            candidate_columns = rng.choices(
-                self._candidate_columns, cum_weights=self._cumulative_weights, k=4
-            )
+            candidate_columns = rng.choices(self._candidate_columns, cum_weights=self._cumulative_weights, k=4)
             if parent_mix and rng.random() < _SAME_TYPE_CHANCE:
                 candidate_columns.insert(0, rng.choice(parent_mix))
             column = next(

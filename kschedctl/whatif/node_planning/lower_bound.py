@@ -74,9 +74,7 @@ class PackingProblem(Struct, frozen=True):
             [self.count - fits_on_existing, self.count @ self.request - self.free],
         )
         class_fits_column = max_pods_per_node > 0
-        for columns in {
-            row.tobytes(): row for row in (*class_fits_column, class_fits_column.any(axis=0))
-        }.values():
+        for columns in {row.tobytes(): row for row in (*class_fits_column, class_fits_column.any(axis=0))}.values():
             confined_classes = ~class_fits_column[:, ~columns].any(axis=1)
             class_requests = self.request[confined_classes]
             requests_on_existing = fits_on_existing[confined_classes] @ class_requests
@@ -87,17 +85,13 @@ class PackingProblem(Struct, frozen=True):
             usable_capacity = np.minimum(self.room, max_pods_per_node[confined_classes].T @ class_requests)
             # Once a resource that every pod needs is used up, the rest of the others is stranded.
             for scarce_resource in np.flatnonzero(class_requests.all(axis=0)):
-                max_request_ratio = (class_requests / class_requests[:, [scarce_resource]]).max(
-                    axis=0, initial=0
-                )
+                max_request_ratio = (class_requests / class_requests[:, [scarce_resource]]).max(axis=0, initial=0)
                 usable_capacity = np.minimum(
                     usable_capacity, usable_capacity[:, [scarce_resource]] * max_request_ratio
                 )
             supply_rows.append(usable_capacity.T)
         required_amounts = np.concatenate(demand_rows)
-        return np.asarray(
-            np.vstack(supply_rows)[required_amounts > 0] / required_amounts[required_amounts > 0, None]
-        )
+        return np.asarray(np.vstack(supply_rows)[required_amounts > 0] / required_amounts[required_amounts > 0, None])
 
     def undominated_columns(self, columns: Ints) -> Ints:
         """Drop each of some columns that another without a limit matches in price and capacity."""
@@ -152,9 +146,7 @@ def cost_lower_bound(problem: PackingProblem) -> CostBound | None:
         add_row(solver, 0, solver.inf if node_limit is None else node_limit)
     for column, column_coverage in zip(columns, coverage_shares.T, strict=True):
         constraint_rows = [*range(len(coverage_shares)), len(coverage_shares) + int(problem.shape[column])]
-        add_column(
-            solver, float(problem.price[column]), constraint_rows, [*column_coverage, 1], is_integer=True
-        )
+        add_column(solver, float(problem.price[column]), constraint_rows, [*column_coverage, 1], is_integer=True)
     solver.run()
     if not len(columns) or solver.getModelStatus() == import_highspy().HighsModelStatus.kInfeasible:
         return None
@@ -184,8 +176,7 @@ def import_highspy() -> Any:
         import highspy as library
     except ImportError:
         raise UsageError(
-            "node planning requires HiGHS, which is not installed",
-            hint="pip install 'highspy>=1.9,<1.16'",
+            "node planning requires HiGHS, which is not installed", hint="pip install 'highspy>=1.9,<1.16'"
         ) from None
     return library
 

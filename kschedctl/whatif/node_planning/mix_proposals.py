@@ -26,8 +26,7 @@ def remaining_node_allowance(problem: PackingProblem, node_mix: Ints) -> Ints:
     """Return how many more nodes of each column the limits allow."""
     node_type_limits = np.array([_UNLIMITED if limit is None else limit for limit in problem.limit])
     return np.asarray(
-        (node_type_limits - np.bincount(problem.shape, node_mix, len(node_type_limits)))[problem.shape],
-        np.int64,
+        (node_type_limits - np.bincount(problem.shape, node_mix, len(node_type_limits)))[problem.shape], np.int64
     )
 
 
@@ -78,9 +77,7 @@ def spread_over_zones(problem: PackingProblem, node_mix: Ints, zone_by_column: I
             cost_by_zone = np.bincount(zone_by_column, zone_spread_mix * problem.price)[
                 zone_by_column[same_type_columns]
             ]
-            zone_spread_mix[
-                same_type_columns[np.lexsort((same_type_columns != column, cost_by_zone))[0]]
-            ] += 1
+            zone_spread_mix[same_type_columns[np.lexsort((same_type_columns != column, cost_by_zone))[0]]] += 1
     return zone_spread_mix
 
 
@@ -131,8 +128,7 @@ def cheaper_mixes(
         if problem.price @ reduced_mix <= max_cost
     ):
         node_counts = np.minimum(
-            (max_cost - problem.price @ reduced_mix) // price,
-            remaining_node_allowance(problem, reduced_mix)[columns],
+            (max_cost - problem.price @ reduced_mix) // price, remaining_node_allowance(problem, reduced_mix)[columns]
         )
         node_counts = np.minimum(node_counts, problem.count.sum())
         coverage, supply, cost_share_by_zone = (
@@ -140,12 +136,10 @@ def cheaper_mixes(
             for rows in (required_coverage, coverage_shares, zone_shares)
         )
         crowding = np.linalg.norm(1 / np.maximum(supply, 0.1), _CROWDING_NORM, axis=0)
-        zone_capacity_lost = np.maximum((zone_shares @ base_mixes[0])[:, None] - cost_share_by_zone, 0).sum(
-            axis=0
+        zone_capacity_lost = np.maximum((zone_shares @ base_mixes[0])[:, None] - cost_share_by_zone, 0).sum(axis=0)
+        untested_fraction = (node_counts * price + problem.price @ np.maximum(reduced_mix - base_mixes[0], 0)) / max(
+            max_cost, _EPSILON
         )
-        untested_fraction = (
-            node_counts * price + problem.price @ np.maximum(reduced_mix - base_mixes[0], 0)
-        ) / max(max_cost, _EPSILON)
         proposal_risk = crowding + _CHANGE_RISK * (zone_capacity_lost + untested_fraction)
         ranked_proposals += [
             (proposal_risk[i], reduced_mix, columns[i], int(node_counts[i]))
@@ -173,13 +167,10 @@ def zone_shifted_mixes(problem: PackingProblem, node_mix: Ints, zone_by_column: 
         shifted_mix = node_mix.copy()
         for source_column in source_columns:
             target_columns = np.flatnonzero(
-                (problem.shape == problem.shape[source_column])
-                & (zone_by_column != zone_by_column[source_column])
+                (problem.shape == problem.shape[source_column]) & (zone_by_column != zone_by_column[source_column])
             )
             shifted_mix[source_column] -= 1
-            shifted_mix[
-                min(target_columns, key=lambda column: int(shifted_mix[column]), default=source_column)
-            ] += 1
+            shifted_mix[min(target_columns, key=lambda column: int(shifted_mix[column]), default=source_column)] += 1
         yield shifted_mix
 
 

@@ -44,17 +44,13 @@ def usable_nodes(session: Session, pod_record: PodRecord) -> tuple[Mask, Mask]:
 
 def usable_capacity(free_capacity: Floats, max_pods: Ints, pods_per_class: Ints, request: Floats) -> Floats:
     """Sum the free capacity of nodes, counting on each kind of node no more than the pods that fit it request."""
-    free_capacity, usable_total = (
-        np.minimum(free_capacity, max_pods.T @ request),
-        np.zeros(free_capacity.shape[1]),
-    )
+    free_capacity, usable_total = (np.minimum(free_capacity, max_pods.T @ request), np.zeros(free_capacity.shape[1]))
     rows_by_fit: dict[bytes, list[int]] = {}
     for row, class_fit_mask in enumerate(max_pods.T > 0):
         rows_by_fit.setdefault(class_fit_mask.tobytes(), []).append(row)
     for rows in rows_by_fit.values():
         usable_total += np.minimum(
-            free_capacity[rows].sum(axis=0),
-            np.minimum(max_pods[:, rows].sum(axis=1), pods_per_class) @ request,
+            free_capacity[rows].sum(axis=0), np.minimum(max_pods[:, rows].sum(axis=1), pods_per_class) @ request
         )
     return usable_total
 
@@ -95,17 +91,11 @@ def is_one_per_node(pod_record: PodRecord) -> bool:
         return True
     affinity = pod_record.pod.spec.affinity
     anti_affinity = affinity.pod_anti_affinity if affinity else None
-    for affinity_term in (
-        anti_affinity.required_during_scheduling_ignored_during_execution if anti_affinity else ()
-    ):
+    for affinity_term in anti_affinity.required_during_scheduling_ignored_during_execution if anti_affinity else ():
         covers_own_namespace = (
             not affinity_term.namespaces and affinity_term.namespace_selector is None
         ) or pod_record.namespace in affinity_term.namespaces
         selector = parse_label_selector(affinity_term.label_selector)
-        if (
-            covers_own_namespace
-            and affinity_term.topology_key == HOSTNAME
-            and selector.matches(pod_record.pod.labels)
-        ):
+        if covers_own_namespace and affinity_term.topology_key == HOSTNAME and selector.matches(pod_record.pod.labels):
             return True
     return False

@@ -41,9 +41,7 @@ class NodeType(Struct, frozen=True):
 
     def add_nodes_change(self, zone: str, node_count: int) -> AddNode:
         """Return the change that adds nodes of this type. An empty zone keeps the copied node's zone."""
-        return AddNode(
-            node_count, self.like, self.template, node_name(self.name, zone), {ZONE: zone} if zone else {}
-        )
+        return AddNode(node_count, self.like, self.template, node_name(self.name, zone), {ZONE: zone} if zone else {})
 
 
 class NodeTypeCatalog(Struct, frozen=True):
@@ -104,8 +102,7 @@ def catalog_for_cluster(file: InstanceTypeFile, nodes: Sequence[Node]) -> NodeTy
             if instance_type.like
             else instance_type.template or build_node(instance_type, Offering(), cluster_labels),
             price=min(
-                (offering.price for offering in instance_type.offerings if offering.price is not None),
-                default=1.0,
+                (offering.price for offering in instance_type.offerings if offering.price is not None), default=1.0
             ),
             limit=instance_type.limit,
             zones=stated_zones.get(instance_type.name, cluster_labels.zones),

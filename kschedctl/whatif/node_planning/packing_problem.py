@@ -92,12 +92,8 @@ class SampleCluster:
             node_types,
             True,
         )
-        manifests = [
-            obj for obj in spec.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOAD_TYPES)))
-        ]
-        api_state = build_api_state(
-            base_session.objects, SimulationSpec(manifests, spec.rollout, spec.changes)
-        )
+        manifests = [obj for obj in spec.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOAD_TYPES)))]
+        api_state = build_api_state(base_session.objects, SimulationSpec(manifests, spec.rollout, spec.changes))
         rolling_workloads = (
             api_state.ownership.workload(key)
             for key, applied_workload in api_state.deployed.items()
@@ -107,15 +103,10 @@ class SampleCluster:
             pod_key(pod) for owner in rolling_workloads if owner for pod in api_state.pods_of(owner)
         }
         # Nodes from templates bypass the controllers, which would create thousands of DaemonSet pods.
-        cluster_labels, template_nodes_state, sample_node_names = (
-            ClusterLabels(api_state.nodes),
-            ApiState(()),
-            [],
-        )
+        cluster_labels, template_nodes_state, sample_node_names = (ClusterLabels(api_state.nodes), ApiState(()), [])
         for index, column in enumerate(self.columns):
             add_node_change = dataclasses.replace(
-                node_types[column.node_type_index].add_nodes_change(column.zone, 1),
-                name=f"plan-sample-{index}",
+                node_types[column.node_type_index].add_nodes_change(column.zone, 1), name=f"plan-sample-{index}"
             )
             sample_node_names.append(f"{add_node_change.name}-new-1")
             if add_node_change.like:
@@ -124,9 +115,7 @@ class SampleCluster:
                 node = add_node_change.node(None, cluster_labels)
                 node_labels = {**node.metadata.labels, HOSTNAME: sample_node_names[-1]}
                 template_nodes_state.put(
-                    replace(
-                        node, metadata=replace(node.metadata, name=sample_node_names[-1], labels=node_labels)
-                    )
+                    replace(node, metadata=replace(node.metadata, name=sample_node_names[-1], labels=node_labels))
                 )
         for final_change in final_changes:
             final_change.apply(api_state)
@@ -135,9 +124,7 @@ class SampleCluster:
         self._terminating_pods.update(api_state.watch.terminating)
         self._cluster = cluster = self._session.cluster
         cluster.set_nodes([*cluster.nodes_by_addition(), *template_nodes_state.nodes])
-        self._new_node_rows = np.array(
-            [cluster.nodes.row_of[node_name] for node_name in sample_node_names], np.int64
-        )
+        self._new_node_rows = np.array([cluster.nodes.row_of[node_name] for node_name in sample_node_names], np.int64)
         self._existing_node_rows = np.setdiff1d(np.arange(cluster.nodes.count), self._new_node_rows)
         self.nodes = [cluster.nodes.objects[row] for row in self._new_node_rows]
         self._new_pods = NewPods(self._session)
@@ -182,10 +169,7 @@ class SampleCluster:
             [self._usable_node_masks(pod_record) for pod_record in class_samples], bool
         ).reshape(len(class_samples), 2, cluster.nodes.count)
         pods_per_class = np.array([len(class_pods) for _, class_pods in pod_classes], np.int64)
-        class_requests, free_capacity = (
-            request_matrix(cluster, class_samples),
-            free_capacity_per_node(cluster),
-        )
+        class_requests, free_capacity = (request_matrix(cluster, class_samples), free_capacity_per_node(cluster))
         for class_request, passes_filters in zip(class_requests, usable_node_masks[:, 1], strict=True):
             class_request[(class_request > free_capacity[passes_filters]).any(axis=0)] = (
                 0  # the profile ignores the resource, or DRA provides it
@@ -195,9 +179,7 @@ class SampleCluster:
         new_node_capacity = free_capacity[self._new_node_rows]
         fits_new_node = usable_node_masks[:, 1, self._new_node_rows] & (new_node_capacity >= 0).all(axis=1)
         problem = PackingProblem(
-            price=np.array(
-                [self._node_types[column.node_type_index].price for column in self.columns], np.float64
-            ),
+            price=np.array([self._node_types[column.node_type_index].price for column in self.columns], np.float64),
             shape=np.array([column.node_type_index for column in self.columns], np.int64),
             limit=[node_type.limit for node_type in self._node_types],
             room=np.maximum(new_node_capacity, 0),
@@ -236,10 +218,7 @@ class SampleCluster:
         allowed_nodes = np.array([self._usable_node_masks(pod_record)[0] for pod_record in class_samples])
         allowed_nodes[:, self._new_node_rows] = problem.most > 0
         node_rows = np.concatenate(
-            [
-                self._new_node_rows,
-                self._existing_node_rows[allowed_nodes[:, self._existing_node_rows].any(axis=0)],
-            ]
+            [self._new_node_rows, self._existing_node_rows[allowed_nodes[:, self._existing_node_rows].any(axis=0)]]
         )
         lowest_victim_priority = min((victim.priority for victim in victims), default=2**31)
         pod_batches = [
@@ -266,9 +245,7 @@ class SampleCluster:
             preemptible=preemptible_capacity[node_rows],
         )
 
-    def _reclaimable_capacity(
-        self, class_samples: Sequence[PodRecord]
-    ) -> tuple[Floats, Floats, list[PodRecord]]:
+    def _reclaimable_capacity(self, class_samples: Sequence[PodRecord]) -> tuple[Floats, Floats, list[PodRecord]]:
         """Return each node's free and preemptible capacity, and one possible victim of each template."""
         cluster = self._cluster
         preemptors = (
@@ -282,18 +259,11 @@ class SampleCluster:
         for row in self._existing_node_rows:
             for pod_record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
                 is_leaving = (
-                    pod_record.pod.is_terminating
-                    or (pod_record.namespace, pod_record.name) in self._terminating_pods
+                    pod_record.pod.is_terminating or (pod_record.namespace, pod_record.name) in self._terminating_pods
                 )
-                if not is_leaving and (
-                    pod_record.priority >= highest_priority or is_static_pod(pod_record.pod)
-                ):
+                if not is_leaving and (pod_record.priority >= highest_priority or is_static_pod(pod_record.pod)):
                     continue
-                if (
-                    is_leaving
-                    or not self.must_reschedule_victims
-                    or pod_record.pod.metadata.controller is None
-                ):
+                if is_leaving or not self.must_reschedule_victims or pod_record.pod.metadata.controller is None:
                     free_capacity[row] += request_matrix(cluster, [pod_record])[0]
                 elif is_recreated(pod_record.pod):
                     preemptible_capacity[row] += request_matrix(cluster, [pod_record])[0]
@@ -306,8 +276,7 @@ class SampleCluster:
         """Add the capacity that is free, or that rollouts and preemption could free, on usable nodes."""
         free_capacity, preemptible_capacity, victims = self._reclaimable_capacity(class_samples)
         max_pods_per_node = (
-            pods_per_node(class_samples, problem.request, free_capacity + preemptible_capacity)
-            * allowed_nodes
+            pods_per_node(class_samples, problem.request, free_capacity + preemptible_capacity) * allowed_nodes
         )
         max_pods_per_node[:, self._new_node_rows], free_capacity[self._new_node_rows] = 0, 0
         free_capacity, usable_node_mask = np.maximum(free_capacity, 0), max_pods_per_node.any(axis=0)
@@ -316,19 +285,12 @@ class SampleCluster:
                 usable_node_mask |= self._usable_node_masks(as_unbound(victim))[0]
             total_free_capacity = free_capacity[usable_node_mask].sum(axis=0)
         else:
-            total_free_capacity = usable_capacity(
-                free_capacity, max_pods_per_node, problem.count, problem.request
-            )
+            total_free_capacity = usable_capacity(free_capacity, max_pods_per_node, problem.count, problem.request)
         return replace(
-            problem,
-            free=total_free_capacity,
-            at_home=max_pods_per_node.sum(axis=1),
-            evictable=has_evictable_pods,
+            problem, free=total_free_capacity, at_home=max_pods_per_node.sum(axis=1), evictable=has_evictable_pods
         )
 
-    def _group_by_template(
-        self, tracked_pods: Sequence[TrackedPod]
-    ) -> list[tuple[PodRecord, list[TrackedPod]]]:
+    def _group_by_template(self, tracked_pods: Sequence[TrackedPod]) -> list[tuple[PodRecord, list[TrackedPod]]]:
         """Group pods by template, omitting those that admission rejects."""
         pod_classes: dict[int, tuple[PodRecord, list[TrackedPod]]] = {}
         for tracked_pod in tracked_pods:

@@ -53,15 +53,10 @@ class ScoringPreferences(Struct, frozen=True):
         if (framework := session.scheduler.framework(pod_record.pod.spec.scheduler_name)) is None:
             return cls()
         fit_weight, balance_weight, spread_weight = (
-            framework.profile.weight(plugin_name)
-            if framework.runs_plugin_at(plugin_name, ExtensionPoint.SCORE)
-            else 0
+            framework.profile.weight(plugin_name) if framework.runs_plugin_at(plugin_name, ExtensionPoint.SCORE) else 0
             for plugin_name in (_FIT_PLUGIN, _BALANCE_PLUGIN, _SPREAD_PLUGIN)
         )
-        if (
-            fit_weight
-            and framework.plugin(_FIT_PLUGIN).context.args.scoring_strategy.type != "LeastAllocated"
-        ):
+        if fit_weight and framework.plugin(_FIT_PLUGIN).context.args.scoring_strategy.type != "LeastAllocated":
             fit_weight = -fit_weight
         max_skews_by_mode: dict[str, dict[str, int]] = {DO_NOT_SCHEDULE: {}, SCHEDULE_ANYWAY: {}}
         for when_unsatisfiable in max_skews_by_mode if framework.has_plugin(_SPREAD_PLUGIN) else ():
@@ -73,8 +68,7 @@ class ScoringPreferences(Struct, frozen=True):
             except SelectorError:
                 continue
             max_skews_by_mode[when_unsatisfiable] = {
-                spread_constraint.topology_key: spread_constraint.max_skew
-                for spread_constraint in constraints
+                spread_constraint.topology_key: spread_constraint.max_skew for spread_constraint in constraints
             }
         return cls(
             fit_weight,
@@ -134,10 +128,7 @@ class PendingPodForecast(Struct, frozen=True):
         nodes = np.vstack(
             [np.repeat(self.existing_nodes[:, None], new_node_columns.shape[1], axis=1), new_node_columns]
         )
-        free_capacity, pending_counts = (
-            self.free.T.take(nodes, axis=1) * (nodes >= 0),
-            np.zeros(nodes.shape[1]),
-        )
+        free_capacity, pending_counts = (self.free.T.take(nodes, axis=1) * (nodes >= 0), np.zeros(nodes.shape[1]))
         for pod_batch in self.batches:
             placed_counts = self._place_batch(pod_batch, nodes, free_capacity, rng.random_sample(nodes.shape))
             free_capacity -= pod_batch.request[:, None, None] * placed_counts
@@ -169,9 +160,7 @@ class PendingPodForecast(Struct, frozen=True):
             1 - free_capacity[[CPU, MEMORY]] / node_allocatable,
             pod_batch.request[[CPU, MEMORY], None, None] / node_allocatable,
         )
-        node_scores = (_resource_score(preferences, used_fraction, pod_fraction) + tie_break_noise).astype(
-            np.float32
-        )
+        node_scores = (_resource_score(preferences, used_fraction, pod_fraction) + tie_break_noise).astype(np.float32)
         pods_on_node, pods_in_zone = np.zeros((2, *nodes.shape), np.float32)
         pod_counts_by_key, exclusion_penalty = (
             {HOSTNAME: pods_on_node, ZONE: pods_in_zone},
@@ -203,16 +192,13 @@ class PendingPodForecast(Struct, frozen=True):
                 domain_counts = {HOSTNAME: feasible_nodes.sum(axis=0), ZONE: usable_zone_counts}
                 spread_penalty = np.rint(
                     sum(
-                        pod_counts_by_key[topology_key]
-                        * np.log(domain_counts[topology_key] + 2).astype(np.float32)
+                        pod_counts_by_key[topology_key] * np.log(domain_counts[topology_key] + 2).astype(np.float32)
                         + soft_spread_offsets[topology_key]
                         for topology_key in soft_spread_offsets
                     )
                 )
                 adjusted_scores -= spread_penalty * (
-                    100
-                    * preferences.spread_weight
-                    / (spread_penalty - rejection_penalty).max(axis=0, initial=1)
+                    100 * preferences.spread_weight / (spread_penalty - rejection_penalty).max(axis=0, initial=1)
                 )
             chosen_nodes = adjusted_scores.argmax(axis=0), mix_indexes
             pods_on_node[chosen_nodes] += feasible_nodes[chosen_nodes]
@@ -241,6 +227,4 @@ def _resource_score(preferences: ScoringPreferences, used_fraction: Floats, pod_
     imbalance = abs(cpu - memory)
     if preferences.relative_balance:
         imbalance = (imbalance - abs(used_fraction[0] - used_fraction[1])) / 2
-    return np.asarray(
-        -50 * (preferences.fit_weight * (cpu + memory) + preferences.balance_weight * imbalance)
-    )
+    return np.asarray(-50 * (preferences.fit_weight * (cpu + memory) + preferences.balance_weight * imbalance))

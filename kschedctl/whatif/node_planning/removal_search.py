@@ -15,11 +15,7 @@ from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOpti
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
-from kschedctl.whatif.disruption.failure_tolerance import (
-    FailureTolerance,
-    FatalFailure,
-    unscheduled_after_node_loss,
-)
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure, unscheduled_after_node_loss
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.consolidation_bound import KeptNodesBound, kept_nodes_lower_bound
 from kschedctl.whatif.node_planning.lower_bound import meets_requirements
@@ -98,9 +94,7 @@ class RemovalSearch:
         for node_name in self._price_by_node:
             with self._simulator.fork() as forked_simulator:
                 forked_simulator.reporting = ReportingOptions(decision_inspector)
-                keep_reason_by_node[node_name] = self._keep_reason(
-                    forked_simulator, node_name, undrainable_nodes
-                )
+                keep_reason_by_node[node_name] = self._keep_reason(forked_simulator, node_name, undrainable_nodes)
         return keep_reason_by_node
 
     def _keep_reason(
@@ -142,11 +136,7 @@ class RemovalSearch:
         removal_orders: list[tuple[Collection[str], list[str]]] = [((), by_saving), ((), by_utilization)]
         if relaxed_removals := self._nodes_removed_by_relaxation():
             removal_orders.insert(
-                0,
-                (
-                    relaxed_removals,
-                    sorted(by_saving, key=lambda node_name: node_name not in relaxed_removals),
-                ),
+                0, (relaxed_removals, sorted(by_saving, key=lambda node_name: node_name not in relaxed_removals))
             )
         return removal_orders
 
@@ -167,9 +157,7 @@ class RemovalSearch:
             node_name: (price, cpu_by_node[node_name]) for node_name, price in self._price_by_node.items()
         }
         surplus_by_size = Counter(
-            price_and_cpu_by_node[nodes.names[row]]
-            for rows, keep_count in keep_counts
-            for row in rows[keep_count:]
+            price_and_cpu_by_node[nodes.names[row]] for rows, keep_count in keep_counts for row in rows[keep_count:]
         )
         candidates = sorted(self._price_by_node, key=self._removal_order)
         while candidates := [
@@ -177,10 +165,7 @@ class RemovalSearch:
         ]:
             node_name = min(
                 candidates,
-                key=lambda node_name: (
-                    self._movable_pod_counts[node_name] > 0,
-                    -cpu_by_zone[zone_by_node[node_name]],
-                ),
+                key=lambda node_name: (self._movable_pod_counts[node_name] > 0, -cpu_by_zone[zone_by_node[node_name]]),
             )
             candidates.remove(node_name)
             if self._may_remove(node_name, sorted(relaxed_removals)):
@@ -207,9 +192,7 @@ class RemovalSearch:
                 elif node_name in cordoned_nodes:
                     Cordon(node_name, cordoned=False).apply(removal_fork.api_state)
         self._removed_by_order[order_cache_key] = removed_nodes
-        if removed_nodes == list(removal_order[: len(removed_nodes)]) and set(removed_nodes) == set(
-            cordoned_nodes
-        ):
+        if removed_nodes == list(removal_order[: len(removed_nodes)]) and set(removed_nodes) == set(cordoned_nodes):
             self._removed_by_order[tuple(removed_nodes), frozenset(removed_nodes)] = removed_nodes
         return removed_nodes
 
@@ -229,9 +212,9 @@ class RemovalSearch:
 
     def _may_remove(self, node_name: str, removed_nodes: Sequence[str]) -> bool:
         """Run the checks that need no simulation."""
-        return self._scale_down_rules.keeps_minimum_sizes(
-            node_name, removed_nodes
-        ) and self._has_capacity_without([*removed_nodes, node_name])
+        return self._scale_down_rules.keeps_minimum_sizes(node_name, removed_nodes) and self._has_capacity_without(
+            [*removed_nodes, node_name]
+        )
 
     def _has_capacity_without(self, nodes: Sequence[str]) -> bool:
         """Return whether the relaxation allows removing some nodes. If not, no simulation is needed."""
@@ -240,8 +223,7 @@ class RemovalSearch:
         row_of = self._session.cluster.nodes.row_of
         return bool(
             meets_requirements(
-                self._total_coverage
-                - sum(self.lower_bound.coverage_by_row[row_of[node_name]] for node_name in nodes)
+                self._total_coverage - sum(self.lower_bound.coverage_by_row[row_of[node_name]] for node_name in nodes)
             )
         )
 
@@ -254,8 +236,7 @@ class RemovalSearch:
                 key=self._removal_order,
             )
             emptied_nodes = sorted(
-                self._remove_in_order([*removed_nodes, *remaining_nodes], removed_nodes),
-                key=self._removal_order,
+                self._remove_in_order([*removed_nodes, *remaining_nodes], removed_nodes), key=self._removal_order
             )
             if emptied_nodes == removed_nodes or not self.has_trials_left:
                 break
@@ -272,11 +253,7 @@ class RemovalSearch:
         """Try removing a more expensive node instead of a cheaper one."""
         while not self._is_optimal(nodes):
             swap_candidates = sorted(
-                (
-                    self._price_by_node[restored_node] - self._price_by_node[node_name],
-                    restored_node,
-                    node_name,
-                )
+                (self._price_by_node[restored_node] - self._price_by_node[node_name], restored_node, node_name)
                 for restored_node in nodes
                 for node_name in self._price_by_node
                 if node_name not in nodes
@@ -377,12 +354,9 @@ def _evict_all_pods(simulator: Simulator, node: str, *, until_pending: bool = Fa
         cluster = simulator.session.cluster
         pod_records = [cluster.pods.records[pod] for pod in cluster.usage.pods[cluster.nodes.row_of[node]]]
         requests = request_matrix(cluster, pod_records)
-        dominant_shares = (requests / np.maximum(free_capacity_per_node(cluster).clip(0).sum(axis=0), 1)).max(
-            axis=1
-        )
+        dominant_shares = (requests / np.maximum(free_capacity_per_node(cluster).clip(0).sum(axis=0), 1)).max(axis=1)
         share_by_pod = {
-            pod_record.full_name: share
-            for pod_record, share in zip(pod_records, dominant_shares, strict=True)
+            pod_record.full_name: share for pod_record, share in zip(pod_records, dominant_shares, strict=True)
         }
         pods.sort(key=lambda pod: -share_by_pod.get(pod.full_name, 0))
     while True:

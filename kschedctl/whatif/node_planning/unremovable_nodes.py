@@ -91,10 +91,7 @@ def find_unremovable_nodes(
 
 
 def _keep_reasons(
-    node: Node,
-    scale_down_rules: ScaleDownRules,
-    nodes_to_keep: Collection[str],
-    unpriced_nodes: Collection[str],
+    node: Node, scale_down_rules: ScaleDownRules, nodes_to_keep: Collection[str], unpriced_nodes: Collection[str]
 ) -> Iterator[KeepReason]:
     if node.name in nodes_to_keep:
         yield KeepReason(KeepReasonCode.KEPT_BY_USER, "Excluded by --keep")

@@ -31,9 +31,7 @@ class ScaleUpOutcome(Struct, frozen=True):
     def is_unknown(self) -> bool:
         """Whether it fails only for pods that an autoscaler may add a node for."""
         no_scale_up_reasons = [
-            tracked_pod.no_scale_up_reasons
-            for tracked_pod in self.unscheduled
-            if tracked_pod.no_scale_up_reasons
+            tracked_pod.no_scale_up_reasons for tracked_pod in self.unscheduled if tracked_pod.no_scale_up_reasons
         ]
         has_unknown_reason = (
             any(reason.code is NoScaleUpCode.UNKNOWN for reason in reasons) for reasons in no_scale_up_reasons
@@ -47,9 +45,7 @@ class ScaleUpOutcome(Struct, frozen=True):
             [tracked_pod for tracked_pod in simulation_result.tasks if tracked_pod.placed],
             simulation_result.unscheduled,
         )
-        return cls(
-            simulation_result.api_state.scale_up, scheduled_pods, unscheduled_pods, simulation_result.succeeds
-        )
+        return cls(simulation_result.api_state.scale_up, scheduled_pods, unscheduled_pods, simulation_result.succeeds)
 
 
 Rerun = Callable[[AutoscalingSettings], ScaleUpOutcome]

@@ -57,11 +57,7 @@ def raise_limits(
     if not raised_limits:
         return None
     verified_outcome = rerun(_with_limits(settings, raised_limits))
-    return (
-        (raised_limits, verified_outcome)
-        if len(verified_outcome.scheduled) > len(outcome.scheduled)
-        else None
-    )
+    return (raised_limits, verified_outcome) if len(verified_outcome.scheduled) > len(outcome.scheduled) else None
 
 
 def _reached_limits(outcome: ScaleUpOutcome) -> Iterator[RaisedLimit]:
@@ -73,19 +69,14 @@ def _reached_limits(outcome: ScaleUpOutcome) -> Iterator[RaisedLimit]:
             continue  # the pool was turned off on purpose
         for limit in (limit for limit in reason.limits if not limit.cluster_wide):
             existing_usage = parse_quantity(limit.used) - _added_amount(outcome, reason.pool, limit.resource)
-            lifted_maximum = (
-                str(existing_usage.value() + MAX_NEW_NODES) if limit.resource == "nodes" else "1P"
-            )
+            lifted_maximum = str(existing_usage.value() + MAX_NEW_NODES) if limit.resource == "nodes" else "1P"
             yield RaisedLimit(reason.autoscaler, reason.pool, limit, existing_usage, lifted_maximum)
 
 
 def _added_amount(outcome: ScaleUpOutcome, pool: str, resource: str) -> Quantity:
     nodes = (new_node.node for new_node in outcome.scale_up.nodes if new_node.pool == pool)
     return sum(
-        (
-            parse_quantity(1 if resource == "nodes" else node.status.capacity.get(resource, 0))
-            for node in nodes
-        ),
+        (parse_quantity(1 if resource == "nodes" else node.status.capacity.get(resource, 0)) for node in nodes),
         parse_quantity(0),
     )
 
@@ -101,9 +92,7 @@ def _with_limits(settings: AutoscalingSettings, limits: Iterable[RaisedLimit]) -
     pool_limits: dict[str, dict[str, str]] = {}
     for raised_limit in limits:
         if raised_limit.autoscaler is AutoscalerName.KARPENTER:
-            pool_limits.setdefault(raised_limit.pool, {})[raised_limit.limit.resource] = (
-                raised_limit.new_value
-            )
+            pool_limits.setdefault(raised_limit.pool, {})[raised_limit.limit.resource] = raised_limit.new_value
         else:
             max_sizes[raised_limit.pool] = int(raised_limit.new_value)
     return replace(settings, max_sizes=max_sizes, pool_limits=pool_limits)

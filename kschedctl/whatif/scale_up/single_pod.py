@@ -22,9 +22,7 @@ def scale_up_for_pod(
     session: Session, pod: Pod | PodRecord, new_pods: Sequence[Pod], settings: AutoscalingSettings
 ) -> ScaleUpOutcome:
     """Schedule a pod in a fork, without the cluster's other pending pods. See `evaluate_pod` for `new_pods`."""
-    autoscaling_session = session.with_scheduler(session.scheduler_for(every_failure=False)).with_autoscaling(
-        settings
-    )
+    autoscaling_session = session.with_scheduler(session.scheduler_for(every_failure=False)).with_autoscaling(settings)
     with Simulator.attach(autoscaling_session).fork() as forked_simulator:
         for pod_record in _pending_records(autoscaling_session, pod, new_pods):
             forked_simulator.api_state.enqueue(to_api_pod(pod_record.pod), pod_record)

@@ -78,12 +78,7 @@ class CheckContext:
     def workload_key(self, reference: str) -> WorkloadKey:
         """Resolve `[NAMESPACE/]KIND/NAME`. A pod resolves to its workload."""
         known_key = next(
-            (
-                tracked_pod.workload
-                for tracked_pod in self.result.tasks
-                if str(tracked_pod.workload) == reference
-            ),
-            None,
+            (tracked_pod.workload for tracked_pod in self.result.tasks if str(tracked_pod.workload) == reference), None
         )
         if known_key is not None:
             return known_key
@@ -91,16 +86,12 @@ class CheckContext:
         if isinstance(api_object, WORKLOAD_TYPES):
             return workload_key(api_object)
         return (
-            self.result.api_state.workload_of(api_object)
-            if isinstance(api_object, Pod)
-            else workload_key(api_object)
+            self.result.api_state.workload_of(api_object) if isinstance(api_object, Pod) else workload_key(api_object)
         )
 
     def workload_of_pod(self, pod: str) -> WorkloadKey | None:
         """Return the workload of a simulated pod, given as `namespace/name`."""
-        return next(
-            (tracked_pod.workload for tracked_pod in self.result.tasks if tracked_pod.name == pod), None
-        )
+        return next((tracked_pod.workload for tracked_pod in self.result.tasks if tracked_pod.name == pod), None)
 
     def _owns(self, pod: Pod, key: WorkloadKey) -> bool:
         """Check whether a workload owns a pod, directly or indirectly, or would adopt it."""
@@ -129,8 +120,7 @@ class CheckContext:
         """Report a workload without scheduled pods, which would otherwise pass placement checks."""
         violations = self.require_pods(key)
         first_pod = next(
-            (tracked_pod for tracked_pod in self.result.tasks if self.belongs_to_any(tracked_pod, (key,))),
-            None,
+            (tracked_pod for tracked_pod in self.result.tasks if self.belongs_to_any(tracked_pod, (key,))), None
         )
         if violations or first_pod is None or self.nodes_by_pod(key):
             return violations
@@ -140,15 +130,9 @@ class CheckContext:
         """Map a workload's pods to their final nodes, omitting terminating pods and those on unreachable nodes."""
         api_state = self.result.api_state
         nodes = (
-            node.name
-            for node in api_state.nodes
-            if all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)
+            node.name for node in api_state.nodes if all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)
         )
-        pods = (
-            pod
-            for pod in api_state.pods_on(nodes)
-            if pod.namespace == key.namespace and not pod.is_terminating
-        )
+        pods = (pod for pod in api_state.pods_on(nodes) if pod.namespace == key.namespace and not pod.is_terminating)
         return {pod.full_name: pod.spec.node_name for pod in pods if self._owns(pod, key)}
 
     def domains(self, label_key: str) -> dict[str, str]:

@@ -76,9 +76,7 @@ def check_drainable(
     violations = [blocker.to_finding() for blocker in [*blockers_by_reason.values()][:_MAX_FINDINGS]]
     if (omitted_count := len(blockers_by_reason) - _MAX_FINDINGS) > 0:
         violations.append(Violation(f"{plural(omitted_count, 'more drain blocker')} not shown"))
-    return ExpectationResult(
-        ExpectationRule.DRAINABLE, _title(expectation, nodes), ("drainable",), tuple(violations)
-    )
+    return ExpectationResult(ExpectationRule.DRAINABLE, _title(expectation, nodes), ("drainable",), tuple(violations))
 
 
 def drain_findings(drain_result: DrainSimulation, nodes: list[str]) -> list[Violation]:
@@ -96,9 +94,7 @@ def _title(expectation: DrainableExpectation, nodes: Sequence[str]) -> str:
     return f"every node{selector_text} can be drained, one at a time"
 
 
-def _blockers(
-    drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBudget]
-) -> Iterator[_DrainBlocker]:
+def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBudget]) -> Iterator[_DrainBlocker]:
     workload_by_pod = {drained_pod.pod.full_name: drained_pod.workload for drained_pod in drain_result.pods}
     if unmanaged_pods := drain_result.unmanaged_pods:
         names_text = format_names([drained_pod.pod.full_name for drained_pod in unmanaged_pods], _MAX_NAMES)
@@ -111,15 +107,12 @@ def _blockers(
         if blocking_pdb.overlaps_other_pdbs:
             overlapping_pdbs.setdefault(blocking_pdb.pods, []).append(blocking_pdb)
             continue
-        message = (
-            f"PodDisruptionBudget {blocking_pdb.pdb_name} allows no disruption: {blocking_pdb.status_text}"
-        )
+        message = f"PodDisruptionBudget {blocking_pdb.pdb_name} allows no disruption: {blocking_pdb.status_text}"
         yield _DrainBlocker(message, workload, pdbs.get(blocking_pdb.pdb_name))
     for pods, covering_pdbs in overlapping_pdbs.items():
         names_text = format_names([blocking_pdb.pdb_name for blocking_pdb in covering_pdbs], _MAX_NAMES)
         message = (
-            f"the Eviction API rejects {format_names(pods, _MAX_NAMES)}, "
-            f"selected by more than one PDB ({names_text})"
+            f"the Eviction API rejects {format_names(pods, _MAX_NAMES)}, selected by more than one PDB ({names_text})"
         )
         yield _DrainBlocker(message, workload_by_pod[pods[0]], pdbs.get(covering_pdbs[0].pdb_name))
     pending_by_reason: dict[tuple[WorkloadKey, str], list[TrackedPod]] = {}

@@ -36,8 +36,4 @@ def check_expectations(
         UsageError: An expectation refers to an object that does not exist.
     """
     context = CheckContext(expectations, simulation_result, manifest_set, inputs, observer, workers)
-    return [
-        check_result
-        for expectation in expectation_types().values()
-        for check_result in expectation.run(context)
-    ]
+    return [check_result for expectation in expectation_types().values() for check_result in expectation.run(context)]

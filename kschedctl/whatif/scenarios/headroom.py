@@ -39,14 +39,10 @@ def check_headroom(expectation: PoolHeadroom, simulation_result: SimulationResul
         )
         pending_note = ", plus what the pending pods need" if simulation_result.pending else ""
         violations.append(
-            Violation(
-                f"{shortfall_message} ({usage.shortfall_text(resource, expectation.percent)}{pending_note})"
-            )
+            Violation(f"{shortfall_message} ({usage.shortfall_text(resource, expectation.percent)}{pending_note})")
         )
     title = f"{expectation.percent:g}% of {resource} stays free{selector_text}"
-    return ExpectationResult(
-        ExpectationRule.HEADROOM, title, ("headroom", *expectation.path), tuple(violations)
-    )
+    return ExpectationResult(ExpectationRule.HEADROOM, title, ("headroom", *expectation.path), tuple(violations))
 
 
 def _parse(raw_expectation: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHeadroom]:
@@ -57,10 +53,7 @@ def _parse(raw_expectation: Mapping[str, str] | list[Mapping[str, str]]) -> Iter
             if resource != "nodes":
                 field_path = (index, resource) if isinstance(raw_expectation, list) else (resource,)
                 yield PoolHeadroom(
-                    headroom_entry.get("nodes", ""),
-                    resource,
-                    float(free_percentage.removesuffix("%")),
-                    field_path,
+                    headroom_entry.get("nodes", ""), resource, float(free_percentage.removesuffix("%")), field_path
                 )
 
 

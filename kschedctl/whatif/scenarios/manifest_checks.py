@@ -34,9 +34,7 @@ def check_api_versions_served(manifest_set: ManifestSet) -> ExpectationResult:
 
 def _api_version_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
     for skipped_object in manifest_set.skipped_objects:
-        if (
-            removed_version := REMOVED_VERSIONS.get((skipped_object.api_version, skipped_object.kind))
-        ) is not None:
+        if (removed_version := REMOVED_VERSIONS.get((skipped_object.api_version, skipped_object.kind))) is not None:
             replacement_text = f": use {removed_version.replacement}" if removed_version.replacement else ""
             problem_text = f"was removed in Kubernetes {removed_version.removed_in}{replacement_text}"
         elif is_upstream_group(skipped_object.api_version) and (
@@ -46,8 +44,7 @@ def _api_version_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
         else:
             continue
         yield Violation(
-            f"{skipped_object.kind} in version {skipped_object.api_version} {problem_text}",
-            place=skipped_object.place,
+            f"{skipped_object.kind} in version {skipped_object.api_version} {problem_text}", place=skipped_object.place
         )
 
 
@@ -62,10 +59,7 @@ def _unknown_field_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
 
 def _check_served_if_failing(_: None, context: CheckContext) -> Iterator[ExpectationResult]:
     """Report only a failure, and only if `noUnread` does not report it already."""
-    if (
-        not context.expectations.no_unread
-        and not (check_result := check_api_versions_served(context.release)).passed
-    ):
+    if not context.expectations.no_unread and not (check_result := check_api_versions_served(context.release)).passed:
         yield check_result
 
 
@@ -73,10 +67,7 @@ NO_UNREAD: Final = ExpectationType[bool](
     rule="no-unread",
     key="noUnread",
     description="The manifests have no unknown fields or unsupported API versions.",
-    schema={
-        "const": True,
-        "description": "The manifests must have no unknown fields or unsupported API versions.",
-    },
+    schema={"const": True, "description": "The manifests must have no unknown fields or unsupported API versions."},
     check=lambda _, context: [check_unknown_fields(context.release)],
     next_step="Correct these fields and API versions in the manifests",
     attributes=("no_unread",),

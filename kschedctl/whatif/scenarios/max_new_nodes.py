@@ -38,15 +38,11 @@ def check_new_nodes(
         new_node.autoscaler is AutoscalerName.KARPENTER for new_node in new_nodes
     ):
         add_assumptions(
-            [
-                "maxNewNodes assumes the instance types of existing nodes; set instanceTypes or --instance-types"
-            ]
+            ["maxNewNodes assumes the instance types of existing nodes; set instanceTypes or --instance-types"]
         )
     if len(new_nodes) > max_new_nodes:
         node_count_by_pool = Counter(pool_title(new_node.autoscaler, new_node.pool) for new_node in new_nodes)
-        pools_text = format_names(
-            [f"{node_count} in {pool}" for pool, node_count in node_count_by_pool.items()]
-        )
+        pools_text = format_names([f"{node_count} in {pool}" for pool, node_count in node_count_by_pool.items()])
         violations.append(
             Violation(
                 f"autoscaling adds {plural(len(new_nodes), 'node')}, expected at most {max_new_nodes} ({pools_text})"
@@ -66,8 +62,7 @@ def check_new_nodes(
             )
         example_pod = min(unscheduled_pods, key=lambda tracked_pod: tracked_pod.was_pending)
         summary_text = (
-            f"with {plural(len(new_nodes), 'new node')}, "
-            f"{plural(len(unscheduled_pods), 'pod')} cannot be scheduled"
+            f"with {plural(len(new_nodes), 'new node')}, {plural(len(unscheduled_pods), 'pod')} cannot be scheduled"
         )
         violations.append(
             Violation(
@@ -88,9 +83,7 @@ MAX_NEW_NODES: Final = ExpectationType[int](
     rule="max-new-nodes",
     key="maxNewNodes",
     description="The number of nodes that autoscalers add is within the limit.",
-    schema=count_schema(
-        "The pods must fit with at most this many nodes from Karpenter or Cluster Autoscaler."
-    ),
+    schema=count_schema("The pods must fit with at most this many nodes from Karpenter or Cluster Autoscaler."),
     check=lambda maximum, context: [
         check_new_nodes(maximum, context.result, context.basis, context.expectations.max_pending or 0)
     ],

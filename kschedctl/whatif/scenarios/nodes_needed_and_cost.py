@@ -59,8 +59,7 @@ def check_nodes_needed(
         nonlocal trial_simulation, trial_count
         observer.progress("clusters filled", trial_count, None)
         spec = replace(
-            scenario_inputs.spec,
-            changes=(*scenario_inputs.spec.changes, dataclasses.replace(node_type, count=count)),
+            scenario_inputs.spec, changes=(*scenario_inputs.spec.changes, dataclasses.replace(node_type, count=count))
         )
         trial_simulation, trial_count = (
             simulate(scenario_inputs.base_session, scenario_inputs.options, spec),
@@ -68,9 +67,7 @@ def check_nodes_needed(
         )
         return unscheduled_count - _unscheduled(trial_simulation, scenario_inputs)[1]
 
-    count = (
-        f"at most {plural(expectation.max_nodes, 'more node')}" if expectation.max_nodes else "no more nodes"
-    )
+    count = f"at most {plural(expectation.max_nodes, 'more node')}" if expectation.max_nodes else "no more nodes"
     title = f"needs {count} like {expectation.node_type.removeprefix('like=')}"
     violation = None
     if unscheduled_pods:
@@ -124,9 +121,7 @@ def check_cost(
     # Schedule DaemonSet pods first. One that found a new node full would trigger yet another node.
     manifests = sorted(scenario_inputs.spec.manifests, key=lambda obj: not isinstance(obj, DaemonSet))
     requirements = PlanRequirements(
-        replace(scenario_inputs.spec, manifests=manifests),
-        catalog.shapes,
-        must_schedule=scenario_inputs.must_schedule,
+        replace(scenario_inputs.spec, manifests=manifests), catalog.shapes, must_schedule=scenario_inputs.must_schedule
     )
     node_plan = find_cheapest_mix(
         scenario_inputs.base_session, scenario_inputs.options, requirements, observer=observer
@@ -140,31 +135,21 @@ def check_cost(
         )
         violation = Violation(violation_text, _single_workload(node_plan.unscheduled_pods))
     elif node_plan.cost > expectation.max_cost:
-        bound_text = (
-            "" if node_plan.lower_bound is None else f"; the lower bound is {node_plan.lower_bound:.2f}"
-        )
-        cost_text = (
-            f"new nodes cost {node_plan.cost:.2f} per hour ({_describe_added_nodes(node_plan, requirements)})"
-        )
+        bound_text = "" if node_plan.lower_bound is None else f"; the lower bound is {node_plan.lower_bound:.2f}"
+        cost_text = f"new nodes cost {node_plan.cost:.2f} per hour ({_describe_added_nodes(node_plan, requirements)})"
         violation = Violation(f"{cost_text}, expected at most {expectation.max_cost:.2f}{bound_text}")
     if violation is not None and scenario_inputs.base_session.pending():
         unscheduled_pods = list(
             filter(
                 scenario_inputs.must_schedule,
-                simulate(
-                    scenario_inputs.base_session, scenario_inputs.options, scenario_inputs.spec
-                ).unscheduled,
+                simulate(scenario_inputs.base_session, scenario_inputs.options, scenario_inputs.spec).unscheduled,
             )
         )
         violation = replace(
             violation, already_pending={tracked_pod.was_pending for tracked_pod in unscheduled_pods} == {True}
         )
     return ExpectationResult(
-        ExpectationRule.COST,
-        title,
-        ("cost",),
-        (violation,) if violation else (),
-        with_new_nodes=node_plan.simulation,
+        ExpectationRule.COST, title, ("cost",), (violation,) if violation else (), with_new_nodes=node_plan.simulation
     )
 
 
@@ -185,9 +170,7 @@ def _single_workload(tracked_pods: Sequence[TrackedPod]) -> WorkloadKey | None:
     return workloads.pop() if len(workloads) == 1 else None
 
 
-def _unscheduled(
-    simulation_result: SimulationResult, scenario_inputs: ScenarioInputs
-) -> tuple[list[TrackedPod], int]:
+def _unscheduled(simulation_result: SimulationResult, scenario_inputs: ScenarioInputs) -> tuple[list[TrackedPod], int]:
     """Return the unscheduled pods, and their number plus the old pods that their rollouts have yet to replace."""
     tracked_pods = list(filter(scenario_inputs.must_schedule, simulation_result.unscheduled))
     workloads = {tracked_pod.workload for tracked_pod in tracked_pods}
@@ -262,9 +245,7 @@ COST: Final = ExpectationType[CostExpectation](
             },
         },
     },
-    parse=lambda value, context: CostExpectation(
-        context.resolve_path(value["catalogue"]), float(value["atMost"])
-    ),
+    parse=lambda value, context: CostExpectation(context.resolve_path(value["catalogue"]), float(value["atMost"])),
     check=lambda wanted, context: [check_cost(wanted, context.basis, context.observer)],
     next_step="Check the release's replicas and requests, or allow a higher cost in the scenario",
     attributes=("cost",),

@@ -19,9 +19,7 @@ def _check_on_nodes(
     workload_key = context.workload_key(expectation.workload)
     allowed_nodes = {node.name for node in find_nodes(context.result.api_state, expectation.nodes)}
     misplaced_pods = {
-        pod_name: node
-        for pod_name, node in context.nodes_by_pod(workload_key).items()
-        if node not in allowed_nodes
+        pod_name: node for pod_name, node in context.nodes_by_pod(workload_key).items() if node not in allowed_nodes
     }
     violations = context.require_scheduled_pods(workload_key)
     if misplaced_pods:
@@ -31,41 +29,29 @@ def _check_on_nodes(
             f"{plural(len(misplaced_pods), 'pod')} of {workload_key} {verb} "
             f"not on {expectation.nodes}: {placement_text}"
         )
-        violations.append(
-            Violation(violation_text, workload_key, field=pod_field(workload_key, "nodeSelector"))
-        )
+        violations.append(Violation(violation_text, workload_key, field=pod_field(workload_key, "nodeSelector")))
     title = f"{workload_key} runs only on {expectation.nodes}"
-    return ExpectationResult(
-        ExpectationRule.ON_NODES, title, ("onNodes", expectation_index), tuple(violations)
-    )
+    return ExpectationResult(ExpectationRule.ON_NODES, title, ("onNodes", expectation_index), tuple(violations))
 
 
-def _check_spread(
-    expectation_index: int, expectation: SpreadExpectation, context: CheckContext
-) -> ExpectationResult:
+def _check_spread(expectation_index: int, expectation: SpreadExpectation, context: CheckContext) -> ExpectationResult:
     workload_key = context.workload_key(expectation.workload)
     domain_by_node = context.domains(expectation.topology_key)
     pod_nodes = context.nodes_by_pod(workload_key).values()
     pod_count_by_domain = Counter(dict.fromkeys(sorted(domain_by_node.values()), 0))
     pod_count_by_domain.update(domain_by_node[node] for node in pod_nodes if node in domain_by_node)
-    placement_text = ", ".join(
-        f"{domain_name} {pod_count}" for domain_name, pod_count in pod_count_by_domain.items()
-    )
+    placement_text = ", ".join(f"{domain_name} {pod_count}" for domain_name, pod_count in pod_count_by_domain.items())
     no_pod_findings = context.require_scheduled_pods(workload_key)
     violations = no_pod_findings.copy()
     if unlabeled_nodes := [node for node in pod_nodes if node not in domain_by_node]:
         verb = "is on a node" if len(unlabeled_nodes) == 1 else "are on nodes"
-        nodes_text = (
-            f": {format_names(sorted(set(unlabeled_nodes)))}" if domain_by_node else ", which no node has"
-        )
+        nodes_text = f": {format_names(sorted(set(unlabeled_nodes)))}" if domain_by_node else ", which no node has"
         violation_text = (
             f"{plural(len(unlabeled_nodes), 'pod')} of {workload_key} {verb} without "
             f"the label {expectation.topology_key}{nodes_text}"
         )
         violations.append(
-            Violation(
-                violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints")
-            )
+            Violation(violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints"))
         )
     skew = max(pod_count_by_domain.values(), default=0) - min(pod_count_by_domain.values(), default=0)
     if expectation.max_skew is not None and skew > expectation.max_skew:
@@ -74,9 +60,7 @@ def _check_spread(
             f"at most {expectation.max_skew} ({placement_text})"
         )
         violations.append(
-            Violation(
-                violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints")
-            )
+            Violation(violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints"))
         )
     used_domains = sum(pod_count > 0 for pod_count in pod_count_by_domain.values())
     if (
@@ -90,14 +74,10 @@ def _check_spread(
             f"expected {expectation.min_domains} ({placement_text})"
         )
         violations.append(
-            Violation(
-                violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints")
-            )
+            Violation(violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints"))
         )
     limit_phrases = [f"skew at most {expectation.max_skew}"] if expectation.max_skew is not None else []
-    limit_phrases += (
-        [f"at least {expectation.min_domains} domains"] if expectation.min_domains is not None else []
-    )
+    limit_phrases += [f"at least {expectation.min_domains} domains"] if expectation.min_domains is not None else []
     title = f"{workload_key} is spread over {expectation.topology_key}, {', '.join(limit_phrases)}"
     return ExpectationResult(ExpectationRule.SPREAD, title, ("spread", expectation_index), tuple(violations))
 

@@ -57,13 +57,9 @@ class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
     covers_all_pods: bool = False
     stable_messages: bool = False
 
-    def add_to(
-        self, expectations: Expectations, raw_expectation: Any, context: ChangeContext
-    ) -> Expectations:
+    def add_to(self, expectations: Expectations, raw_expectation: Any, context: ChangeContext) -> Expectations:
         """Return the expectations with the parsed value of this key."""
-        expectation_value: Any = (
-            raw_expectation if self.parse is None else self.parse(raw_expectation, context)
-        )
+        expectation_value: Any = raw_expectation if self.parse is None else self.parse(raw_expectation, context)
         if not self.attributes:
             return replace(expectations, by_key={**expectations.by_key, self.key: expectation_value})
         attribute_values = expectation_value if len(self.attributes) > 1 else (expectation_value,)
@@ -85,9 +81,7 @@ class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
 def expectation_types() -> Mapping[str, ExpectationType[Any]]:
     """Return the records that the modules of this package define, by rule and in report order."""
     modules = pkgutil.iter_modules(scenarios.__path__, f"{scenarios.__name__}.")
-    module_members = (
-        module_value for module in modules for module_value in vars(import_module(module.name)).values()
-    )
+    module_members = (module_value for module in modules for module_value in vars(import_module(module.name)).values())
     sorted_types = sorted(
         (module_member for module_member in module_members if isinstance(module_member, ExpectationType)),
         key=attrgetter("order", "rule"),

@@ -160,9 +160,7 @@ def scenario_schema() -> dict[str, Any]:
 
 def _schema_errors(document: Document) -> list[KschedError]:
     input_errors = schema_errors(document, "Scenario", scenario_schema(), _HEADER_HINT)
-    return sorted(
-        input_errors, key=lambda input_error: (input_error.place.line or 0) if input_error.place else 0
-    )
+    return sorted(input_errors, key=lambda input_error: (input_error.place.line or 0) if input_error.place else 0)
 
 
 def scenario_from_document(document: Document, directory: Path) -> Scenario:

@@ -21,14 +21,10 @@ _MAX_NAMES: Final = 5
 def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext) -> ExpectationResult:
     violations: list[Violation] = []
     if isinstance(expectation, str):
-        title = (
-            "all pods are scheduled" if expectation == ALL else "all pods from the manifests are scheduled"
-        )
+        title = "all pods are scheduled" if expectation == ALL else "all pods from the manifests are scheduled"
         selected_workloads = set(context.manifests) if expectation == MANIFEST_PODS else None
         if expectation == MANIFEST_PODS and not selected_workloads:
-            violations.append(
-                Violation("the scenario has no manifests with pods; pass a workload or pod with -f")
-            )
+            violations.append(Violation("the scenario has no manifests with pods; pass a workload or pod with -f"))
     else:
         selected_workloads = {context.workload_key(reference) for reference in expectation}
         title = f"all pods of {', '.join(expectation)} are scheduled"
@@ -117,9 +113,9 @@ def _preemption_finding(eviction: PreemptedPod, context: CheckContext) -> Violat
 def _by_workload_and_reason(tracked_pods: Sequence[TrackedPod]) -> list[list[TrackedPod]]:
     pods_by_cause: dict[tuple[WorkloadKey, str, bool], list[TrackedPod]] = {}
     for tracked_pod in tracked_pods:
-        pods_by_cause.setdefault(
-            (tracked_pod.workload, tracked_pod.cause, tracked_pod.was_pending), []
-        ).append(tracked_pod)
+        pods_by_cause.setdefault((tracked_pod.workload, tracked_pod.cause, tracked_pod.was_pending), []).append(
+            tracked_pod
+        )
     return list(pods_by_cause.values())
 
 
@@ -127,12 +123,9 @@ def _pending_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
     example_pod = tracked_pods[0]
     verb = "stays" if pod_count(tracked_pods) == 1 else "stay"
     violation_text = (
-        f"{plural(pod_count(tracked_pods), 'pod')} of {example_pod.workload} "
-        f"{verb} pending: {example_pod.cause}"
+        f"{plural(pod_count(tracked_pods), 'pod')} of {example_pod.workload} {verb} pending: {example_pod.cause}"
     )
-    return Violation(
-        violation_text, example_pod.workload, task=example_pod, already_pending=example_pod.was_pending
-    )
+    return Violation(violation_text, example_pod.workload, task=example_pod, already_pending=example_pod.was_pending)
 
 
 def _not_created_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
@@ -148,9 +141,7 @@ def _kubelet_rejection_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
     example_pod = tracked_pods[0]
     verb = "is" if pod_count(tracked_pods) == 1 else "are"
     pods = f"{plural(pod_count(tracked_pods), 'pod')} of {example_pod.workload}"
-    violation_text = (
-        f"{pods} {verb} rejected by the kubelet on {example_pod.pod.spec.node_name}: {example_pod.cause}"
-    )
+    violation_text = f"{pods} {verb} rejected by the kubelet on {example_pod.pod.spec.node_name}: {example_pod.cause}"
     return Violation(violation_text, example_pod.workload, task=example_pod)
 
 
@@ -166,8 +157,7 @@ SCHEDULABLE: Final = ExpectationType[str | tuple[str, ...]](
     description="Pods are scheduled.",
     schema={
         "description": (
-            "The pods that must be scheduled: all, those from the manifests, "
-            "or those of the listed workloads."
+            "The pods that must be scheduled: all, those from the manifests, or those of the listed workloads."
         ),
         "anyOf": [
             {"enum": ["all", "manifests"]},

@@ -38,13 +38,10 @@ def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) 
         else f"any {simultaneous_failures} {failure_unit}"
     )
     title = f"survives the loss of {loss_text} ({failure_tolerance.mode.assumption})"
-    fatal_failures = failure_tolerance.fatal_failures(
-        context.result.simulator, context.observer, context.workers
-    )
+    fatal_failures = failure_tolerance.fatal_failures(context.result.simulator, context.observer, context.workers)
     failures = list(islice(fatal_failures, _MAX_FAILURES + 1))
     explained_failures = (
-        failure_tolerance.explain_failure(context.result.simulator, failure)
-        for failure in failures[:_MAX_FAILURES]
+        failure_tolerance.explain_failure(context.result.simulator, failure) for failure in failures[:_MAX_FAILURES]
     )
     violations = [
         _failure_finding(replace(failure, pending=tuple(tracked_pods)), failure_unit.singular)
@@ -53,9 +50,7 @@ def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) 
     ]
     if len(failures) > _MAX_FAILURES:
         violations.append(Violation(f"more than {_MAX_FAILURES} failures leave pods unscheduled"))
-    return ExpectationResult(
-        ExpectationRule.SURVIVES, title, ("survives", failure_unit.value), tuple(violations)
-    )
+    return ExpectationResult(ExpectationRule.SURVIVES, title, ("survives", failure_unit.value), tuple(violations))
 
 
 def _failure_finding(failure: FatalFailure, failure_unit: str) -> Violation:

@@ -48,9 +48,7 @@ def check_upgradable(
         blockers = drain_findings(upgrade_result, [node.name for node in upgrade_result.steps[-1].nodes])
         blockers += map(Violation, upgrade_result.karpenter_blockers)
         smallest_surge = upgrade_trials.smallest_surge(upgrade_settings, upgrade_result)
-        surge_hint = (
-            "" if smallest_surge is None else f"; the smallest maxSurge that works is {smallest_surge}"
-        )
+        surge_hint = "" if smallest_surge is None else f"; the smallest maxSurge that works is {smallest_surge}"
         step_text = f"at step {len(upgrade_result.steps)} of {upgrade_result.step_count}"
         violations = [
             replace(blocker, message=f"{step_text}, {blocker.message}{surge_hint}")
@@ -83,8 +81,7 @@ UPGRADABLE: Final = ExpectationType[UpgradableExpectation](
     description="Node pools can be upgraded with all pods scheduled at every step.",
     schema={
         "description": (
-            "A node pool upgrade of these nodes must complete afterward, with "
-            "every pod scheduled at every step."
+            "A node pool upgrade of these nodes must complete afterward, with every pod scheduled at every step."
         ),
         "anyOf": [
             {"$ref": "#/$defs/nodes"},

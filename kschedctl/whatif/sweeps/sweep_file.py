@@ -20,12 +20,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.sources.document import Document, load_document, raise_all
 from kschedctl.sources.schema_validation import document_kind, packaged_schema, schema_errors
 from kschedctl.whatif.changes.targets import find_nodes
-from kschedctl.whatif.scenarios.scenario import (
-    Scenario,
-    load_scenarios,
-    scenario_from_document,
-    scenario_schema,
-)
+from kschedctl.whatif.scenarios.scenario import Scenario, load_scenarios, scenario_from_document, scenario_schema
 
 _HEADER_HINT: Final = "A sweep begins with apiVersion: kschedctl.dev/v1alpha1 and kind: Sweep."
 _MAX_SCENARIOS: Final = 100_000
@@ -140,9 +135,7 @@ class SweepFile(Struct, frozen=True):
             count_by_label = Counter(axis_value.label for axis_value in axis_values)
             if duplicate_labels := sorted(label for label, count in count_by_label.items() if count > 1):
                 source_location = self.document.place("axes", axis_index, axis_kind)
-                input_errors.append(
-                    InputError(f"duplicate value {duplicate_labels[0]}", place=source_location)
-                )
+                input_errors.append(InputError(f"duplicate value {duplicate_labels[0]}", place=source_location))
         axis_names = [axis.name for axis in axes]
         input_errors += [
             InputError(
@@ -168,15 +161,11 @@ class SweepFile(Struct, frozen=True):
                     yield AxisValue(node.name, (("remove-node", node.name),), frozenset([node.name]))
             case AxisKind.LOSE_DOMAINS:
                 for label_value, nodes in _nodes_by_label_value(api_state, axis_spec).items():
-                    yield AxisValue(
-                        label_value, (("fail-domain", f"{axis_spec}={label_value}"),), frozenset(nodes)
-                    )
+                    yield AxisValue(label_value, (("fail-domain", f"{axis_spec}={label_value}"),), frozenset(nodes))
             case AxisKind.ADD_NODES:
                 for added_node_count in _expand_range(axis_spec["count"]):
                     add_node_changes = (
-                        (("add-node", f"{axis_spec['shape']}={added_node_count}"),)
-                        if added_node_count
-                        else ()
+                        (("add-node", f"{axis_spec['shape']}={added_node_count}"),) if added_node_count else ()
                     )
                     yield AxisValue(str(added_node_count), add_node_changes)
             case AxisKind.WEIGHT:
@@ -197,8 +186,7 @@ class SweepFile(Struct, frozen=True):
             case AxisKind.RELEASES:
                 for axis_entry in axis_spec:
                     yield AxisValue(
-                        axis_entry["name"],
-                        manifests=tuple(map(context.resolve_path, axis_entry["manifests"])),
+                        axis_entry["name"], manifests=tuple(map(context.resolve_path, axis_entry["manifests"]))
                     )
             case AxisKind.CHANGES:
                 for axis_entry in axis_spec:
@@ -217,11 +205,7 @@ def load_sweep(path: str, stdin: BinaryIO | None = None) -> SweepFile:
     """
     document = load_document(path, stdin)
     input_errors = list(_schema_errors(document))
-    raise_all(
-        sorted(
-            input_errors, key=lambda input_error: (input_error.place.line or 0) if input_error.place else 0
-        )
-    )
+    raise_all(sorted(input_errors, key=lambda input_error: (input_error.place.line or 0) if input_error.place else 0))
     return SweepFile(scenario_from_document(document, Path(path).parent), document)
 
 
@@ -249,10 +233,7 @@ def in_application_order(axes: Sequence[Axis], axis_values: Sequence[AxisValue])
     """
     axis_value_pairs = sorted(
         zip(axes, axis_values, strict=True),
-        key=lambda axis_and_value: (
-            axis_and_value[0].kind.is_failure,
-            axis_and_value[0].kind is AxisKind.LOSE_NODES,
-        ),
+        key=lambda axis_and_value: (axis_and_value[0].kind.is_failure, axis_and_value[0].kind is AxisKind.LOSE_NODES),
     )
     ordered_values: list[AxisValue] = []
     for axis, axis_value in axis_value_pairs:
@@ -270,9 +251,7 @@ def raw_changes(change_entries: Sequence[Mapping[str, Any]]) -> tuple[RawChange,
 
 
 def _schema_errors(document: Document) -> Iterator[KschedError]:
-    hint = (
-        "Use `kschedctl gate` to run a Scenario." if document_kind(document) == "Scenario" else _HEADER_HINT
-    )
+    hint = "Use `kschedctl gate` to run a Scenario." if document_kind(document) == "Scenario" else _HEADER_HINT
     errors = list(schema_errors(document, "Sweep", sweep_schema(), hint))
     yield from errors
     if errors:
@@ -280,9 +259,7 @@ def _schema_errors(document: Document) -> Iterator[KschedError]:
     for axis_index, axis in enumerate(document.data["axes"]):
         given_kinds = [axis_kind for axis_kind in AxisKind if axis_kind in axis]
         if len(given_kinds) != 1:
-            given_kinds_text = (
-                f', got {" and ".join(given_kinds)}; start each with "- "' if given_kinds else ""
-            )
+            given_kinds_text = f', got {" and ".join(given_kinds)}; start each with "- "' if given_kinds else ""
             error_message = f"expected one of {join_with_or(list(AxisKind))} per axis{given_kinds_text}"
             yield InputError(error_message, place=document.place("axes", axis_index))
 

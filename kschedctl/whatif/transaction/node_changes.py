@@ -52,9 +52,7 @@ class NodeChanges(ABC):
         self._check_open()
         updated_node = default_node(change(self.node(name)))
         if updated_node.name != name:
-            raise UsageError(
-                f"cannot rename node {name} to {updated_node.name}", hint="Remove it and add another."
-            )
+            raise UsageError(f"cannot rename node {name} to {updated_node.name}", hint="Remove it and add another.")
         check_quantities(updated_node)
         self._simulator.api_state.put(updated_node)
         self._simulator.informer.sync()

@@ -73,10 +73,7 @@ class Transaction(NodeChanges):
         return self
 
     def __exit__(
-        self,
-        error_type: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
+        self, error_type: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         if self in self._open_transactions:
             self.undo()
@@ -123,9 +120,7 @@ class Transaction(NodeChanges):
         """Run the controllers and the scheduler as `simulate` does, and return the result for each pending pod."""
         self._check_open()
         simulator = self._simulator
-        nodes_before = {
-            tracked_pod: tracked_pod.node for tracked_pod in simulator.tasks if tracked_pod.placed
-        }
+        nodes_before = {tracked_pod: tracked_pod.node for tracked_pod in simulator.tasks if tracked_pod.placed}
         simulator.settle()
         simulator.explain()
         placement_results = [
@@ -140,9 +135,7 @@ class Transaction(NodeChanges):
 
     # Pods
 
-    def place(
-        self, pod: PodLike, *, nodes: Iterable[str] | None = None, preempt: bool = False
-    ) -> PlacementAnswer:
+    def place(self, pod: PodLike, *, nodes: Iterable[str] | None = None, preempt: bool = False) -> PlacementAnswer:
         """Schedule a pod as kube-scheduler would. An unschedulable pod stays pending.
 
         A pod with `spec.nodeName` bypasses the scheduler, but must pass kubelet admission.
@@ -157,9 +150,7 @@ class Transaction(NodeChanges):
             UsageError: The pod is already bound, or the pod or a node was not found.
         """
         self._check_open()
-        return self._place_tracked_pod(
-            self._node_rows(nodes), self._get_or_create_pending(pod), preempt=preempt
-        )
+        return self._place_tracked_pod(self._node_rows(nodes), self._get_or_create_pending(pod), preempt=preempt)
 
     def place_all(
         self, pods: Iterable[PodLike], *, nodes: Iterable[str] | None = None, preempt: bool = False
@@ -178,9 +169,7 @@ class Transaction(NodeChanges):
         self._check_open()
         allowed_rows, template = self._node_rows(nodes), pod_from_manifest(pod)
         numbered_names = (f"{template.name}-{copy_number}" for copy_number in count(1))
-        unused_names = (
-            name for name in numbered_names if self._find_pod(f"{template.namespace}/{name}") is None
-        )
+        unused_names = (name for name in numbered_names if self._find_pod(f"{template.namespace}/{name}") is None)
         node_by_placed_pod, stopped_by = dict[str, str](), None
         while len(node_by_placed_pod) < most and stopped_by is None:
             pod_copy = replace(template, metadata=replace(template.metadata, name=next(unused_names), uid=""))
@@ -202,8 +191,7 @@ class Transaction(NodeChanges):
         with self.fork(diagnose=True) as trial_transaction:
             allowed_nodes = None if nodes is None else tuple(nodes)
             return diagnosis_from_decision(
-                trial_transaction.decide(pod, nodes=allowed_nodes),
-                trial_transaction._node_rows(allowed_nodes),
+                trial_transaction.decide(pod, nodes=allowed_nodes), trial_transaction._node_rows(allowed_nodes)
             )
 
     def decide(self, pod: PodLike, *, nodes: Iterable[str] | None = None, preempt: bool = False) -> Decision:
@@ -256,9 +244,7 @@ class Transaction(NodeChanges):
     def node_of(self, pod: str) -> str | None:
         """Return a pod's node, or None if the pod is pending or does not exist."""
         stored_pod = self._find_pod(pod)
-        is_created = (
-            stored_pod is not None and pod_key(stored_pod) not in self._simulator.api_state.uncreated_pods
-        )
+        is_created = stored_pod is not None and pod_key(stored_pod) not in self._simulator.api_state.uncreated_pods
         return stored_pod.spec.node_name or None if stored_pod and is_created else None
 
     def pods_on(self, node: str) -> tuple[str, ...]:
@@ -334,8 +320,7 @@ class Transaction(NodeChanges):
         elif (removed_pod := self._removed_pods.get(_parse_pod_key(name))) is not None:
             status = PodStatus(start_time=removed_pod.status.start_time)
             tracked_pod = api_state.create_pod(
-                replace(replacement_pod(removed_pod), metadata=removed_pod.metadata, status=status),
-                is_admitted=True,
+                replace(replacement_pod(removed_pod), metadata=removed_pod.metadata, status=status), is_admitted=True
             )
         else:
             raise UsageError(f"pod {name} not found")
@@ -355,10 +340,7 @@ class Transaction(NodeChanges):
             if self._should_diagnose and decision.evaluation is not None:
                 diagnoses.append(diagnosis_from_decision(decision, allowed_rows))
 
-        undo_mark, scheduler = (
-            cluster.mark(),
-            self._session.scheduler_for(every_failure=self._should_diagnose),
-        )
+        undo_mark, scheduler = (cluster.mark(), self._session.scheduler_for(every_failure=self._should_diagnose))
         cycle_result = run_cycle(
             scheduler, cluster, tracked_pod.record, allowed_rows, preempt=preempt, on_decision=diagnose
         )

@@ -22,28 +22,19 @@ from kschedctl.writers.html.figures.render_chart import render_chart
 def quiet_article(document: ReportDocument) -> Markup:
     """Render only the verdict."""
     verdict = document.verdict
-    return element(
-        "article", element("h1", render_mark(verdict.display_tone), verdict.short_text or verdict.text)
-    )
+    return element("article", element("h1", render_mark(verdict.display_tone), verdict.short_text or verdict.text))
 
 
 def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids: bool) -> Markup:
     """Render a report. If `with_node_ids` is set, its nodes get element IDs."""
     blocks = list(blocks_for_medium(document.blocks, OutputMedium.HTML))
     summary_end_index = _summary_end(blocks)
-    article_elements = [
-        *_header(document),
-        element("div", *_summary(blocks[:summary_end_index]), class_="summary"),
-    ]
+    article_elements = [*_header(document), element("div", *_summary(blocks[:summary_end_index]), class_="summary")]
     if charts:
         figures = [
-            render_chart(chart, with_node_ids=with_node_ids, node_suffix=document.node_suffix)
-            for chart in charts
+            render_chart(chart, with_node_ids=with_node_ids, node_suffix=document.node_suffix) for chart in charts
         ]
-        article_elements += [
-            element("h2", "Charts", class_="rule"),
-            element("div", *figures, class_="charts"),
-        ]
+        article_elements += [element("h2", "Charts", class_="rule"), element("div", *figures, class_="charts")]
     if charts and blocks[summary_end_index:]:
         article_elements.append(element("h2", "Details", class_="rule"))
     article_elements += map(render_block, blocks[summary_end_index:])
@@ -60,8 +51,7 @@ def _summary_end(blocks: Sequence[RenderableBlock]) -> int:
         (index for index, report_block in enumerate(blocks) if isinstance(report_block, ReasonsTable)), 0
     )
     return 1 + next(
-        (i for i in range(reasons_block_index, len(blocks)) if isinstance(blocks[i], FactList)),
-        reasons_block_index,
+        (i for i in range(reasons_block_index, len(blocks)) if isinstance(blocks[i], FactList)), reasons_block_index
     )
 
 

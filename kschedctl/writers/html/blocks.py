@@ -65,9 +65,7 @@ def render_block(content: RenderableBlock) -> Markup:
         case HeatMap():
             return _heat_map(content)
         case Section():
-            child_elements = [
-                render_block(child) for child in blocks_for_medium(content.blocks, OutputMedium.HTML)
-            ]
+            child_elements = [render_block(child) for child in blocks_for_medium(content.blocks, OutputMedium.HTML)]
             return element("section", element("h2", content.title), *child_elements)
 
 
@@ -115,9 +113,7 @@ def _text_lines(text_lines: TextLines) -> Markup:
     if text_lines.no_wrap:
         return Markup("".join([*heading_elements, element("pre", "\n".join(text_lines.lines))]))
     css_class = "dim" if text_lines.dim else None
-    return Markup(
-        "".join([*heading_elements, *(element("p", line, class_=css_class) for line in text_lines.lines)])
-    )
+    return Markup("".join([*heading_elements, *(element("p", line, class_=css_class) for line in text_lines.lines)]))
 
 
 def _render_table(table: Table) -> Markup:
@@ -131,9 +127,7 @@ def _render_table(table: Table) -> Markup:
     bar_columns = {
         index
         for index in column_indexes
-        if any(
-            isinstance(table_cell := row.cells[index], FractionCell) and table_cell.draw_bar for row in rows
-        )
+        if any(isinstance(table_cell := row.cells[index], FractionCell) and table_cell.draw_bar for row in rows)
     }
     body_rows = [
         element(
@@ -152,9 +146,7 @@ def _render_table(table: Table) -> Markup:
     return Markup("".join([_scrollable_table(columns, body_rows), *notes]))
 
 
-def _scrollable_table(
-    columns: Sequence[Column], body_rows: Sequence[Markup], *, sortable: bool = True
-) -> Markup:
+def _scrollable_table(columns: Sequence[Column], body_rows: Sequence[Markup], *, sortable: bool = True) -> Markup:
     header_cells = [_column_header(column, sortable=sortable) for column in columns]
     table = element("table", element("thead", element("tr", *header_cells)), element("tbody", *body_rows))
     label = ", ".join(column.name for column in columns if column.name) or "table"
@@ -178,13 +170,9 @@ def _render_cell(column: Column, cell: Cell, *, has_bars: bool) -> Markup:
     match cell:
         case FractionCell():
             sort_value = None if cell.fraction is None else f"{cell.fraction:.4f}"
-            return element(
-                "td", fraction_bar(cell, align_with_bars=has_bars), class_=css_class, data_value=sort_value
-            )
+            return element("td", fraction_bar(cell, align_with_bars=has_bars), class_=css_class, data_value=sort_value)
         case NodeNames():
-            return element(
-                "td", _node_names([name + suffix for name, suffix in cell.entries]), class_=css_class
-            )
+            return element("td", _node_names([name + suffix for name, suffix in cell.entries]), class_=css_class)
         case Tone():
             return element("td", element("span", _MARKS[cell], class_=f"mark {cell.value}"))
         case _:
@@ -202,9 +190,7 @@ def _heat_map(heat_map: HeatMap) -> Markup:
         *(element("th", name, scope="col", class_="number") for name in heat_map.columns),
     )
     body_rows = [
-        element(
-            "tr", element("th", heat_map.rows[index], scope="row"), *map(_heat_cell, heat_map.cells[index])
-        )
+        element("tr", element("th", heat_map.rows[index], scope="row"), *map(_heat_cell, heat_map.cells[index]))
         for index in heat_map.visible_rows(OutputMedium.HTML)
     ]
     title = f"{heat_map.title} (columns: {heat_map.column_title})"
@@ -227,9 +213,7 @@ def _node_names(node_names: Sequence[str], nodes: Sequence[LocatedNode] = ()) ->
     if len(joined_names) <= _MAX_NAMES_WIDTH or len(node_names) == 1:
         return element("span", joined_names, class_="whole")
     shown_name_count = max(1, joined_names.count(",", 0, _MAX_NAMES_WIDTH - len(" and 10 more")))
-    truncated_names_text = (
-        f"{', '.join(node_names[:shown_name_count])} and {len(node_names) - shown_name_count} more"
-    )
+    truncated_names_text = f"{', '.join(node_names[:shown_name_count])} and {len(node_names) - shown_name_count} more"
     group_counts_text = ", ".join(count_by_pool_or_zone(node_names, nodes, _MAX_NODE_GROUPS))
     return element(
         "details", element("summary", group_counts_text or truncated_names_text, class_="whole"), joined_names
@@ -254,9 +238,7 @@ def _render_reasons(reasons: ReasonsTable) -> Markup:
             for reason in group.reasons
         ]
     # Sorting would separate reasons from the pods that they belong to.
-    return _scrollable_table(
-        columns, body_rows, sortable=not any(group.pods_text for group in reasons.groups)
-    )
+    return _scrollable_table(columns, body_rows, sortable=not any(group.pods_text for group in reasons.groups))
 
 
 def _pod_list(group: ReasonsForPods) -> Markup:
@@ -278,21 +260,12 @@ def _checklist(checklist: Checklist) -> Markup:
             for finding, source_location in check.findings
         ]
         list_items.append(
-            element(
-                "li",
-                render_mark(tone),
-                check.text,
-                *([element("ul", *finding_items)] if finding_items else []),
-            )
+            element("li", render_mark(tone), check.text, *([element("ul", *finding_items)] if finding_items else []))
         )
-    description_elements = (
-        [element("p", checklist.description, class_="dim")] if checklist.description else []
-    )
+    description_elements = [element("p", checklist.description, class_="dim")] if checklist.description else []
     checks = element("ul", *list_items, class_="checks")
     if verdict.tone is Tone.YES:
-        body_elements = [
-            element("details", element("summary", checklist.outcome), *description_elements, checks)
-        ]
+        body_elements = [element("details", element("summary", checklist.outcome), *description_elements, checks)]
     else:
         scrollable_checks = scrollable(checks, "Expectations")
         body_elements = [*description_elements, element("p", checklist.outcome), scrollable_checks]

@@ -32,8 +32,7 @@ def element(name: str, /, *content: str, **attributes: str | int | None) -> Mark
         if attribute_value is not None
     )
     inner_html = "".join(
-        child_content if isinstance(child_content, Markup) else text(child_content)
-        for child_content in content
+        child_content if isinstance(child_content, Markup) else text(child_content) for child_content in content
     )
     return Markup(f"<{name}{attribute_text}>{inner_html}</{name}>")
 

@@ -80,29 +80,17 @@ def _page_start(title: str) -> str:
         placeholder="Filter by node, reason or workload",
         aria_label="Filter rows and nodes by keyword",
     )
-    save_button = element(
-        "button", "Save JSON", type="button", id="save", title="Download this report as JSON"
-    )
+    save_button = element("button", "Save JSON", type="button", id="save", title="Download this report as JSON")
     toolbar = element("div", filter_input, save_button, class_="tools", role="search", hidden="")
     return "\n".join(
-        (
-            "<!doctype html>",
-            '<html lang="en">',
-            element("head", *head_elements),
-            "<body>",
-            toolbar,
-            "<main>",
-            "",
-        )
+        ("<!doctype html>", '<html lang="en">', element("head", *head_elements), "<body>", toolbar, "<main>", "")
     )
 
 
 @cache
 def _read_assets(*asset_names: str) -> str:
     """Concatenate files from this package."""
-    return "".join(
-        (files("kschedctl.writers.html") / asset_name).read_text("utf-8") for asset_name in asset_names
-    )
+    return "".join((files("kschedctl.writers.html") / asset_name).read_text("utf-8") for asset_name in asset_names)
 
 
 @cache

@@ -72,9 +72,7 @@ def _wrap_cells(text_column: TextColumn) -> list[list[str]]:
             for text in ((cell,) if isinstance(cell, str) else cell)
             for line in wrap_text(text, text_column.width - indent, text_column.hanging_indent)
         ]
-        for indent, cell in zip(
-            text_column.indents or [0] * len(text_column.texts), text_column.texts, strict=True
-        )
+        for indent, cell in zip(text_column.indents or [0] * len(text_column.texts), text_column.texts, strict=True)
     ]
 
 

@@ -43,11 +43,7 @@ from kschedctl.writers.terminal.wrapped_text import WrappedText
 
 _INDENT: Final = 2
 _MARKS: Final = MappingProxyType(
-    {
-        Tone.YES: ("✓", "bold green"),
-        Tone.NO: ("✗", "bold red"),
-        Tone.MIXED: ("!", "bold yellow"),
-    }
+    {Tone.YES: ("✓", "bold green"), Tone.NO: ("✗", "bold red"), Tone.MIXED: ("!", "bold yellow")}
 )
 _ASCII: Final = MappingProxyType({"✓": "+", "✗": "x", "…": "..."})
 
@@ -116,9 +112,7 @@ def _document_parts(
     if document.changes:
         yield _indented(WrappedText(safe_text(f"After {'; '.join(document.changes)}"), "dim"))
     for block in blocks_for_medium(document.blocks, medium):
-        if renderable := _render_block(
-            block, replace(display, width=display.width - _INDENT), medium, seen_caveats
-        ):
+        if renderable := _render_block(block, replace(display, width=display.width - _INDENT), medium, seen_caveats):
             yield Text("")
             yield _indented(renderable)
 
@@ -156,19 +150,14 @@ def _render_block(
                 [
                     fact
                     for fact in (
-                        _without_repeated_caveats(block_element, seen_caveats)
-                        for block_element in block.facts
+                        _without_repeated_caveats(block_element, seen_caveats) for block_element in block.facts
                     )
                     if fact
                 ],
                 medium,
                 display.width,
             )
-            return (
-                Group(Text(safe_text(sentence_case(block.title)), "dim"), facts)
-                if block.title and facts
-                else facts
-            )
+            return Group(Text(safe_text(sentence_case(block.title)), "dim"), facts) if block.title and facts else facts
 
 
 def _styled_lines(block: TextLines, medium: OutputMedium) -> Iterator[tuple[str, str]]:
@@ -177,9 +166,7 @@ def _styled_lines(block: TextLines, medium: OutputMedium) -> Iterator[tuple[str,
     if block.heading:
         yield safe_text(block.heading), style
     max_lines = block.limits.get(medium)
-    shown_lines = (
-        block.lines if max_lines is None or len(block.lines) <= max_lines + 1 else block.lines[:max_lines]
-    )
+    shown_lines = block.lines if max_lines is None or len(block.lines) <= max_lines + 1 else block.lines[:max_lines]
     for line in shown_lines:
         yield safe_text(line), style
     if omitted_count := len(block.lines) - len(shown_lines):
@@ -220,16 +207,12 @@ def _render_facts(facts: Sequence[Fact], medium: OutputMedium, width: int) -> Re
         title = f"{safe_text(sentence_case(label))}:" if label else ""
         # A hanging indent shows where each of several entries starts.
         hanging_indent = _INDENT if len(texts) > 1 else 0
-        rows += [
-            ("" if i else title, WrappedText(text, hanging=hanging_indent)) for i, text in enumerate(texts)
-        ]
+        rows += [("" if i else title, WrappedText(text, hanging=hanging_indent)) for i, text in enumerate(texts)]
     if not rows:
         return None
     text_width = width - GAP - max(len(title) for title, _ in rows)
     if text_width < 1 or any(
-        text_width < len(word) <= width - _INDENT
-        for _, wrapped_text in rows
-        for word in wrapped_text.text.split()
+        text_width < len(word) <= width - _INDENT for _, wrapped_text in rows for word in wrapped_text.text.split()
     ):
         # Labels get their own lines if that keeps a long name whole.
         return Group(

@@ -33,9 +33,7 @@ def render_heat_map(heat_map: HeatMap, display: DisplayOptions, medium: OutputMe
     row_label_width = max(map(len, [*row_names, safe_text(heat_map.row_title)]), default=0) + GAP
     column_names = _shortened_names(heat_map.columns, display)
     cell_texts = [cell.text for row in heat_map.cells for cell in row if cell]
-    cell_width = (
-        max(map(len, [*column_names, *cell_texts]), default=1) + GAP
-    )  # for the shade and the space after it
+    cell_width = max(map(len, [*column_names, *cell_texts]), default=1) + GAP  # for the shade and the space after it
     columns_per_line = max((display.width - row_label_width) // (cell_width + 1), 1)
     show_values = columns_per_line >= min(len(column_names), _MIN_COLUMNS)
     lines = [Text(f"{safe_text(heat_map.title)}; columns: {safe_text(heat_map.column_title)}", "dim")]
@@ -68,11 +66,7 @@ def _shortened_names(names: Sequence[str], display: DisplayOptions) -> list[str]
 
 
 def _shade_only_lines(
-    heat_map: HeatMap,
-    row_indexes: Sequence[int],
-    names: Sequence[str],
-    row_label_width: int,
-    display: DisplayOptions,
+    heat_map: HeatMap, row_indexes: Sequence[int], names: Sequence[str], row_label_width: int, display: DisplayOptions
 ) -> Iterator[Text]:
     """Render one character per cell, under the range of columns."""
     columns_per_line = max(display.width - row_label_width, 1)
@@ -83,13 +77,10 @@ def _shade_only_lines(
             safe_text(heat_map.columns[column_range[-1]]),
         )
         yield Text(
-            f"{safe_text(heat_map.row_title):<{row_label_width}}{first_column_name} to {last_column_name}",
-            "dim",
+            f"{safe_text(heat_map.row_title):<{row_label_width}}{first_column_name} to {last_column_name}", "dim"
         )
         for index, name in zip(row_indexes, names, strict=True):
-            shade_marks = [
-                _shade(heat_map.cells[index][column_index], display) for column_index in column_range
-            ]
+            shade_marks = [_shade(heat_map.cells[index][column_index], display) for column_index in column_range]
             yield Text.assemble(f"{name:<{row_label_width}}", *shade_marks)
 
 

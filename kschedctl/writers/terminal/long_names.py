@@ -20,16 +20,12 @@ Cell = Sequence[tuple[str, str]]
 """Node names, each with a suffix such as `:3`."""
 
 
-def node_cells(
-    cells: Sequence[Cell], max_width: int, display: DisplayOptions, *, wide: bool = False
-) -> list[str]:
+def node_cells(cells: Sequence[Cell], max_width: int, display: DisplayOptions, *, wide: bool = False) -> list[str]:
     """Format a column of node lists within `max_width` characters: `n1:2, n2:1 +41`. `wide` lists all nodes."""
     suffix_width = max(
         (len(suffix) + len(_overflow_suffix(cell, wide)) for cell in cells for _, suffix in cell), default=0
     )
-    short_name_by_name = short_names(
-        {name for cell in cells for name, _ in cell}, max_width - suffix_width, display
-    )
+    short_name_by_name = short_names({name for cell in cells for name, _ in cell}, max_width - suffix_width, display)
     shown_names_by_cell = [[short_name_by_name[name] + suffix for name, suffix in cell] for cell in cells]
     return [", ".join(names) if wide else fit_names(names, max_width) for names in shown_names_by_cell]
 
@@ -118,9 +114,7 @@ def _drop_domain(name: str, max_width: int, ellipsis: str) -> str:
 def _keep_outer_words(name: str, max_width: int, ellipsis: str) -> str:
     """Keep whole words from both ends, favoring the end, where a pool's nodes differ."""
     words = _WORDS.split(name)
-    kept_suffix = _longest_join(
-        words[::-1], max_width * 2 // 3, lambda kept_words: "".join(reversed(kept_words))
-    )
+    kept_suffix = _longest_join(words[::-1], max_width * 2 // 3, lambda kept_words: "".join(reversed(kept_words)))
     kept_prefix = _longest_join(
         words, max_width - len(kept_suffix), lambda kept_words: "".join(kept_words).rstrip(_SEPARATORS)
     )
@@ -133,9 +127,7 @@ def _longest_join(words: Sequence[str], max_width: int, join_words: Callable[[Se
 
 
 def _keep_last_words(name: str, max_width: int, ellipsis: str) -> str:
-    kept_suffix = _longest_join(
-        _WORDS.split(name)[::-1], max_width, lambda kept_words: "".join(reversed(kept_words))
-    )
+    kept_suffix = _longest_join(_WORDS.split(name)[::-1], max_width, lambda kept_words: "".join(reversed(kept_words)))
     return ellipsis + kept_suffix if kept_suffix else ""
 
 
@@ -170,7 +162,5 @@ def _keep_start(name: str, max_width: int, ellipsis: str) -> str:
 
 def _keep_both_ends(name: str, prefix_length: int, suffix_length: int, ellipsis: str) -> str:
     return (
-        f"{name[:prefix_length]}{ellipsis}{name[-suffix_length:]}"
-        if prefix_length > 0 and suffix_length > 0
-        else ""
+        f"{name[:prefix_length]}{ellipsis}{name[-suffix_length:]}" if prefix_length > 0 and suffix_length > 0 else ""
     )

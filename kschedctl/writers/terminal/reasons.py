@@ -58,13 +58,8 @@ class _Row(Struct, frozen=True):
 
 def _group_rows(group: ReasonsForPods, *, is_wide: bool) -> list[_Row]:
     indent, max_reasons = (_INDENT, _MAX_REASONS_PER_GROUP) if group.pods_text else (0, _MAX_REASONS)
-    shown_reasons = (
-        group.reasons if is_wide or len(group.reasons) == max_reasons + 1 else group.reasons[:max_reasons]
-    )
-    rows = [
-        _Row(safe_text(reason.text), "", indent, list(map(safe_text, reason.nodes)))
-        for reason in shown_reasons
-    ]
+    shown_reasons = group.reasons if is_wide or len(group.reasons) == max_reasons + 1 else group.reasons[:max_reasons]
+    rows = [_Row(safe_text(reason.text), "", indent, list(map(safe_text, reason.nodes))) for reason in shown_reasons]
     if omitted_count := len(group.reasons) - len(shown_reasons):
         rows.append(_Row(omitted_note(omitted_count, "reason"), "dim", indent))
     return rows or [_Row(safe_text(group.message), indent=indent)]
@@ -105,12 +100,9 @@ class _Widths(Struct, frozen=True):
         width = min(max(len(title), *(row.indent + len(row.text) for row in rows)), self.reason)
         nodes_width = self.combined - width
         node_summaries = [
-            () if len(", ".join(row.nodes)) <= nodes_width else _summarize_nodes(row.nodes, reasons)
-            for row in rows
+            () if len(", ".join(row.nodes)) <= nodes_width else _summarize_nodes(row.nodes, reasons) for row in rows
         ]
-        nodes_to_name = [
-            () if summary else row.nodes for row, summary in zip(rows, node_summaries, strict=True)
-        ]
+        nodes_to_name = [() if summary else row.nodes for row, summary in zip(rows, node_summaries, strict=True)]
         cells = node_cells(
             [[(name, "") for name in nodes] for nodes in nodes_to_name], nodes_width, display, wide=is_wide
         )
@@ -136,9 +128,7 @@ class _Widths(Struct, frozen=True):
 def _nodes_width(node_names: Sequence[str], reasons: ReasonsTable, max_width: int) -> int:
     """Return the width of the names, or of their summary if they exceed `max_width`."""
     width = len(", ".join(node_names))
-    return (
-        width if width <= max_width else max(map(len, _summarize_nodes(node_names, reasons)), default=width)
-    )
+    return width if width <= max_width else max(map(len, _summarize_nodes(node_names, reasons)), default=width)
 
 
 def _summarize_nodes(node_names: Sequence[str], reasons: ReasonsTable) -> tuple[str, ...]:

@@ -85,9 +85,7 @@ class _ColumnData(Struct, frozen=True):
     @property
     def title(self) -> str:
         column = self.column
-        return safe_text(
-            column.heading if column.keep_title_case else upper_case(column.title) + column.suffix
-        )
+        return safe_text(column.heading if column.keep_title_case else upper_case(column.title) + column.suffix)
 
     @property
     def is_all_zero(self) -> bool:
@@ -114,9 +112,7 @@ class _ColumnData(Struct, frozen=True):
     def untruncated_width(self) -> int:
         """The minimum width at which no name is truncated. Text may wrap, and a list may name only one node."""
         if self.column.kind is CellKind.NAMES:
-            first_node_widths = (
-                first_node_width(_node_name_entries(cell)) or len(_NONE) for cell in self.cells
-            )
+            first_node_widths = (first_node_width(_node_name_entries(cell)) or len(_NONE) for cell in self.cells)
             return min(self.natural_width, max([len(self.title), *first_node_widths]))
         if self.column.kind is CellKind.TEXT:
             return min(self.natural_width, max(self.min_width(break_words=False), _READABLE_TEXT))
@@ -130,12 +126,7 @@ class _ColumnData(Struct, frozen=True):
         if self.column.kind is CellKind.TEXT:
             words = (word for text in (self.title, *self.texts) for word in text.split())
             width_floor = max(
-                map(
-                    len,
-                    (piece for word in words for piece in split_at_separators(word))
-                    if break_words
-                    else words,
-                ),
+                map(len, (piece for word in words for piece in split_at_separators(word)) if break_words else words),
                 default=0,
             )
         return min(self.natural_width, max(width_floor, _MIN_WIDTH))
@@ -151,8 +142,7 @@ def _to_columns(columns: Sequence[Column], rows: Sequence[Row]) -> list[_ColumnD
             cell_texts = [text or _NONE for text in cell_texts]
         if index == 0:
             cell_texts = [
-                f"{text} *" if row.is_highlighted else text
-                for row, text in zip(rows, cell_texts, strict=True)
+                f"{text} *" if row.is_highlighted else text for row, text in zip(rows, cell_texts, strict=True)
             ]
         filled_columns.append(_ColumnData(column, cells, cell_texts))
     return [
@@ -163,10 +153,7 @@ def _to_columns(columns: Sequence[Column], rows: Sequence[Row]) -> list[_ColumnD
 
 def _blank_repeats(columns: Sequence[_ColumnData]) -> _ColumnData:
     """Return the last column with repeated cells blanked."""
-    last_column, row_keys = (
-        columns[-1],
-        list(zip(*(column_data.texts for column_data in columns), strict=True)),
-    )
+    last_column, row_keys = (columns[-1], list(zip(*(column_data.texts for column_data in columns), strict=True)))
     repeat_flags = [
         False,
         *(previous_row_key == current_row_key for previous_row_key, current_row_key in pairwise(row_keys)),
@@ -208,11 +195,7 @@ def _details_to_omit(columns: Sequence[_ColumnData], width: int) -> list[_Column
         else column.untruncated_width
         for column in columns
     ]
-    return (
-        []
-        if _total_width(readable_widths) <= width
-        else [column for column in columns if column.column.is_detail]
-    )
+    return [] if _total_width(readable_widths) <= width else [column for column in columns if column.column.is_detail]
 
 
 def _total_width(widths: Sequence[int]) -> int:
@@ -231,31 +214,22 @@ def _fit_column_widths(columns: Sequence[_ColumnData], width: int) -> list[int] 
         [column.min_width(break_words=True) for column in columns],
     ):
         if _total_width(minimum_widths) <= width:
-            return _distribute_width(
-                natural_widths, minimum_widths, column_weights, width - GAP * (len(columns) - 1)
-            )
+            return _distribute_width(natural_widths, minimum_widths, column_weights, width - GAP * (len(columns) - 1))
     return None
 
 
 def _distribute_width(
-    natural_widths: Sequence[int],
-    minimum_widths: Sequence[int],
-    column_weights: Sequence[int],
-    max_width: int,
+    natural_widths: Sequence[int], minimum_widths: Sequence[int], column_weights: Sequence[int], max_width: int
 ) -> list[int]:
     """Give each column its minimum, then share the rest by weight up to its natural width."""
     widths = list(minimum_widths)
     while spare_width := max_width - sum(widths):
         growable_indexes = [
-            index
-            for index, weight in enumerate(column_weights)
-            if weight and widths[index] < natural_widths[index]
+            index for index, weight in enumerate(column_weights) if weight and widths[index] < natural_widths[index]
         ]
         total_weight = sum(column_weights[index] for index in growable_indexes)
         extra_width_by_column = {
-            index: min(
-                spare_width * column_weights[index] // total_weight, natural_widths[index] - widths[index]
-            )
+            index: min(spare_width * column_weights[index] // total_weight, natural_widths[index] - widths[index])
             for index in growable_indexes
         }
         if not any(extra_width_by_column.values()):
@@ -266,12 +240,7 @@ def _distribute_width(
 
 
 def _render_as_columns(
-    columns: Sequence[_ColumnData],
-    widths: Sequence[int],
-    rows: Sequence[Row],
-    display: DisplayOptions,
-    *,
-    wide: bool,
+    columns: Sequence[_ColumnData], widths: Sequence[int], rows: Sequence[Row], display: DisplayOptions, *, wide: bool
 ) -> RenderableType:
     text_columns: list[TextColumn] = []
     cell_texts = _fit_cell_texts(columns, widths, rows, display, wide=wide)
@@ -285,23 +254,14 @@ def _render_as_columns(
             text_columns.append(TextColumn(title, max(_BAR_WIDTH, len(title)), bars))
             title = ""
         cell_styles = (
-            ["red" if cell != 0 else "" for cell in column_data.cells]
-            if column_data.column.highlight_nonzero
-            else []
+            ["red" if cell != 0 else "" for cell in column_data.cells] if column_data.column.highlight_nonzero else []
         )
-        text_columns.append(
-            TextColumn(title, width, column, column_data.column.kind is CellKind.NUMBER, cell_styles)
-        )
+        text_columns.append(TextColumn(title, width, column, column_data.column.kind is CellKind.NUMBER, cell_styles))
     return render_columns(text_columns, ["bold" if row.is_highlighted else "" for row in rows])
 
 
 def _fit_cell_texts(
-    columns: Sequence[_ColumnData],
-    widths: Sequence[int],
-    rows: Sequence[Row],
-    display: DisplayOptions,
-    *,
-    wide: bool,
+    columns: Sequence[_ColumnData], widths: Sequence[int], rows: Sequence[Row], display: DisplayOptions, *, wide: bool
 ) -> list[Sequence[str]]:
     """Shorten names to fit, using the same form for a node in all node lists."""
     node_list_columns = [
@@ -322,17 +282,13 @@ def _fit_cell_texts(
     return cell_texts
 
 
-def _node_lists(
-    columns: Sequence[tuple[_ColumnData, int]], display: DisplayOptions, *, wide: bool
-) -> list[str]:
+def _node_lists(columns: Sequence[tuple[_ColumnData, int]], display: DisplayOptions, *, wide: bool) -> list[str]:
     """Format the cells of the node columns, one column after the other."""
     cells = [(_node_name_entries(cell), width) for column, width in columns for cell in column.cells]
     if not wide and all(width >= column.untruncated_width for column, width in columns):
         return [fit_names(list(map("".join, entries)), width) for entries, width in cells]
     # Only columns that had to shrink limit the names. A column may also be narrow because its content is short.
-    max_width = min(
-        (width for column, width in columns if width < column.natural_width), default=display.width
-    )
+    max_width = min((width for column, width in columns if width < column.natural_width), default=display.width)
     return node_cells([entries for entries, _ in cells], max_width, display, wide=wide)
 
 
@@ -348,9 +304,7 @@ def _truncate_names(cell_texts: Sequence[str], width: int, display: DisplayOptio
     return [short_name_by_name[name] + mark for name, mark in zip(names, highlight_marks, strict=True)]
 
 
-def _render_as_list(
-    columns: Sequence[_ColumnData], rows: Sequence[Row], display: DisplayOptions
-) -> RenderableType:
+def _render_as_list(columns: Sequence[_ColumnData], rows: Sequence[Row], display: DisplayOptions) -> RenderableType:
     """Render rows as a list, with each row's values below its name."""
     if rows and rows[0].told:
         return Group(*(Text(line) for row in rows for line in map(safe_text, row.told)))

@@ -24,11 +24,7 @@ class WrappedText:
             indent = len(line) - len(unindented_line)
             width = max(options.max_width - indent, 1)
             first_line, *continuation_lines = wrap_text(unindented_line, width)
-            hanging = (
-                self.hanging
-                if all(len(word) + self.hanging <= width for word in unindented_line.split())
-                else 0
-            )
+            hanging = self.hanging if all(len(word) + self.hanging <= width for word in unindented_line.split()) else 0
             if continuation_lines and hanging:
                 continuation_lines = wrap_text(unindented_line.lstrip()[len(first_line) :], width - hanging)
             lines += [

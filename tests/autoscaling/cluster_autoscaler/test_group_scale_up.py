@@ -41,9 +41,7 @@ class Outcome:
         new = [entry for entry in scale_up["newNodes"] for _ in entry["nodes"]]
         self.count, self.verdict, self.notes = len(new), scale_up["verdict"], " ".join(scale_up["notes"])
         self.pools, self.zones = (Counter(entry[key] for entry in new) for key in ("pool", "zone"))
-        self.reasons = [
-            f"{r['code']}: {r['message']}" for entry in scale_up["noNode"] for r in entry["reasons"]
-        ]
+        self.reasons = [f"{r['code']}: {r['message']}" for entry in scale_up["noNode"] for r in entry["reasons"]]
         self.caveats = " ".join(c["message"] for c in cluster["caveats"] if c["code"] in CAVEATS)
 
 
@@ -276,9 +274,7 @@ def test_flag_that_is_not_simulated_is_a_caveat(deploy, flag):
 
 def test_pod_that_only_the_real_scheduler_rejects_adds_no_nodes(deploy):
     term = {"matchExpressions": [{"key": "absent", "operator": "Exists"}]}
-    args = {
-        "addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
-    }
+    args = {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
     head = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
     Path("config.yaml").write_text(
         yaml.safe_dump(head | {"profiles": [{"pluginConfig": [{"name": "NodeAffinity", "args": args}]}]})
@@ -306,9 +302,7 @@ def test_node_groups_file_template_allows_scale_up_from_zero(deploy):
     template = {"allocatable": {"cpu": 16, "memory": "64Gi"}, "labels": {"size": "big"}}
     groups = groups_file({"name": "big", "template": template, "zones": ["b"]})
     cluster = [member("n1"), status(group(asg("main")), group(asg("big"), 0))]
-    result = deploy(
-        cluster, 3, groups=groups, cpu="8", nodeSelector={"size": "big", "kubernetes.io/os": "linux"}
-    )
+    result = deploy(cluster, 3, groups=groups, cpu="8", nodeSelector={"size": "big", "kubernetes.io/os": "linux"})
     assert (result.fits, result.pools, result.zones) == (True, {asg("big"): 2}, {"b": 2})
 
 

@@ -23,9 +23,7 @@ WEB = replica("web", "n1", cpu="1", labels={"app": "web"})
 SCRATCH = replica(
     "web", "n1", volumes=[{"name": "cache", "emptyDir": {}}, {"name": "logs", "hostPath": {"path": "/acme"}}]
 )
-SYSTEM = annotated(
-    replica("dns", "n1", namespace="kube-system"), {}, creationTimestamp="2026-01-01T00:00:00Z"
-)
+SYSTEM = annotated(replica("dns", "n1", namespace="kube-system"), {}, creationTimestamp="2026-01-01T00:00:00Z")
 NEWER = annotated(replica("newer", "n2"), {}, creationTimestamp="2026-01-01T02:00:00Z")
 CUSTOM = pod("db", "n1", owner=controlled("Cluster", "db"))
 DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"

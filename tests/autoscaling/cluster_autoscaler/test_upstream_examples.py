@@ -52,9 +52,7 @@ def pool(name, cpu, memory="1000", used="0", size=1, maximum=10, **more):
         annotated(node(f"{name}-{i}", cpu=cpu, memory=memory, **more), {NODE_GROUP_ANNOTATION: name})
         for i in range(size)
     ]
-    return group(name, size, maximum, 1), nodes + [
-        pod(f"on-{name}-{i}", f"{name}-{i}", cpu=used) for i in range(size)
-    ]
+    return group(name, size, maximum, 1), nodes + [pod(f"on-{name}-{i}", f"{name}-{i}", cpu=used) for i in range(size)]
 
 
 def pods(count, name="p", **more):
@@ -83,14 +81,10 @@ def added(nodes):
         pytest.param(("10", "20000Mi"), 1000, 20, ("10m", "100"), {}, [10] * 2, id="pods per node"),
         pytest.param(("1", "5000Mi"), 5, 20, ("500m", "1000"), {}, [2] * 5, id="limiter"),
         pytest.param(("1", "5000Mi"), 1000, 8, ("20m", "100"), spread(ZONE, 2), [2], id="zones"),
-        pytest.param(
-            ("1", "5000Mi"), 1000, 12, ("20m", "100"), spread(HOST, minDomains=3), [4] * 3, id="hosts"
-        ),
+        pytest.param(("1", "5000Mi"), 1000, 12, ("20m", "100"), spread(HOST, minDomains=3), [4] * 3, id="hosts"),
     ],
 )
-def test_binpacking_estimator_packs_pods_like_upstream(
-    template, max_nodes, count, requests, constraints, expected
-):
+def test_binpacking_estimator_packs_pods_like_upstream(template, max_nodes, count, requests, constraints, expected):
     """TestBinpackingEstimate."""
     world = world_of(node("old", "a", cpu="100m", memory="100Mi", pods="10"))
     shape = made(node("new", "b", cpu=template[0], memory=template[1], pods="10"))
@@ -112,9 +106,7 @@ def test_capacity_threshold_sums_the_headroom_of_similar_groups(sizes, expected)
 
 def test_scale_up_picks_the_node_group_that_fits_the_pod():
     """TestScaleUpOK."""
-    result = round_of(
-        [pool("a", "100m", "100", "80m"), pool("b", "1", used="800m")], [pods(1, cpu="500m")]
-    ).run()
+    result = round_of([pool("a", "100m", "100", "80m"), pool("b", "1", used="800m")], [pods(1, cpu="500m")]).run()
     assert added(result.nodes) == {"b": 1}
 
 
@@ -128,9 +120,7 @@ def test_one_round_helps_only_the_pods_of_one_group():
 
 def test_core_limit_caps_the_estimate():
     """TestScaleUpMaxCoresLimitHit."""
-    scale_up = round_of(
-        [pool("a", "2", used="1"), pool("b", "4", used="3")], [pods(2, cpu="2")], "--cores-total=0:9"
-    )
+    scale_up = round_of([pool("a", "2", used="1"), pool("b", "4", used="3")], [pods(2, cpu="2")], "--cores-total=0:9")
     assert estimates(scale_up.expansion_options()) == {"a": [["p0"], ["p1"]]}
     assert added(scale_up.run().nodes) == {"a": 1}
 
@@ -160,12 +150,9 @@ def test_resource_limits_prevent_a_scale_up():
 def test_every_gpu_group_is_an_option():
     """TestWillConsiderAllPoolsWhichFitTwoPodsRequiringGpus."""
     pools = [
-        pool(f"gpu{n}", "2", "1000Mi", "2", more={GPU: str(n)}, taints=[f"{GPU}:NoSchedule"])
-        for n in (1, 2, 4, 0)
+        pool(f"gpu{n}", "2", "1000Mi", "2", more={GPU: str(n)}, taints=[f"{GPU}:NoSchedule"]) for n in (1, 2, 4, 0)
     ]
-    pending = pods(
-        3, cpu="1m", memory="1Mi", more={GPU: "1"}, tolerations=[{"key": GPU, "operator": "Exists"}]
-    )
+    pending = pods(3, cpu="1m", memory="1Mi", more={GPU: "1"}, tolerations=[{"key": GPU, "operator": "Exists"}])
     options = round_of(pools, [pending]).expansion_options()
     assert {option.group.name: len(option.nodes) for option in options} == {"gpu1": 3, "gpu2": 2, "gpu4": 1}
     assert [option.group.name for option in best_options(options, "most-pods,least-nodes")] == ["gpu4"]
@@ -204,9 +191,7 @@ PRIORITIES = "5: ['.*t2\\.micro.*']\n10: ['.*t2\\.large.*', '.*t3\\.large.*']\n5
 def test_priority_expander_keeps_the_highest_priority_groups(text, types, kept):
     """Three TestPriorityExpander tests, then an invalid pattern and a priority that never wins."""
     pools = [pool(f"my-asg.{name}", "1") for name in types.split()]
-    options = round_of(
-        pools, [pods(1, cpu="1")], "--expander=priority", more=[priorities(text)]
-    ).expansion_options()
+    options = round_of(pools, [pods(1, cpu="1")], "--expander=priority", more=[priorities(text)]).expansion_options()
     assert [o.group.name.removeprefix("my-asg.") for o in best_options(options, "priority")] == kept.split()
 
 
@@ -242,10 +227,7 @@ def test_similar_nodes_need_equal_capacity_and_close_allocatable(change, expecte
     """TestNodesSimilarVariousRequirements."""
     base = {"cpu": "1", "memory": "2000", "capacity": {"cpu": "1"}}
     nodes = made(node("a", **base)), made(node("b", **base | change))
-    assert (
-        are_nodes_similar(*(TemplateNodeInfo(n, node_allocatable(n)) for n in nodes), AutoscalerFlags())
-        is expected
-    )
+    assert are_nodes_similar(*(TemplateNodeInfo(n, node_allocatable(n)) for n in nodes), AutoscalerFlags()) is expected
 
 
 def test_pods_below_the_priority_cutoff_are_expendable():

@@ -37,9 +37,7 @@ def pool(*requirements, name="general", labels=None, template=None, **spec):
 
 def node_class(zones="ab", **spec):
     subnets = [{"id": "subnet-1", "zone": f"zone-{zone}", "zoneID": f"id-{zone}"} for zone in zones]
-    return manifest("karpenter.k8s.aws/v1", "EC2NodeClass", "private", **spec) | {
-        "status": {"subnets": subnets}
-    }
+    return manifest("karpenter.k8s.aws/v1", "EC2NodeClass", "private", **spec) | {"status": {"subnets": subnets}}
 
 
 def managed(name, zone, *, initialized=True):
@@ -72,9 +70,7 @@ def web(replicas=1, cpu="1", **spec):
 def new_nodes(report, *fields):
     """Some fields of each new node, by default its instance type and zone."""
     groups = report["cluster"]["scaleUp"]["newNodes"]
-    return sorted(
-        " ".join(g[f] for f in fields or ("instanceType", "zone")) for g in groups for _ in g["nodes"]
-    )
+    return sorted(" ".join(g[f] for f in fields or ("instanceType", "zone")) for g in groups for _ in g["nodes"])
 
 
 def reason(report):

@@ -51,6 +51,4 @@ def test_snapshots_keep_the_result_but_no_secrets(ask):
         _, report = ask(f"simulate --autoscale -f web.json -c {file}")
         assert (counts(report), new_nodes(report, "capacityType")) == ((6, 3), ["on-demand"] * 2)
     assert "hunter2" not in Path("s.json").read_text()
-    assert not [
-        name for name in ("general", "private", "zone-b", "id-b") if name in Path("r.json").read_text()
-    ]
+    assert not [name for name in ("general", "private", "zone-b", "id-b") if name in Path("r.json").read_text()]

@@ -55,9 +55,7 @@ def _program(name: str) -> str:
 def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.production", description=__doc__)
     parser.add_argument("--rows", nargs="+", choices=ROWS, default=list(ROWS), help="default: all")
-    parser.add_argument(
-        "--nodes", nargs="+", type=int, default=[600], help="cluster sizes; shrink uses a tenth"
-    )
+    parser.add_argument("--nodes", nargs="+", type=int, default=[600], help="cluster sizes; shrink uses a tenth")
     parser.add_argument("--baseline", type=_program, help="another kschedctl, run at the smallest size")
     parser.add_argument("--scheduler", type=_program, help="kube-scheduler harness, run at the smallest size")
     parser.add_argument("--inputs", type=Path, help="keep the generated files here and reuse them")
@@ -74,9 +72,7 @@ def _measure(row: str, size: int, folder: Path, options: argparse.Namespace) -> 
 
     def with_paths(arguments: str) -> list[str]:
         words = arguments.split()
-        return [
-            str(input_file(folder, word, nodes, options.seed)) if word in FILES else word for word in words
-        ]
+        return [str(input_file(folder, word, nodes, options.seed)) if word in FILES else word for word in words]
 
     commands = {_CURRENT: [sys.executable, "-m", "kschedctl", *with_paths(ROWS[row])]}
     if size == min(options.nodes):

@@ -63,9 +63,7 @@ def _pod() -> Iterator[str]:
         "resources": {"requests": {"cpu": "500m", "memory": "1Gi"}},
     }
     metadata = {"name": "web", "namespace": "team-0"}
-    yield json.dumps(
-        {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}}
-    )
+    yield json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}})
 
 
 def _scenario(expectations: Data) -> Iterator[str]:

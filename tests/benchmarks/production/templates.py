@@ -99,9 +99,7 @@ def pending_pod(traits: Traits) -> Data:
     spec = _pod_spec(traits) | {"priority": 0, "schedulerName": "default-scheduler"}
     spec["containers"][0]["volumeMounts"] = _MOUNTS
     toleration = {"effect": "NoExecute", "operator": "Exists", "tolerationSeconds": 300}
-    spec["tolerations"] = [
-        toleration | {"key": f"node.kubernetes.io/{key}"} for key in ("not-ready", "unreachable")
-    ]
+    spec["tolerations"] = [toleration | {"key": f"node.kubernetes.io/{key}"} for key in ("not-ready", "unreachable")]
     token = {"serviceAccountToken": {"expirationSeconds": 3607, "path": "token"}}
     root_ca = {"configMap": {"items": [{"key": "ca.crt", "path": "ca.crt"}], "name": "kube-root-ca.crt"}}
     spec["volumes"] = [{"name": _TOKEN, "projected": {"sources": [token, root_ca]}}]

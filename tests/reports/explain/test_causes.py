@@ -55,8 +55,6 @@ def test_reason_has_min_and_max_free_amount_across_nodes():
 
 
 def test_blocking_pod_is_omitted_if_it_differs_between_nodes():
-    cluster = session(
-        node("n1"), node("n2"), pod("a", "n1", containers=PORT), pod("b", "n2", containers=PORT)
-    )
+    cluster = session(node("n1"), node("n2"), pod("a", "n1", containers=PORT), pod("b", "n2", containers=PORT))
 
     assert only_reason(cluster, containers=PORT).cause == Cause("HostPort", "80/TCP")

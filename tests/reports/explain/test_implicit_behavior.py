@@ -104,10 +104,7 @@ def test_notes_when_pod_requests_none_of_the_scored_resources():
     args = {"scoringStrategy": {"type": "MostAllocated", "resources": [{"name": "x.io/gpu", "weight": 1}]}}
     config = profile("NodeResourcesFit", args)
     (reported,) = _notes([node("n1"), node("n2")], pod("new", cpu="1"), config=config)
-    assert (
-        reported
-        == "NodeResourcesFit scores all nodes 0: the pod requests none of the scored resources (x.io/gpu)"
-    )
+    assert reported == "NodeResourcesFit scores all nodes 0: the pod requests none of the scored resources (x.io/gpu)"
 
 
 def test_notes_default_spread_constraints_from_scheduler_config():

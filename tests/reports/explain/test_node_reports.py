@@ -67,9 +67,7 @@ def test_nodes_rejected_for_same_reasons_share_one_failure_list():
 
 def test_rejection_names_the_pod_nominated_to_each_node():
     rivals = [pod("b", cpu="2", priority=5, nominated="n1"), pod("c", cpu="2", priority=5, nominated="n2")]
-    asked = session(
-        node("n1", cpu="3"), node("n2", cpu="3"), node("n3", cpu="1"), *rivals, every_failure=True
-    )
+    asked = session(node("n1", cpu="3"), node("n2", cpu="3"), node("n3", cpu="1"), *rivals, every_failure=True)
     texts = [
         [detail.text for failure in report.all_failures for detail in failure.details]
         for report in node_reports(decide(asked, pod("a", cpu="2")))

@@ -101,9 +101,7 @@ def test_reasons_are_sorted_by_number_of_affected_pods():
             id="room is made",
         ),
         pytest.param([node("n1")], pod("a", schedulingGates=[{"name": "g"}]), "Gated", "gated", id="gated"),
-        pytest.param(
-            [node("n1")], pod("a", terminating=True), "Terminating", "being deleted", id="being deleted"
-        ),
+        pytest.param([node("n1")], pod("a", terminating=True), "Terminating", "being deleted", id="being deleted"),
         pytest.param(
             [node("n1")],
             pod("a", schedulerName="other"),
@@ -144,9 +142,7 @@ def test_overview_is_omitted_from_name_output():
 
 def test_long_reason_list_is_truncated_only_in_default_table():
     result = overview(*[(1, "Unschedulable", f"reason {i}") for i in range(20)])
-    table, wide, markdown = (
-        render_overview(result, form) for form in (Format.TABLE, Format.WIDE, Format.MARKDOWN)
-    )
+    table, wide, markdown = (render_overview(result, form) for form in (Format.TABLE, Format.WIDE, Format.MARKDOWN))
     assert "8 more reasons, see -o wide" in table
     assert "reason 19" not in table
     assert "reason 19" in wide

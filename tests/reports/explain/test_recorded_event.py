@@ -9,8 +9,7 @@ from kschedctl.reports.explain.recorded_event import compare_with_recorded
 from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
 
 FILTERS = (
-    "0/6 nodes are available: 1 node(s) were unschedulable, 2 Insufficient cpu, "
-    "3 node(s) had untolerated taint(s)."
+    "0/6 nodes are available: 1 node(s) were unschedulable, 2 Insufficient cpu, 3 node(s) had untolerated taint(s)."
 )
 PREEMPTION = " preemption: 0/6 nodes are available: 6 Preemption is not helpful for scheduling."
 
@@ -88,6 +87,4 @@ def test_pod_that_now_fits_differs_from_recorded_message():
 def test_message_in_another_format_is_compared_as_one_reason():
     result = compare_with_recorded("no nodes available to schedule pods", FILTERS)
     assert not result.same
-    assert ("no nodes available to schedule pods", 1, 0) in {
-        (r.reason, r.written, r.ours) for r in result.reasons
-    }
+    assert ("no nodes available to schedule pods", 1, 0) in {(r.reason, r.written, r.ours) for r in result.reasons}

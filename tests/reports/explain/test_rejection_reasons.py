@@ -103,9 +103,7 @@ def test_free_amounts_across_nodes_are_shown_as_a_range(amounts, text):
             "requests 7168Mi, 7166Mi to 7167Mi free",
             id="nearly enough on both",
         ),
-        pytest.param(
-            [(GI, 0, GI - 1)], "requests 1073741824 bytes, only 1073741823 bytes allocatable", id="in all"
-        ),
+        pytest.param([(GI, 0, GI - 1)], "requests 1073741824 bytes, only 1073741823 bytes allocatable", id="in all"),
     ],
 )
 def test_tiny_shortage_is_shown_with_enough_precision(amounts, text):
@@ -145,9 +143,7 @@ def test_detailed_reason_is_used_only_if_same_on_all_nodes():
     here = failure("NodePorts", detail("port 80/TCP is taken", "port 80/TCP held by default/a"))
     there = failure("NodePorts", detail("port 80/TCP is taken", "port 80/TCP held by default/b"))
     assert grouped_reasons(rejected("n1", here)) == [("port 80/TCP held by default/a", ["n1"])]
-    assert grouped_reasons(rejected("n1", here), rejected("n2", there)) == [
-        ("port 80/TCP is taken", ["n1", "n2"])
-    ]
+    assert grouped_reasons(rejected("n1", here), rejected("n2", there)) == [("port 80/TCP is taken", ["n1", "n2"])]
 
 
 def test_plugin_without_details_falls_back_to_status_reasons():
@@ -164,9 +160,7 @@ def test_cordoned_node_omits_redundant_unschedulable_taint():
 
 
 def test_duplicate_reason_lists_the_node_once():
-    assert grouped_reasons(rejected("n1", failure("A", detail("x")), failure("A", detail("x")))) == [
-        ("x", ["n1"])
-    ]
+    assert grouped_reasons(rejected("n1", failure("A", detail("x")), failure("A", detail("x")))) == [("x", ["n1"])]
 
 
 def test_node_names_sort_in_natural_order():

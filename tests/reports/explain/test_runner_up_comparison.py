@@ -144,9 +144,7 @@ def test_only_resources_in_scoring_strategy_are_mentioned(config, why):
         pod("b", "n2", cpu="2", memory="3Gi", more=used | {"example.com/gpu": "2"}),
     ]
     asked = session(*objects, config=config)
-    result = compare_with_runner_up(
-        decide(asked, pod("new", cpu="1", memory="1Gi", more={"example.com/gpu": "1"}))
-    )
+    result = compare_with_runner_up(decide(asked, pod("new", cpu="1", memory="1Gi", more={"example.com/gpu": "1"})))
     assert result is not None
     assert {gap.plugin: gap.why for gap in result.gaps}["NodeResourcesFit"] == why
 
@@ -157,6 +155,4 @@ def test_preferred_added_affinity_is_attributed_to_the_profile():
     config = profile("NodeAffinity", {"addedAffinity": added})
     asked = session(node("n1"), node("n2", labels={"pool": "a"}), config=config)
     result = compare_with_runner_up(decide(asked, pod("new")))
-    assert {gap.plugin: gap.why for gap in result.gaps}[
-        "NodeAffinity"
-    ] == "n2 has pool=a, weight 7 of the profile"
+    assert {gap.plugin: gap.why for gap in result.gaps}["NodeAffinity"] == "n2 has pool=a, weight 7 of the profile"

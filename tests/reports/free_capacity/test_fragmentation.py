@@ -128,8 +128,7 @@ def test_fragmentation_tables_appear_only_in_detailed_formats(tmp_path, medium):
     )
 
     titles = [
-        table.columns[0].title
-        for table in blocks_for_medium(fragmentation_blocks(report.fragmentation), medium)
+        table.columns[0].title for table in blocks_for_medium(fragmentation_blocks(report.fragmentation), medium)
     ]
     assert titles == ["node size", "stranded", "pod size"]
     assert not list(blocks_for_medium(fragmentation_blocks(report.fragmentation), OutputMedium.TABLE))

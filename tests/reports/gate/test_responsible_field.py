@@ -64,9 +64,7 @@ spec:
 def findings(tmp_path, monkeypatch):
     """Return a function that lists the message and line of each finding for a release."""
 
-    def of(
-        release: str, expectation: str = "schedulable: all", more: str = ""
-    ) -> list[tuple[str, int | None]]:
+    def of(release: str, expectation: str = "schedulable: all", more: str = "") -> list[tuple[str, int | None]]:
         (tmp_path / "release.yaml").write_text(release)
         (tmp_path / "one.yaml").write_text(
             "apiVersion: kschedctl.dev/v1alpha1\nkind: Scenario\nmetadata: {name: one}\n"
@@ -234,8 +232,7 @@ def findings(tmp_path, monkeypatch):
         pytest.param(deployment(TOLERANT, CONTAINER, "schedulingGates: [{name: wait}]  # here"), id="gates"),
         pytest.param(deployment(CONTAINER, "nodeName: n9  # here"), id="a node by name"),
         pytest.param(
-            deployment(TOLERANT, CONTAINER, "volumes: [{name: d, persistentVolumeClaim: {claimName: data}}]")
-            + CLAIM,
+            deployment(TOLERANT, CONTAINER, "volumes: [{name: d, persistentVolumeClaim: {claimName: data}}]") + CLAIM,
             id="class of a claim",
         ),
         pytest.param(
@@ -267,8 +264,7 @@ def test_finding_points_to_manifest_line_that_blocks_scheduling(findings, releas
             id="the numbers",
         ),
         pytest.param(
-            deployment(TOLERANT, CONTAINER, "volumes: [{name: d, persistentVolumeClaim: {claimName: data}}]")
-            + CLAIM,
+            deployment(TOLERANT, CONTAINER, "volumes: [{name: d, persistentVolumeClaim: {claimName: data}}]") + CLAIM,
             "StorageClass fast is not in the input; add its manifest, or take the snapshot with that kind. "
             "Event: 0/1 nodes are available: pod has unbound immediate PersistentVolumeClaims",
             id="a class that is not there",

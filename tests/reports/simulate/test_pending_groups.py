@@ -54,9 +54,7 @@ NODES = [
 )
 def test_daemonset_pod_reasons_cover_only_their_target_nodes(workload, groups, tmp_path):
     cluster = Cluster.load(write_list(tmp_path / "cluster.json", *NODES))
-    result = simulate(
-        cluster, SimulationQuestion(manifests=[write_list(tmp_path / "workload.json", workload)])
-    )
+    result = simulate(cluster, SimulationQuestion(manifests=[write_list(tmp_path / "workload.json", workload)]))
 
     assert [(len(g.pods), {r.text: r.nodes for r in g.reasons}) for g in result.pending] == groups
 

@@ -29,8 +29,7 @@ def test_cached_selector_matches_cover_label_sets_added_later(seed: int) -> None
     rng = random.Random(seed)
     operators = ("In", "NotIn", "Exists", "DoesNotExist")
     selectors = [
-        Selector(tuple(random_requirement(rng, *operators) for _ in range(rng.randint(1, 2))))
-        for _ in range(8)
+        Selector(tuple(random_requirement(rng, *operators) for _ in range(rng.randint(1, 2)))) for _ in range(8)
     ]
     groups, entered = LabelGroups(), []
     for _ in range(4):
@@ -41,9 +40,7 @@ def test_cached_selector_matches_cover_label_sets_added_later(seed: int) -> None
             expected = [selector.matches(labels) for _, labels in entered]
             assert groups.matching(selector).tolist() == expected, selector
         assert groups.in_namespaces("y".__eq__).tolist() == [namespace == "y" for namespace, _ in entered]
-    assert [groups.namespace(group) for group in range(len(groups))] == [
-        namespace for namespace, _ in entered
-    ]
+    assert [groups.namespace(group) for group in range(len(groups))] == [namespace for namespace, _ in entered]
     assert [groups.labels(group) for group in range(len(groups))] == [labels for _, labels in entered]
 
 
@@ -63,9 +60,7 @@ def test_vectorized_node_label_match_equals_per_node_match(seed: int) -> None:
 
     for _ in range(20):
         requirement = random_requirement(rng, "In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt")
-        expected = [
-            NodeTerm((requirement,)).matches(own, name) for own, name in zip(labels, names, strict=True)
-        ]
+        expected = [NodeTerm((requirement,)).matches(own, name) for own, name in zip(labels, names, strict=True)]
         assert columns.match_requirement(requirement).tolist() == expected, requirement
         pairs = random_labels(rng)
         assert columns.match_labels(pairs).tolist() == [pairs.items() <= own.items() for own in labels]

@@ -29,9 +29,7 @@ FIELDS = st.builds(
     st.sampled_from(["In", "NotIn"]),
     st.sampled_from(["n0", "n1", "n9", ""]).map(lambda v: (v,)),
 )
-TERMS = st.builds(
-    NodeTerm, st.lists(SETS | NUMBERS, max_size=3).map(tuple), st.lists(FIELDS, max_size=1).map(tuple)
-)
+TERMS = st.builds(NodeTerm, st.lists(SETS | NUMBERS, max_size=3).map(tuple), st.lists(FIELDS, max_size=1).map(tuple))
 
 
 @given(st.lists(LABELS, min_size=1, max_size=8), st.lists(TERMS, max_size=3))

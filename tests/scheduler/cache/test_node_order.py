@@ -12,17 +12,11 @@ REGION = "topology.kubernetes.io/region"
 @pytest.mark.parametrize(
     ("labels", "order"),
     [
-        pytest.param(
-            [{ZONE: "1"}, {ZONE: "1"}, {ZONE: "2"}, {ZONE: "1"}, {ZONE: "3"}], "acebd", id="round robin"
-        ),
+        pytest.param([{ZONE: "1"}, {ZONE: "1"}, {ZONE: "2"}, {ZONE: "1"}, {ZONE: "3"}], "acebd", id="round robin"),
         pytest.param([{}, {}, {}], "abc", id="no zones"),
         pytest.param([{ZONE: "1"}, {ZONE: "1"}, {}, {}], "acbd", id="no zone is a zone"),
-        pytest.param(
-            [{ZONE: "1"}, {ZONE: "1", REGION: "r"}, {ZONE: "1"}], "abc", id="region and zone make the zone"
-        ),
-        pytest.param(
-            [{ZONE: "1"}, {ZONE: "2", BETA_ZONE: "1"}, {ZONE: "2"}], "acb", id="the beta label wins"
-        ),
+        pytest.param([{ZONE: "1"}, {ZONE: "1", REGION: "r"}, {ZONE: "1"}], "abc", id="region and zone make the zone"),
+        pytest.param([{ZONE: "1"}, {ZONE: "2", BETA_ZONE: "1"}, {ZONE: "2"}], "acb", id="the beta label wins"),
         pytest.param([{ZONE: "1"}, {ZONE: "1"}, {ZONE: "1", BETA_ZONE: ""}], "acb", id="it wins even empty"),
     ],
 )

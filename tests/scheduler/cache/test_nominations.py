@@ -4,9 +4,7 @@ from builders import node, pod, session
 
 
 def two_nominated_pods():
-    loaded = session(
-        [node(name) for name in ("n1", "n2", "n3")], [pod(name, nominated="n1") for name in "ab"]
-    )
+    loaded = session([node(name) for name in ("n1", "n2", "n3")], [pod(name, nominated="n1") for name in "ab"])
     return loaded.cluster, *(loaded.find("default", name).id for name in "ab")
 
 

@@ -76,9 +76,7 @@ def test_replacing_objects_rebuilds_derived_caches():
     first = cluster.extension(Kept, Kept)
     mark = cluster.mark()
     cluster.set_objects(
-        ObjectStore(
-            [made({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "s"}})]
-        )
+        ObjectStore([made({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "s"}})])
     )
     assert (first.classes, cluster.extension(Kept, Kept).classes) == (0, 1)
     cluster.undo_to(mark)

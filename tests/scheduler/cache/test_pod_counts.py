@@ -32,9 +32,7 @@ def counted(cluster: ClusterState, *apps: str) -> list[int]:
 
 def add_pod(loaded_session: Session, rng: random.Random, name: str, size: int) -> None:
     data = pod(name, labels={"app": rng.choice(APPS)}, cpu=f"{size}m")
-    loaded_session.cluster.assume(
-        enter(loaded_session, data).id, rng.randrange(loaded_session.cluster.nodes.count)
-    )
+    loaded_session.cluster.assume(enter(loaded_session, data).id, rng.randrange(loaded_session.cluster.nodes.count))
 
 
 @pytest.mark.parametrize(("few", "kept"), [(8, 128), (1, 128), (8, 0), (0, 128)])

@@ -51,9 +51,7 @@ def test_requests_overhead_and_resize_change_the_cpu_demand(other, milli_cpu):
 
 def test_resize_status_is_ignored_if_in_place_scaling_is_disabled():
     gate = {"InPlacePodVerticalScaling": False}
-    loaded = session(
-        node("n1"), resizing(pod("a", "n1", cpu="1", memory="1Gi"), "3"), version=V1_34, gates=gate
-    )
+    loaded = session(node("n1"), resizing(pod("a", "n1", cpu="1", memory="1Gi"), "3"), version=V1_34, gates=gate)
     (pod_class,) = [record.pod_class for record in loaded.cluster.pods.records]
     assert pod_class.requests["cpu"] == 1000
     assert pod_class.demand.non_zero_requests == (1000, 2**30)

@@ -45,9 +45,7 @@ def columns(cluster):
             "pods": usage.pods,
             "ports": usage.ports.column(("0.0.0.0", "TCP", 80)).tolist(),
             "node": pods.node.tolist(),
-            "place": [
-                place for place, row in zip(pods.place.tolist(), pods.node.tolist(), strict=True) if row >= 0
-            ],
+            "place": [place for place, row in zip(pods.place.tolist(), pods.node.tolist(), strict=True) if row >= 0],
             "nominations": {node: listed for node, listed in cluster.nominations.items() if listed},
             "next_start": cluster.next_start,
         }
@@ -186,9 +184,7 @@ def test_undo_removes_added_pods_from_per_pod_caches(seed):
         if choose.random() < 0.5:
             assert times.column.tolist() == StartTimes(cluster).column.tolist()
             assert members.scheduled_pod_ids(GROUP) == [
-                r.id
-                for r in cluster.pods.records
-                if pod_group_key(r) == GROUP and cluster.pods.node[r.id] >= 0
+                r.id for r in cluster.pods.records if pod_group_key(r) == GROUP and cluster.pods.node[r.id] >= 0
             ]
     cluster.undo_to(marks[0])
     assert columns(cluster) == before

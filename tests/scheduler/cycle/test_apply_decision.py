@@ -79,9 +79,7 @@ NO_POST_FILTER = off("postFilter", "*")
 FITS_NOWHERE = {"cpu": "6", "priority": 10}
 NOT_FOUND = {"priority": 10, "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "missing"}}]}
 DYING = pod("dying", "n1", cpu="4", priority=1, terminating=True)
-DYING["status"]["conditions"] = [
-    {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
-]
+DYING["status"]["conditions"] = [{"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}]
 
 
 @pytest.mark.parametrize(
@@ -93,9 +91,7 @@ DYING["status"]["conditions"] = [
         pytest.param(NOT_FOUND, [], None, True, id="PostFilter ends with not found"),
         pytest.param(FITS_NOWHERE, [], ONLY_PREEMPTION_OFF, True, id="another PostFilter plugin alone"),
         pytest.param(FITS_NOWHERE, [], NO_POST_FILTER, False, id="no PostFilter plugin"),
-        pytest.param(
-            {"priority": 10}, [], off("preFilter", "NodePorts"), False, id="a filter ends in an error"
-        ),
+        pytest.param({"priority": 10}, [], off("preFilter", "NodePorts"), False, id="a filter ends in an error"),
     ],
 )
 def test_failure_clears_or_keeps_nomination_by_post_filter_result(waits, others, config, kept):
@@ -107,9 +103,7 @@ def test_failure_clears_or_keeps_nomination_by_post_filter_result(waits, others,
     assert loaded.cluster.nominated_node(waiting.id) == ("n1" if kept else "")
 
 
-@pytest.mark.parametrize(
-    ("version", "outcome"), [(V1_36, Outcome.SCHEDULED), (V1_37, Outcome.UNSCHEDULABLE)], ids=str
-)
+@pytest.mark.parametrize(("version", "outcome"), [(V1_36, Outcome.SCHEDULED), (V1_37, Outcome.UNSCHEDULABLE)], ids=str)
 def test_gated_pod_reserves_its_nominated_node_since_1_37(version, outcome):
     gated = pod("gated", cpu="4", nominated="n1", schedulingGates=[{"name": "g"}])
     loaded = session(node("n1"), gated, version=version)

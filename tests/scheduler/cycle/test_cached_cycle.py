@@ -82,9 +82,7 @@ class FailsOnFirst(NodePorts):
 @pytest.mark.parametrize("reuse", [True, False], ids=["known", "in full"])
 def test_filter_error_fails_the_cycle_with_or_without_caching(reuse):
     loaded = session(FOUR)
-    configuration = load_configuration(
-        None, V1_36, feature_gates(V1_36, {}), IN_TREE.with_plugins(FailsOnFirst)
-    )
+    configuration = load_configuration(None, V1_36, feature_gates(V1_36, {}), IN_TREE.with_plugins(FailsOnFirst))
     scheduler = Scheduler(configuration, SchedulingOptions(reuse=reuse))
     for name in ("a", "b"):
         decision = scheduler.decide(enter(loaded, pod(name)), loaded.cluster)
@@ -101,9 +99,7 @@ def test_feasible_nominated_node_wins_even_if_pre_filter_excludes_it(sampling):
 
 
 def test_feasible_nominated_node_wins_despite_errors_on_other_nodes():
-    configuration = load_configuration(
-        None, V1_36, feature_gates(V1_36, {}), IN_TREE.with_plugins(FailsOnFirst)
-    )
+    configuration = load_configuration(None, V1_36, feature_gates(V1_36, {}), IN_TREE.with_plugins(FailsOnFirst))
     scheduler = Scheduler(configuration)
     loaded = session(FOUR)
     decision = scheduler.decide(enter(loaded, pod("p", nominated="n2")), loaded.cluster)
@@ -113,9 +109,7 @@ def test_feasible_nominated_node_wins_despite_errors_on_other_nodes():
 def test_all_filter_failures_can_be_recomputed_after_a_decision():
     loaded = session(node("n1", cpu="1", cordoned=True), every_failure=False)
     decision = decide(loaded, pod("p", cpu="2"))
-    plugins = [
-        [status.plugin for status in d.row_failures(0)] for d in (decision, with_every_failure(decision))
-    ]
+    plugins = [[status.plugin for status in d.row_failures(0)] for d in (decision, with_every_failure(decision))]
     assert plugins == [["NodeUnschedulable"], ["NodeUnschedulable", "NodeResourcesFit"]]
 
 

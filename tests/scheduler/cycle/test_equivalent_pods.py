@@ -72,9 +72,7 @@ def kind(rng: random.Random, app: str) -> Data:
         {
             "affinity": {
                 "podAffinity": {
-                    "preferredDuringSchedulingIgnoredDuringExecution": [
-                        {"weight": 5, "podAffinityTerm": term}
-                    ]
+                    "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 5, "podAffinityTerm": term}]
                 }
             }
         },
@@ -160,9 +158,7 @@ def test_cached_decisions_for_equivalent_pods_match_full_cycles(seed: int) -> No
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(40, 60))
-def test_cached_decisions_match_full_cycles_with_tiny_cache_limits(
-    seed: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_cached_decisions_match_full_cycles_with_tiny_cache_limits(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Tiny cache limits force the top-scoring nodes and per-row results to be recomputed constantly."""
     monkeypatch.setattr(best_nodes, "_MAX_QUEUE_LENGTH", 2)
     for module in (best_nodes, row_results):
@@ -189,8 +185,7 @@ def test_templates_with_equal_requests_share_cached_best_nodes(monkeypatch: pyte
     monkeypatch.setattr(best_nodes, "_MAX_CACHE_BYTES", 2**40)
     nodes = [node(f"n{i}", cpu="64") for i in range(30)]
     cached, uncached = (
-        session(nodes, reuse=reuse, tie_break=TieBreak.UPSTREAM, score_single=False)
-        for reuse in (True, False)
+        session(nodes, reuse=reuse, tie_break=TieBreak.UPSTREAM, score_single=False) for reuse in (True, False)
     )
     used = set()
     for i in range(240):

@@ -27,11 +27,7 @@ IMAGES = ("registry.example/web:1", "registry.example/api:1", "registry.example/
 
 def with_images(rng: random.Random, data: Data) -> Data:
     """Add random images to a node. Their sizes differ between nodes."""
-    held = [
-        {"names": [name], "sizeBytes": rng.choice((90, 400, 2000)) * MIB}
-        for name in IMAGES
-        if rng.random() < 0.5
-    ]
+    held = [{"names": [name], "sizeBytes": rng.choice((90, 400, 2000)) * MIB} for name in IMAGES if rng.random() < 0.5]
     return data | {"status": data["status"] | {"images": held}}
 
 
@@ -63,9 +59,7 @@ def decision_summary(decision: Decision) -> Summary:
             names[row]: [records[victim].name for victim in item.victims]
             for row, item in preemption.candidates.items()
         },
-        "nominated": None
-        if preemption is None or preemption.nominated is None
-        else names[preemption.nominated],
+        "nominated": None if preemption is None or preemption.nominated is None else names[preemption.nominated],
         "why": {names[row]: str(decision.row_status(row)) for row in decision.cluster.present.order.tolist()}
         if decision.filters is not None
         else None,
@@ -109,9 +103,7 @@ def columns(session: Session) -> Summary:
 def play(seed: int, options: SchedulingOptions, config: Data | None = None, nodes: int = 12) -> None:
     """Lose nodes of one cluster several times, undoing each loss but keeping the caches for equivalent pods."""
     rng = random.Random(seed)
-    objects = [
-        with_images(rng, item) if item["kind"] == "Node" else item for item in random_objects(rng, nodes)
-    ]
+    objects = [with_images(rng, item) if item["kind"] == "Node" else item for item in random_objects(rng, nodes)]
     configuration = load_configuration(config, V1_36, feature_gates(V1_36, {}), IN_TREE)
     masked, rebuilt = (Session([made(item) for item in objects], configuration, options) for _ in range(2))
     kinds = [candidate(rng, "") for _ in range(5)]

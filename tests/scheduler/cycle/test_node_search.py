@@ -55,9 +55,7 @@ def test_search_visits_only_the_nodes_allowed_by_pre_filter():
 
 
 def test_search_over_no_nodes_examines_nothing():
-    assert (
-        find_nodes_that_pass_filters(np.array([], np.int64), np.ones(3, bool), 2, 1).examined.tolist() == []
-    )
+    assert find_nodes_that_pass_filters(np.array([], np.int64), np.ones(3, bool), 2, 1).examined.tolist() == []
 
 
 def nodes(count, bad=0):

@@ -33,21 +33,15 @@ GATES = {"DRAExtendedResource": True, "StorageCapacityScoring": True, "NodeDecla
 
 RESTARTING = {
     "restartPolicy": "Never",
-    "restartPolicyRules": [
-        {"action": "RestartAllContainers", "exitCodes": {"operator": "In", "values": [42]}}
-    ],
+    "restartPolicyRules": [{"action": "RestartAllContainers", "exitCodes": {"operator": "In", "values": [42]}}],
 }
 
 
 def objects(seed: int) -> list[TopLevel]:
     """Generate nodes and pods, plus volumes, claims and devices that select nodes by label or name."""
     rng = random.Random(seed)
-    in_zone = {
-        "nodeSelectorTerms": [{"matchExpressions": [{"key": ZONE, "operator": "In", "values": ["a", "b"]}]}]
-    }
-    on_ssd = {
-        "nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]}]}]
-    }
+    in_zone = {"nodeSelectorTerms": [{"matchExpressions": [{"key": ZONE, "operator": "In", "values": ["a", "b"]}]}]}
+    on_ssd = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]}]}]}
     topologies = [{"matchLabelExpressions": [{"key": ZONE, "values": ["a", "c"]}]}]
     return [
         *(made(data) for data in random_objects(rng, NODES)),
@@ -122,9 +116,7 @@ def spread(key: str) -> Data:
 
 def labelled(node: Node, key: str, value: str | None) -> Node:
     labels = {k: v for k, v in node.metadata.labels.items() if k != key}
-    return replace(
-        node, metadata=replace(node.metadata, labels=labels | ({} if value is None else {key: value}))
-    )
+    return replace(node, metadata=replace(node.metadata, labels=labels | ({} if value is None else {key: value})))
 
 
 def allocating(node: Node, **amounts: str) -> Node:
@@ -160,9 +152,7 @@ PATCHES: dict[str, Callable[[Node], Node]] = {
     "devices of its own": lambda n: allocating(n, gpu="2"),
     "image": lambda n: replace(
         n,
-        status=replace(
-            n.status, images=(ContainerImage(names=("registry.example/big:1",), size_bytes=900 * MIB),)
-        ),
+        status=replace(n.status, images=(ContainerImage(names=("registry.example/big:1",), size_bytes=900 * MIB),)),
     ),
     "nothing for devices": lambda n: without(n, GPU),
     "no memory": lambda n: without(n, "memory"),
@@ -203,9 +193,7 @@ class Twin:
         cluster = self.asked.cluster
         now = change(cluster.nodes.objects[cluster.nodes.row_of[name]])
         cluster.patch_nodes([now])
-        self.objects = [
-            now if isinstance(item, Node) and item.name == name else item for item in self.objects
-        ]
+        self.objects = [now if isinstance(item, Node) and item.name == name else item for item in self.objects]
 
     def decide(self, kind: str, *, keep: bool = True) -> None:
         data = KINDS[kind](f"p{len(self.placed):02}")
@@ -217,11 +205,7 @@ class Twin:
         assert choice(decision) == choice(expected)
         if self.how != "reused":
             assert node_details(decision) == node_details(expected)
-        plain = (
-            not data["spec"].get("volumes")
-            and not data["spec"].get("resourceClaims")
-            and GPU not in str(data)
-        )
+        plain = not data["spec"].get("volumes") and not data["spec"].get("resourceClaims") and GPU not in str(data)
         if keep and plain and decision.outcome is Outcome.SCHEDULED and place_pod(decision) is None:
             assert decision.selected_node is not None
             self.placed.append((data, decision.selected_node))

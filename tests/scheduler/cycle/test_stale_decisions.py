@@ -32,9 +32,7 @@ def test_reading_a_decision_after_a_cluster_change_raises_until_undone(
 
     mark = cluster.mark()
     cluster.remove(0)
-    with pytest.raises(
-        StaleDecisionError, match="the cluster has changed since the decision for default/large"
-    ):
+    with pytest.raises(StaleDecisionError, match="the cluster has changed since the decision for default/large"):
         read(decision)
     cluster.undo_to(mark)
 

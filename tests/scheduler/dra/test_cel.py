@@ -98,8 +98,7 @@ def test_supported_cel_expressions_match_the_device(selectors: DeviceSelectors, 
         ('semver("1.2") == semver("1.2.0")', "No Major.Minor.Patch elements found"),
         (
             f"{DOMAIN}.numa",
-            "CEL result of type int could not be converted to bool: "
-            "unsupported type conversion from 'int' to bool",
+            "CEL result of type int could not be converted to bool: unsupported type conversion from 'int' to bool",
         ),
         (f"1 / {DOMAIN}.numa == 1", "division by zero"),
         ("[1][3] == 1", "index out of bounds: 3"),
@@ -118,9 +117,7 @@ def test_supported_cel_expressions_match_the_device(selectors: DeviceSelectors, 
         ),
     ],
 )
-def test_runtime_errors_have_the_upstream_message(
-    selectors: DeviceSelectors, expression: str, text: str
-) -> None:
+def test_runtime_errors_have_the_upstream_message(selectors: DeviceSelectors, expression: str, text: str) -> None:
     assert selectors.matches(expression, GPU) == CelProblem("runtime", text)
 
 
@@ -138,9 +135,7 @@ def test_runtime_errors_have_the_upstream_message(
         ("nofunction(1)", "compilation failed: ERROR: <input>:1:11: undeclared reference to 'nofunction'"),
     ],
 )
-def test_compile_errors_have_the_upstream_message(
-    selectors: DeviceSelectors, expression: str, start: str
-) -> None:
+def test_compile_errors_have_the_upstream_message(selectors: DeviceSelectors, expression: str, start: str) -> None:
     problem = selectors.matches(expression, GPU)
     assert isinstance(problem, CelProblem)
     assert problem.kind == "compile"
@@ -253,9 +248,7 @@ DEVICES = [
         f"[{DOMAIN}].exists(own, has(own.extra))",
     ],
 )
-def test_cached_selector_results_equal_per_device_evaluation(
-    selectors: DeviceSelectors, expression: str
-) -> None:
+def test_cached_selector_results_equal_per_device_evaluation(selectors: DeviceSelectors, expression: str) -> None:
     """Whatever a selector reads, cached results equal the result for each device alone."""
     shared = [selectors.matches(expression, device) for device in DEVICES]
     alone = []
@@ -265,9 +258,7 @@ def test_cached_selector_results_equal_per_device_evaluation(
         alone.append(selectors.matches(expression, device))
     assert shared == alone
     assert len({str(answer) for answer in alone}) > 1
-    assert all(
-        isinstance(a, CelProblem) for a, d in zip(alone, DEVICES, strict=True) if "odd" in d.attributes
-    )
+    assert all(isinstance(a, CelProblem) for a, d in zip(alone, DEVICES, strict=True) if "odd" in d.attributes)
 
 
 def test_selector_runs_once_for_devices_differing_in_unread_attributes(
@@ -280,12 +271,9 @@ def test_selector_runs_once_for_devices_differing_in_unread_attributes(
         "_evaluate_program",
         lambda program, device, read: asked.append(device) or answer(program, device, read),
     )
-    own = [
-        {"numa": DeviceAttribute(int_value=i % 2), "serial": DeviceAttribute(int_value=i)} for i in range(9)
-    ]
+    own = [{"numa": DeviceAttribute(int_value=i % 2), "serial": DeviceAttribute(int_value=i)} for i in range(9)]
     devices = [
-        DeviceSelectorInput("gpu.example.com", attributes, {}, allow_multiple_allocations=False)
-        for attributes in own
+        DeviceSelectorInput("gpu.example.com", attributes, {}, allow_multiple_allocations=False) for attributes in own
     ]
     selectors = DeviceSelectors()
     result = [selectors.matches(f"{DOMAIN}.numa == 1", device) for device in devices]

@@ -43,9 +43,7 @@ def binding(first, count, step="{0}+{0}"):
 @pytest.mark.parametrize("context", ["{}", "{} || true", "!({} && false)", "[1, 2].exists(i, i == 2 || {})"])
 def test_expensive_list_function_stops_at_the_cost_limit(expression, context):
     with max_calls(100_000 if ".map(" in expression else 5_000):
-        assert DeviceSelectors().matches(context.format(expression), GPU) == CelProblem(
-            "runtime", COST_LIMIT_EXCEEDED
-        )
+        assert DeviceSelectors().matches(context.format(expression), GPU) == CelProblem("runtime", COST_LIMIT_EXCEEDED)
 
 
 def test_cost_is_charged_before_the_function_runs():
@@ -55,9 +53,7 @@ def test_cost_is_charged_before_the_function_runs():
     function.assert_not_called()
 
 
-@pytest.mark.parametrize(
-    "loop", ["map(x, {})", "map(x, true, {})", "filter(x, {})", " map // a, b\n ((x), {})"]
-)
+@pytest.mark.parametrize("loop", ["map(x, {})", "map(x, true, {})", "filter(x, {})", " map // a, b\n ((x), {})"])
 def test_loop_that_builds_a_list_stops_at_its_limit(monkeypatch, loop):
     calls = []
     monkeypatch.setattr(cel_library, "is_quantity", lambda text: calls.append(text) or True)
@@ -120,15 +116,11 @@ def test_ordinary_string_expressions_are_not_rejected_as_too_costly(expression, 
     "expression",
     [
         pytest.param('"a"' + '.replace("a", "aaaaaaaaaa")' * 12 + ' == ""', id="replacements"),
-        pytest.param(
-            '"a"' + ".replace(device.driver, device.driver)" * 3 + ' == ""', id="by what is not written"
-        ),
+        pytest.param('"a"' + ".replace(device.driver, device.driver)" * 3 + ' == ""', id="by what is not written"),
         pytest.param(binding('"aaaaaaaaaa"', 40), id="doubled text"),
         pytest.param(binding("[1, 2]", 40), id="doubled list"),
         pytest.param(binding("['a']", 3, "lists.range(9000).map(i, {0}.join(','))"), id="joined in a loop"),
-        pytest.param(
-            binding("'a'", 3, "'%s'.format([lists.range(9000).map(i, {0})])"), id="formatted in a loop"
-        ),
+        pytest.param(binding("'a'", 3, "'%s'.format([lists.range(9000).map(i, {0})])"), id="formatted in a loop"),
     ],
 )
 def test_expression_that_could_exhaust_memory_is_rejected(expression):

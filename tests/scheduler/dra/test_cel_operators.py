@@ -48,9 +48,7 @@ ERROR = CelProblem("runtime", "no such overload")
         pytest.param("{d}[?'w'].orValue(3) == 3 && {d}.v != 1 // c", True, id="optional entry and comment"),
     ],
 )
-def test_semver_comparison_with_other_types_matches_upstream(
-    expression: str, expected: bool | CelProblem
-) -> None:
+def test_semver_comparison_with_other_types_matches_upstream(expression: str, expected: bool | CelProblem) -> None:
     assert DeviceSelectors().matches(expression.replace("{d}", DOMAIN), DEVICE) == expected
 
 

@@ -4,17 +4,13 @@ import dra_builders as dra
 import pytest
 from msgspec.structs import replace
 
-LABELLED = {
-    "nodeSelectorTerms": [{"matchExpressions": [{"key": "gpu", "operator": "In", "values": ["yes"]}]}]
-}
+LABELLED = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "gpu", "operator": "In", "values": ["yes"]}]}]}
 
 
 @pytest.mark.parametrize(
     ("later", "total"),
     [
-        pytest.param(
-            replace(dra.node("n2"), spec=replace(dra.node("n2").spec, unschedulable=True)), 0, id="cordoned"
-        ),
+        pytest.param(replace(dra.node("n2"), spec=replace(dra.node("n2").spec, unschedulable=True)), 0, id="cordoned"),
         pytest.param(dra.node("n2", {"gpu": "yes"}), 2, id="labelled"),
     ],
 )

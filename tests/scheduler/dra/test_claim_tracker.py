@@ -54,9 +54,7 @@ def slices(draw: st.DrawFn) -> list[ResourceSlice]:
             result.append(resource_slice(f"c-{name}", [], pool=name, on=name, count=2, sharedCounters=sets))
     if draw(st.booleans()):
         shared = device("g", attributes={"model": "a"}, capacity={"c": "2"}, allowMultipleAllocations=True)
-        result.append(
-            resource_slice("net", [shared], pool=draw(st.sampled_from(["a", "z"])), on=None, allNodes=True)
-        )
+        result.append(resource_slice("net", [shared], pool=draw(st.sampled_from(["a", "z"])), on=None, allNodes=True))
     return result
 
 
@@ -100,9 +98,7 @@ def answers_of(book: ClaimTracker) -> list[str | list[str]]:
 
 
 def test_doubly_allocated_device_is_freed_by_the_first_deallocation() -> None:
-    book = ledger(
-        resource_slice("s", devices("d")), allocated("x", ("p1", "d")), one := allocated("y", ("p1", "d"))
-    )
+    book = ledger(resource_slice("s", devices("d")), allocated("x", ("p1", "d")), one := allocated("y", ("p1", "d")))
     wanted = claim("C", exactly())
     assert allocate(book, wanted) == "none"
     undo = book.deallocate(one)
@@ -153,9 +149,7 @@ def test_reserving_twice_adds_the_pod_to_reserved_for_once() -> None:
     "bad",
     [
         resource_slice("s", [device("d", capacity={"c": "many"})]),
-        allocated(
-            "x", {"driver": "drv", "pool": "p", "device": "d", "shareID": "1", "consumedCapacity": {"c": "?"}}
-        ),
+        allocated("x", {"driver": "drv", "pool": "p", "device": "d", "shareID": "1", "consumedCapacity": {"c": "?"}}),
     ],
     ids=["slice", "claim"],
 )

@@ -45,9 +45,7 @@ def container(quantity: str | None, **fields: Any) -> dict[str, Any]:
     return {"name": "c", "resources": {"requests": requests}, **fields}
 
 
-def special_requests(
-    *containers: dict[str, Any], init: tuple[dict[str, Any], ...] = ()
-) -> list[tuple[str, int]]:
+def special_requests(*containers: dict[str, Any], init: tuple[dict[str, Any], ...] = ()) -> list[tuple[str, int]]:
     who = pod("p", containers=list(containers), spec={"initContainers": list(init)})
     special = with_requests(find_extended_resource_claim(who, ()), who, (GPU,), CLASSES, RULES)
     requests = special.spec.devices.requests
@@ -87,9 +85,7 @@ def test_newer_device_class_wins_a_shared_extended_resource_name() -> None:
 
 
 def _aged(item: Any, created: str) -> Any:
-    return make(
-        type(item), item.name, meta={"creationTimestamp": created}, spec={"extendedResourceName": GPU}
-    )
+    return make(type(item), item.name, meta={"creationTimestamp": created}, spec={"extendedResourceName": GPU})
 
 
 @pytest.mark.parametrize(
@@ -105,9 +101,7 @@ def test_dra_serves_a_resource_only_if_node_allocatable_is_zero(
     allocatable: dict[str, int], expected: frozenset[str]
 ) -> None:
     assert (
-        device_backed_resources(
-            extended_resource_requests({GPU: 1, "cpu": 1}, RULES), allocatable, CLASSES, RULES
-        )
+        device_backed_resources(extended_resource_requests({GPU: 1, "cpu": 1}, RULES), allocatable, CLASSES, RULES)
         == expected
     )
 

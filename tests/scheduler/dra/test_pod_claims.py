@@ -60,8 +60,7 @@ STAMP = "2026-01-01T00:00:00Z"
             first_available("r", exactly("s0")),
             features_of(DRAPrioritizedList=False),
             unresolvable(
-                "resource claim d/C, request r: has subrequests, "
-                "but the DRAPrioritizedList feature is disabled"
+                "resource claim d/C, request r: has subrequests, but the DRAPrioritizedList feature is disabled"
             ),
         ),
     ],
@@ -86,9 +85,7 @@ def test_a_claim_without_requests_fits_everywhere() -> None:
     [(None, True), ({"nodeSelectorTerms": []}, False)],
     ids=["absent", "no-terms"],
 )
-def test_allocation_node_selector_decides_which_nodes_fit(
-    selector: dict[str, Any] | None, fits: bool
-) -> None:
+def test_allocation_node_selector_decides_which_nodes_fit(selector: dict[str, Any] | None, fits: bool) -> None:
     book = ledger(allocated("C", ("p1", "d"), node_selector=selector))
     assert (reason(run_filters(book, pod("p", "C"), node("n1"))) == "fits") is fits
 
@@ -205,10 +202,7 @@ def test_explanation_names_the_node_where_the_claim_is_allocated() -> None:
     answer = filter_node(claims, node("n1"), {}, book)
     assert isinstance(answer, NodeRejection)
     (result,) = explain_rejection(claims, node("n1"), answer, {})
-    assert (
-        result.text
-        == "ResourceClaim d/C has p1/d; usable from nodes with metadata.name In [n2]; reserved for q"
-    )
+    assert result.text == "ResourceClaim d/C has p1/d; usable from nodes with metadata.name In [n2]; reserved for q"
 
 
 @pytest.mark.parametrize("on", [None, "n1"], ids=["from-everywhere", "from-the-node"])

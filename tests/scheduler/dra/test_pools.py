@@ -118,9 +118,7 @@ def test_pool_is_visible_only_to_nodes_that_its_slices_select(spec: dict[str, An
 
 def test_invalid_slice_node_selector_is_an_allocation_error() -> None:
     bad = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "Near"}]}]}
-    with pytest.raises(
-        AllocationError, match="failed to perform node selection for slice s: failed to parse"
-    ):
+    with pytest.raises(AllocationError, match="failed to perform node selection for slice s: failed to parse"):
         pools(resource_slice("s", devices("a"), on=None, nodeSelector=bad))
 
 
@@ -154,12 +152,8 @@ def test_partitionable_slices_are_ignored_if_the_gate_is_off() -> None:
 )
 def test_device_taint_rule_taints_the_selected_devices(selector: dict[str, str] | None, hit: bool) -> None:
     spec: dict[str, Any] = {"taint": {"key": "k", "effect": "NoExecute"}}
-    rule = make(
-        DeviceTaintRule, "rule", spec=spec if selector is None else {**spec, "deviceSelector": selector}
-    )
-    on = SliceCompiler(features_of(DRADeviceTaintRules=True), (rule,)).compile(
-        resource_slice("s", devices("a"))
-    )
+    rule = make(DeviceTaintRule, "rule", spec=spec if selector is None else {**spec, "deviceSelector": selector})
+    on = SliceCompiler(features_of(DRADeviceTaintRules=True), (rule,)).compile(resource_slice("s", devices("a")))
     assert bool(on.devices[0].taints) is hit
     off = SliceCompiler(IN_1_36, (rule,)).compile(resource_slice("s", devices("a")))
     assert off.devices[0].taints == ()

@@ -82,9 +82,7 @@ USED_UP = {"request": "r", "driver": "drv", "pool": "p1", "device": "a", "shareI
         pytest.param(IN_1_37, ["r=p1/d2"], id="1.37"),
     ],
 )
-def test_rejected_device_leaks_shared_counters_before_1_36_3(
-    features: Features, expected: str | list[str]
-) -> None:
+def test_rejected_device_leaks_shared_counters_before_1_36_3(features: Features, expected: str | list[str]) -> None:
     assert allocate(ledger(*slices_of("p1", LEAKY), features=features), claim("C", exactly())) == expected
 
 
@@ -383,13 +381,9 @@ LISTS = {"DRAListTypeAttributes": True}
     ("features", "constraint", "expected"),
     [
         pytest.param(features_of(**LISTS), "match", "none", id="1.36: a list matches nothing"),
-        pytest.param(
-            features_of(V1_37, **LISTS), "match", ["r=p1/d0", "r=p1/d2"], id="1.37: a value in common"
-        ),
+        pytest.param(features_of(V1_37, **LISTS), "match", ["r=p1/d0", "r=p1/d2"], id="1.37: a value in common"),
         pytest.param(features_of(**LISTS), "distinct", ["r=p1/d0", "r=p1/d1"], id="1.36: a list differs"),
-        pytest.param(
-            features_of(V1_37, **LISTS), "distinct", ["r=p1/d0", "r=p1/d1"], id="1.37: no value in common"
-        ),
+        pytest.param(features_of(V1_37, **LISTS), "distinct", ["r=p1/d0", "r=p1/d1"], id="1.37: no value in common"),
     ],
 )
 def test_constraints_compare_list_attribute_elements_only_in_1_37(
@@ -426,13 +420,9 @@ def test_all_mode_skips_an_exhausted_device_in_1_36_but_fails_in_1_37(
         pytest.param(IN_1_36, "none", id="1.36 counts it"),
     ],
 )
-def test_counters_of_a_shared_device_are_not_counted_in_1_36_1(
-    features: Features, expected: str | list[str]
-) -> None:
+def test_counters_of_a_shared_device_are_not_counted_in_1_36_1(features: Features, expected: str | list[str]) -> None:
     held = allocated("old", USED_UP)
-    offered = slices_of(
-        "p1", [counter_device("a", "6", allowMultipleAllocations=True), counter_device("b", "6")]
-    )
+    offered = slices_of("p1", [counter_device("a", "6", allowMultipleAllocations=True), counter_device("b", "6")])
     pick = claim("C", exactly("r", 1, "!device.allowMultipleAllocations"))
     assert allocate(ledger(*offered, held, features=features), pick) == expected
 

@@ -66,9 +66,7 @@ def test_same_named_pools_of_different_drivers_share_counters() -> None:
 def test_later_request_forces_an_earlier_one_to_its_next_subrequest() -> None:
     book = ledger(resource_slice("s", [device("a", attributes={"fast": True}), device("b")]))
     fast = 'has(device.attributes["drv"].fast)'
-    wanted = claim(
-        "C", first_available("r", exactly("best", 1, fast), exactly("any", 1)), exactly("q", 1, fast)
-    )
+    wanted = claim("C", first_available("r", exactly("best", 1, fast), exactly("any", 1)), exactly("q", 1, fast))
     assert allocate(book, wanted) == ["r/any=p1/b", "q=p1/a"]
 
 
@@ -248,8 +246,7 @@ def test_pruning_preserves_the_subrequest_fallback_bug_of_1_34() -> None:
 def test_equivalent_devices_in_different_pools_use_separate_counters() -> None:
     """The small device in p1 leaves too little for the large one, so the equal small device in p2 is used."""
     small, large = (
-        counter_device(name, amount, attributes={"m": m})
-        for name, amount, m in (("s", "3", 0), ("l", "8", 1))
+        counter_device(name, amount, attributes={"m": m}) for name, amount, m in (("s", "3", 0), ("l", "8", 1))
     )
     offered = [*pool("10", small, large), *pool("10", small, name="p2")]
     both = claim("C", exactly("r0", 1, IS[0]), exactly("r1", 1, IS[1]))
@@ -284,9 +281,7 @@ def test_backtracking_over_zero_capacity_requests_does_not_crash() -> None:
         pytest.param("30", ["r0=p0/d3", "r1=p1/x"], id="room for a third try"),
     ],
 )
-def test_pruning_preserves_counter_leaks_from_constraint_violations(
-    total: str, expected: str | list[str]
-) -> None:
+def test_pruning_preserves_counter_leaks_from_constraint_violations(total: str, expected: str | list[str]) -> None:
     """In the branch of d1, and again in that of the equal d2, x consumes counters and then violates the constraint."""
     first = [device(f"d{i}", attributes={"a": a, "m": 0}) for i, a in ((1, 1), (2, 1), (3, 2))]
     offered = [
@@ -299,9 +294,7 @@ def test_pruning_preserves_counter_leaks_from_constraint_violations(
 
 
 def test_search_over_many_equivalent_devices_fails_quickly() -> None:
-    book = ledger(
-        resource_slice("s", devices(*(f"d{i:02}" for i in range(30)))), device_class("none", "false")
-    )
+    book = ledger(resource_slice("s", devices(*(f"d{i:02}" for i in range(30)))), device_class("none", "false"))
     wanted = claim("C", exactly("a", 15), exactly("b", 1, deviceClassName="none"))
     assert allocate(book, wanted) == "none"
 
@@ -361,9 +354,7 @@ def test_all_mode_in_a_later_subrequest_works_in_1_36_but_not_1_34(
     ],
     ids=["class", "mode", "selector", "alternative", "count"],
 )
-def test_invalid_device_request_fails_with_the_upstream_message(
-    request_: dict[str, Any], text: str | None
-) -> None:
+def test_invalid_device_request_fails_with_the_upstream_message(request_: dict[str, Any], text: str | None) -> None:
     expected = f"claim d/C, {text}"
     if text is None:
         expected = "claim d/C: number of requested devices 33 exceeds the claim limit of 32"

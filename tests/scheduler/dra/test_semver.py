@@ -10,9 +10,7 @@ from kschedctl.scheduler.dra.semver import SemverError, parse
 
 
 def test_precedence_follows_the_semver_specification() -> None:
-    texts = (
-        "1.0.0-alpha 1.0.0-alpha.1 1.0.0-alpha.beta 1.0.0-beta.2 1.0.0-beta.11 1.0.0-rc.1 1.0.0 1.0.1 1.10.0"
-    )
+    texts = "1.0.0-alpha 1.0.0-alpha.1 1.0.0-alpha.beta 1.0.0-beta.2 1.0.0-beta.11 1.0.0-rc.1 1.0.0 1.0.1 1.10.0"
     versions = [parse(text) for text in texts.split()]
     assert all(a < b for a, b in pairwise(versions))
     assert all(a <= b and a <= a and not b <= a for a, b in pairwise(versions))

@@ -51,21 +51,15 @@ def taking(name: str, amount: str) -> dict[str, object]:
 
 
 def nics(*values: str) -> ResourceSlice:
-    return resource_slice(
-        "s", [device(f"d{i}", attributes={"nic": value}) for i, value in enumerate(values, start=1)]
-    )
+    return resource_slice("s", [device(f"d{i}", attributes={"nic": value}) for i, value in enumerate(values, start=1)])
 
 
 def partitions(total: str, *offered: dict[str, object]) -> tuple[ResourceSlice, ResourceSlice]:
-    counters = resource_slice(
-        "c", [], count=2, sharedCounters=[{"name": "set", "counters": memory(mem=total)}]
-    )
+    counters = resource_slice("c", [], count=2, sharedCounters=[{"name": "set", "counters": memory(mem=total)}])
     return counters, resource_slice("s", list(offered), count=2)
 
 
-TWO_SIZES = resource_slice(
-    "s", [device("big", capacity={"mem": "80Gi"}), device("small", capacity={"mem": "40Gi"})]
-)
+TWO_SIZES = resource_slice("s", [device("big", capacity={"mem": "80Gi"}), device("small", capacity={"mem": "40Gi"})])
 SHARED_BW = resource_slice("s", [device("nic", capacity={"bw": "10"}, allowMultipleAllocations=True)])
 COMMITTED = allocated(
     "used",
@@ -82,9 +76,7 @@ POLICY = resource_slice(
     [
         device(
             "nic",
-            capacity={
-                "bw": {"value": "10", "requestPolicy": {"default": "2", "validValues": ["2", "4", "8"]}}
-            },
+            capacity={"bw": {"value": "10", "requestPolicy": {"default": "2", "validValues": ["2", "4", "8"]}}},
             allowMultipleAllocations=True,
         )
     ],
@@ -295,9 +287,7 @@ def test_node_local_allocation_gets_a_node_selector_for_its_node() -> None:
 def test_earlier_first_available_subrequest_scores_higher() -> None:
     book = ledger(
         resource_slice("s1", [device("a", attributes={"model": "a100"})], pool="n1", on="n1"),
-        resource_slice(
-            "s2", [device(n, attributes={"model": "t4"}) for n in ("t1", "t2")], pool="n2", on="n2"
-        ),
+        resource_slice("s2", [device(n, attributes={"model": "t4"}) for n in ("t1", "t2")], pool="n2", on="n2"),
         resource_slice("s3", [device("t", attributes={"model": "t4"})], pool="n3", on="n3"),
         claim(
             "C",
@@ -324,9 +314,7 @@ def test_default_capacity_is_consumed_if_none_is_requested() -> None:
     assert result.share_id is not None
 
 
-IN_ZONE_A = {
-    "nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}]
-}
+IN_ZONE_A = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}]}
 
 
 @pytest.mark.parametrize(
@@ -337,9 +325,7 @@ IN_ZONE_A = {
         (("p1",), "still not schedulable"),
     ],
 )
-def test_zonal_claim_is_deallocated_unless_another_pod_reserves_it(
-    reserved_for: tuple[str, ...], text: str
-) -> None:
+def test_zonal_claim_is_deallocated_unless_another_pod_reserves_it(reserved_for: tuple[str, ...], text: str) -> None:
     network = resource_slice("s", devices("d"), on=None, nodeSelector=IN_ZONE_A)
     book = ledger(network, claim("C", exactly()))
     first = pre_filter(pod("p1", "C"), {}, book)
@@ -350,9 +336,7 @@ def test_zonal_claim_is_deallocated_unless_another_pod_reserves_it(
     assert not isinstance(bind_claims(first, fit, here, book), DeviceClaimProblem)
     assert reason(run_filters(book, pod("p2", "C"), node("n3", {"zone": "a"}))) == "fits"
 
-    elsewhere = ledger(
-        network, allocated("C", ("p1", "d"), node_selector=IN_ZONE_A, reserved_for=reserved_for)
-    )
+    elsewhere = ledger(network, allocated("C", ("p1", "d"), node_selector=IN_ZONE_A, reserved_for=reserved_for))
     second = pre_filter(pod("p2", "C"), {}, elsewhere)
     assert isinstance(second, PodClaims)
     answer = filter_node(second, node("n2", {"zone": "b"}), {}, elsewhere)

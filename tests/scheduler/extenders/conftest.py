@@ -18,9 +18,7 @@ def server():
     made.close()
 
 
-@pytest.fixture(
-    params=[ssl.CERT_NONE, ssl.CERT_REQUIRED], ids=["no client certificate", "client certificate"]
-)
+@pytest.fixture(params=[ssl.CERT_NONE, ssl.CERT_REQUIRED], ids=["no client certificate", "client certificate"])
 def tls_server(request):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(TLS / "server.pem", TLS / "server.key")

@@ -261,9 +261,7 @@ def test_preemption_victims_are_sent_as_pods_if_not_node_cache_capable():
 
 
 def test_pdb_violations_in_the_preempt_response_change_the_chosen_node():
-    reply = {
-        "NodeNameToMetaVictims": {"n1": victims("default/v1", violations=2), "n2": victims("default/v2")}
-    }
+    reply = {"NodeNameToMetaVictims": {"n1": victims("default/v1", violations=2), "n2": victims("default/v2")}}
     decision, _ = preemption_of(reply)
     assert decision.preemption.candidates[0].num_pdb_violations == 2
     assert decision.preemption.nominated == 1
@@ -272,9 +270,7 @@ def test_pdb_violations_in_the_preempt_response_change_the_chosen_node():
 @pytest.mark.parametrize(
     ("reply", "ending"),
     [
-        pytest.param(
-            {}, "no new claims to deallocate, preemption: no candidate node for preemption", id="none"
-        ),
+        pytest.param({}, "no new claims to deallocate, preemption: no candidate node for preemption", id="none"),
         pytest.param(
             {"NodeNameToMetaVictims": {"n1": victims()}},
             'preemption: expected at least one victim pod on node "n1"',
@@ -297,9 +293,7 @@ def test_pdb_violations_in_the_preempt_response_change_the_chosen_node():
             "of type int64",
             id="a number out of range",
         ),
-        pytest.param(
-            FAILS, f"preemption: failed preempt with extender at URL {URL}/preempt, code 500", id="code"
-        ),
+        pytest.param(FAILS, f"preemption: failed preempt with extender at URL {URL}/preempt, code 500", id="code"),
     ],
 )
 def test_empty_or_invalid_preempt_response_aborts_preemption(reply, ending):

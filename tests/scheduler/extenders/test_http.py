@@ -77,9 +77,7 @@ def test_closed_connection_is_reopened(server, transport):
         ),
     ],
 )
-def test_http_error_timeout_or_bad_response_fails_the_cycle(
-    server, answer, message, decision_of, monkeypatch
-):
+def test_http_error_timeout_or_bad_response_fails_the_cycle(server, answer, message, decision_of, monkeypatch):
     monkeypatch.setattr("kschedctl.scheduler.extenders.http._seconds_left", real_time_left)
     server.answers = {"filter": answer}
     decision = decision_of(server.url, httpTimeout="50ms" if answer is NO_RESPONSE else "1h")

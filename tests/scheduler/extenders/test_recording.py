@@ -59,9 +59,7 @@ def test_recording_is_json_lines_with_a_header(tmp_path):
 def test_replaying_an_unrecorded_request_is_an_input_error(tmp_path):
     path = tmp_path / "calls.jsonl"
     decisions(RecordingTransport(Answers({}), path), pod("a"))
-    with pytest.raises(
-        InputError, match=r"no recorded response from http://x.example/sched/filter for pod default/b"
-    ):
+    with pytest.raises(InputError, match=r"no recorded response from http://x.example/sched/filter for pod default/b"):
         decisions(ReplayTransport(path), pod("b"))
     with pytest.raises(InputError, match="on these nodes"):
         decisions(ReplayTransport(path), pod("a"), nodes=[node("n1", cpu="9")] * 1 + [node("n3")])

@@ -51,9 +51,7 @@ class InColumns(Plugin):
     def filter(self, state, rows):
         small = rows.allocatable[:, state] < 1000
         crowded = ~small & (rows.pod_count >= MOST_PODS)
-        codes = np.where(small, np.uint8(Code.UNRESOLVABLE), crowded * np.uint8(Code.UNSCHEDULABLE)).astype(
-            np.uint8
-        )
+        codes = np.where(small, np.uint8(Code.UNRESOLVABLE), crowded * np.uint8(Code.UNSCHEDULABLE)).astype(np.uint8)
         reasons = ((small, "node(s) were small"), (crowded, "node(s) were crowded"))
         return Verdicts(codes, reasons)
 

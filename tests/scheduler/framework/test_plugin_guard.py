@@ -16,9 +16,7 @@ POINTS = frozenset({P.PRE_FILTER, P.FILTER, P.PRE_SCORE, P.SCORE})
 
 def outside(**methods):
     """Build a plugin class with these methods."""
-    return type(
-        "Outside", (Plugin,), {"spec": PluginSpec(name="Outside", points=POINTS), "score": zeros} | methods
-    )
+    return type("Outside", (Plugin,), {"spec": PluginSpec(name="Outside", points=POINTS), "score": zeros} | methods)
 
 
 def zeros(self, state, rows):
@@ -37,9 +35,7 @@ def gives(value):
     ("methods", "message"),
     [
         pytest.param({"filter": fails}, "plugin Outside failed in filter: LookupError: gone", id="filter"),
-        pytest.param(
-            {"pre_score": fails}, "plugin Outside failed in pre_score: LookupError: gone", id="pre_score"
-        ),
+        pytest.param({"pre_score": fails}, "plugin Outside failed in pre_score: LookupError: gone", id="pre_score"),
         pytest.param({"__init__": fails}, "plugin Outside failed in __init__: LookupError: gone", id="init"),
         pytest.param(
             {"pre_filter": gives(None)},
@@ -72,9 +68,7 @@ def gives(value):
             "score of plugin Outside returned float64 of shape (2,), expected int64 of shape (2,)",
             id="floats",
         ),
-        pytest.param(
-            {"score": gives(7)}, "score of plugin Outside returned int, expected an array", id="a number"
-        ),
+        pytest.param({"score": gives(7)}, "score of plugin Outside returned int, expected an array", id="a number"),
         pytest.param(
             {"normalize": gives(np.zeros(1, np.int64))},
             "normalize of plugin Outside returned int64 of shape (1,), expected int64 of shape (2,)",

@@ -89,9 +89,7 @@ def test_unreachable_pod_group_claim_is_deallocated():
     on_c = {
         "devices": {"results": [{"request": "r", "driver": "gpu.example.com", "pool": "c", "device": "d0"}]},
         "nodeSelector": {
-            "nodeSelectorTerms": [
-                {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["c"]}]}
-            ]
+            "nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["c"]}]}]
         },
     }
     held = {"apiGroup": "scheduling.k8s.io", "resource": "podgroups", "name": "g", "uid": "default/g"}

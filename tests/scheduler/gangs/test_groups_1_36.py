@@ -66,9 +66,7 @@ def test_min_count_is_not_enforced_without_the_gang_scheduling_gate():
 class TestPreemption:
     def test_gang_pods_preempt_individually_then_bind_together(self):
         waits = "pod group is unschedulable, pod group is waiting for preemption to complete"
-        assert play(
-            [*TWO, *FULL, group("g", 2), HIGH], members("g", 2, cpu="4", priorityClassName="high")
-        ) == [
+        assert play([*TWO, *FULL, group("g", 2), HIGH], members("g", 2, cpu="4", priorityClassName="high")) == [
             f"g: WaitingForPreemption ({waits}) evicts a0 a1 b0 b1; g-1 - to a, g-0 - to b",
             "g: Scheduled; g-1 a, g-0 b",
         ]
@@ -142,9 +140,7 @@ def test_nomination_reserves_no_capacity_against_pods_of_same_group():
 
 @pytest.mark.parametrize("names", [("default-scheduler", "other"), ("other", "default-scheduler")])
 def test_group_pods_with_different_scheduler_names_are_an_error(names):
-    pods = [
-        p | {"spec": p["spec"] | {"schedulerName": n}} for p, n in zip(members("g", 2), names, strict=True)
-    ]
+    pods = [p | {"spec": p["spec"] | {"schedulerName": n}} for p, n in zip(members("g", 2), names, strict=True)]
     config = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",

@@ -93,9 +93,7 @@ class TestComposite:
     def test_nothing_is_scheduled_if_too_few_child_groups_fit(self):
         objects = [*TWO, composite("root", 2), gang("l", 2, parent="root"), gang("m", 1, parent="root")]
         [line] = play(objects, [*members("l", 2, cpu="2"), *members("m", 1, cpu="9")], gates=TREES)
-        assert line.startswith(
-            "root: Unschedulable (pod group is unschedulable, 0/1 placements are available"
-        )
+        assert line.startswith("root: Unschedulable (pod group is unschedulable, 0/1 placements are available")
         assert line.endswith("; l-0 -, l-1 -, m-0 -")
 
     def test_child_group_beyond_min_group_count_may_stay_pending(self):

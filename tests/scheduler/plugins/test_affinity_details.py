@@ -51,9 +51,7 @@ def test_unmet_affinity_names_the_domain_or_the_missing_label() -> None:
     assert texts(decision, "n3") == [
         f"Pod affinity requires app=web in default in the same {ZONE}; no match in {ZONE}=b"
     ]
-    assert texts(decision, "n5") == [
-        f"Missing node label {ZONE}, required by pod affinity to app=web in default"
-    ]
+    assert texts(decision, "n5") == [f"Missing node label {ZONE}, required by pod affinity to app=web in default"]
     assert texts(decision, "n2") == []
 
 
@@ -95,9 +93,7 @@ def test_mutual_anti_affinity_is_reported_once() -> None:
 @pytest.mark.parametrize(
     "running",
     [
-        pytest.param(
-            web("lonely", "n1", app="db", **required("podAntiAffinity", term("api"))), id="not meant"
-        ),
+        pytest.param(web("lonely", "n1", app="db", **required("podAntiAffinity", term("api"))), id="not meant"),
         pytest.param(
             web(
                 "lonely",
@@ -110,9 +106,7 @@ def test_mutual_anti_affinity_is_reported_once() -> None:
     ],
 )
 def test_asymmetric_anti_affinity_is_reported_in_both_directions(running: Data) -> None:
-    decision = decision_for(
-        running, web("meant", "n2", app="api"), **required("podAntiAffinity", term("api"))
-    )
+    decision = decision_for(running, web("meant", "n2", app="api"), **required("podAntiAffinity", term("api")))
 
     assert len(texts(decision, "n1")) == len(backgrounds(decision)) == 2
 
@@ -126,9 +120,7 @@ def test_zone_conflict_names_the_node_of_the_running_pod() -> None:
 
 
 def test_affinity_table_lists_each_domain_with_an_example_pod() -> None:
-    decision = decision_for(
-        web("w1", "n1"), web("w2", "n1"), web("w3", "n4"), **required("podAffinity", term("web"))
-    )
+    decision = decision_for(web("w1", "n1"), web("w2", "n1"), web("w3", "n4"), **required("podAffinity", term("web")))
 
     (background,) = backgrounds(decision)
     assert background.title == f"Pod affinity to app=web in default per {ZONE}"
@@ -215,9 +207,7 @@ def test_score_table_lists_preferred_terms_in_both_directions() -> None:
 
     expected_text = {item.title: item.rows for item in backgrounds(decision, BackgroundPhase.SCORE)}
     assert expected_text == {
-        f"Prefers app=web in default per {ZONE}, score +80 for each pod": (
-            ("a", 1, "attracts", "default/w1 on n1"),
-        ),
+        f"Prefers app=web in default per {ZONE}, score +80 for each pod": (("a", 1, "attracts", "default/w1 on n1"),),
         f"Score from running pods' affinity terms per {ZONE}": (
             ("b", 20, "default/fond on n3", "prefers app=api in default"),
         ),

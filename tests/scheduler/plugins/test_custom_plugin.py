@@ -178,6 +178,4 @@ def test_eviction_is_suggested_if_a_custom_filter_rejects_due_to_pods(tmp_path):
 def test_custom_pre_filter_explains_which_nodes_it_allows(tmp_path):
     report = _explained_with(tmp_path, OnlyOn, [node("a")])
     (failure,) = report.nodes[0].all_failures
-    assert [detail.text for detail in failure.details] == [
-        "the lease allows only z, which is not in the cluster"
-    ]
+    assert [detail.text for detail in failure.details] == ["the lease allows only z, which is not in the cluster"]

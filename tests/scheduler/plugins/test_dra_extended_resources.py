@@ -71,14 +71,10 @@ ONE = pod("p", cpu="2", more={GPU: "1"})
             id="ratio",
         ),
         # cpu has weight 1, with 2 of 4 free. The devices have weight 2.
-        pytest.param(
-            strategy("LeastAllocated", "cpu", GPU), {"n1": 50, "n2": 56, "n3": 58, "n4": 16}, id="weights"
-        ),
+        pytest.param(strategy("LeastAllocated", "cpu", GPU), {"n1": 50, "n2": 56, "n3": 58, "n4": 16}, id="weights"),
     ],
 )
-def test_node_resources_fit_scores_dra_devices_as_extended_resources(
-    config: Any, expected: dict[str, int]
-) -> None:
+def test_node_resources_fit_scores_dra_devices_as_extended_resources(config: Any, expected: dict[str, int]) -> None:
     assert column(decide(cluster(config=config), ONE), FIT) == expected
 
 
@@ -116,9 +112,7 @@ def test_per_device_node_selection_counts_each_device_on_its_node() -> None:
 
 def test_node_with_a_device_selector_error_scores_zero() -> None:
     """On n1, allocation succeeds before it reaches the device that lacks the attribute."""
-    asked = cluster(
-        resource_slice("t", [device("odd")], pool="z", on="n1"), config=strategy("LeastAllocated")
-    )
+    asked = cluster(resource_slice("t", [device("odd")], pool="z", on="n1"), config=strategy("LeastAllocated"))
     assert column(decide(asked, ONE), FIT) == {"n1": 0, "n2": 60, "n3": 62, "n4": 0}
 
 

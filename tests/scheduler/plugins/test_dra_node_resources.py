@@ -66,9 +66,7 @@ def old(cpu: str, **mapping: Any) -> dict[str, Any]:
 def new(mapping: dict[str, str] | None = None, **overhead: str) -> dict[str, Any]:
     """Return the 1.37 device fields that map a device to CPU or add CPU overhead."""
     parts = {"mapping": mapping, "overhead": overhead or None}
-    return {
-        "nodeAllocatableResources": {"cpu": {name: part for name, part in parts.items() if part is not None}}
-    }
+    return {"nodeAllocatableResources": {"cpu": {name: part for name, part in parts.items() if part is not None}}}
 
 
 def offered(count: int = 2, **fields: Any) -> TopLevel:
@@ -85,13 +83,9 @@ THREE = {"capacity": {"requests": {"cores": "3"}}}
     [
         pytest.param(V1_36, old("3"), {}, FITS, id="1.36: just enough"),
         pytest.param(V1_36, old("3001m"), {}, "Insufficient cpu", id="1.36: too much"),
-        pytest.param(
-            V1_36, {**SHARED, **old("2", **PER_CORE)}, THREE, "Insufficient cpu", id="1.36: 2 a core"
-        ),
+        pytest.param(V1_36, {**SHARED, **old("2", **PER_CORE)}, THREE, "Insufficient cpu", id="1.36: 2 a core"),
         pytest.param(V1_36, {**SHARED, **old("500m", **PER_CORE)}, THREE, FITS, id="1.36: half a core"),
-        pytest.param(
-            V1_36, {**SHARED, **old("9", capacityKey="x")}, THREE, FITS, id="1.36: another capacity"
-        ),
+        pytest.param(V1_36, {**SHARED, **old("9", capacityKey="x")}, THREE, FITS, id="1.36: another capacity"),
         pytest.param(V1_37, new({"deviceMultiplier": "3"}), {}, FITS, id="1.37: just enough"),
         pytest.param(V1_37, new({"deviceMultiplier": "3001m"}), {}, "Insufficient cpu", id="1.37: too much"),
         pytest.param(
@@ -119,9 +113,7 @@ def test_cpu_mapped_from_devices_counts_toward_node_allocatable(
         pytest.param(V1_37, new({"deviceMultiplier": "2"}), id="1.37"),
     ],
 )
-def test_device_cpu_of_a_placed_pod_reduces_capacity_for_later_pods(
-    version: Version, fields: dict[str, Any]
-) -> None:
+def test_device_cpu_of_a_placed_pod_reduces_capacity_for_later_pods(version: Version, fields: dict[str, Any]) -> None:
     loaded = session(offered(**fields), claim("a", exactly()), version=version)
     start = loaded.cluster.mark()
     first = decide(loaded, pod("p", "a"))
@@ -160,9 +152,7 @@ def test_claim_unused_by_containers_is_rejected_in_1_36_but_not_1_37(
 @pytest.mark.parametrize(
     ("version", "fields", "expected"),
     [
-        pytest.param(
-            V1_36, old("1"), "node allocatable resource claim a is already used by another pod", id="1.36"
-        ),
+        pytest.param(V1_36, old("1"), "node allocatable resource claim a is already used by another pod", id="1.36"),
         pytest.param(
             V1_37,
             new({"deviceMultiplier": "1"}),

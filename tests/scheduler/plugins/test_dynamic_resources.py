@@ -132,9 +132,7 @@ def test_undoing_a_placement_frees_its_devices() -> None:
 
 
 def test_node_satisfying_an_earlier_subrequest_scores_higher() -> None:
-    fast = first_available(
-        "r", exactly("best", 1, 'device.attributes["drv"].serial == "n2-a"'), exactly("any")
-    )
+    fast = first_available("r", exactly("best", 1, 'device.attributes["drv"].serial == "n2-a"'), exactly("any"))
     loaded = session(gpus("n1", "a"), gpus("n2", "a"), claim("c", fast), nodes=("n1", "n2"))
     decision = decide(loaded, pod("p", "c"))
     assert decision.scores is not None
@@ -156,12 +154,8 @@ def test_all_mode_on_an_incomplete_pool_fails_and_names_the_pool() -> None:
 
 
 @pytest.mark.parametrize(("reserved_for", "freed"), [((), True), (("someone",), False)])
-def test_claim_on_another_node_is_deallocated_unless_reserved(
-    reserved_for: tuple[str, ...], freed: bool
-) -> None:
-    loaded = session(
-        gpus("n1", "a"), allocated("c", ("n9", "x"), on="n9", reserved_for=reserved_for), nodes=("n1",)
-    )
+def test_claim_on_another_node_is_deallocated_unless_reserved(reserved_for: tuple[str, ...], freed: bool) -> None:
+    loaded = session(gpus("n1", "a"), allocated("c", ("n9", "x"), on="n9", reserved_for=reserved_for), nodes=("n1",))
     decision = decide(loaded, pod("p", "c"))
     assert ("deallocation of ResourceClaim completed" in decision.event) is freed
     start = loaded.cluster.mark()
@@ -267,9 +261,7 @@ def test_pods_differing_only_in_claim_status_are_not_equivalent() -> None:
 
     owner = {"kind": "Pod", "name": "b", "uid": "d/b", "controller": True}
     loaded = session(claim("made", exactly(), meta={"ownerReferences": [owner]}))
-    outcomes = [
-        decide(loaded, candidate).outcome for candidate in (train("a"), train("b", resourceClaimName="made"))
-    ]
+    outcomes = [decide(loaded, candidate).outcome for candidate in (train("a"), train("b", resourceClaimName="made"))]
     assert outcomes == [Outcome.SCHEDULED, Outcome.UNSCHEDULABLE]
 
 
@@ -291,8 +283,7 @@ def test_details_give_each_node_its_own_device_problem() -> None:
     decision = decide(loaded, pod("p", "c"))
     rows, names = Rows(loaded.cluster), loaded.cluster.nodes.names
     texts = {
-        name: [d.text for d in plugin(decision).details(state(decision), rows, row)]
-        for row, name in enumerate(names)
+        name: [d.text for d in plugin(decision).details(state(decision), rows, row)] for row, name in enumerate(names)
     }
     assert texts == {
         "n1": ['ResourceClaim d/c, request r: needs 2 devices of class any; can allocate device "a" on n1'],
@@ -391,10 +382,7 @@ def test_details_omit_resources_that_a_device_plugin_provides() -> None:
     held = [allocated(f"x-{on}", (on, "d"), on=on) for on in ("n1", "n2")]
     loaded = session(has_b, gpus("n1", "d"), gpus("n2", "d", "e"), *held, a, b, nodes=("n2",))
     decision = decide(loaded, pod("p", extended={"example.com/a": "1", "example.com/b": "1"}))
-    classes = [
-        [detail.text.partition(" of class ")[2][0] for detail in decision.row_details(row)]
-        for row in range(2)
-    ]
+    classes = [[detail.text.partition(" of class ")[2][0] for detail in decision.row_details(row)] for row in range(2)]
     assert classes == [["a"], ["a", "b"]]
 
 
@@ -403,17 +391,12 @@ def test_nodes_are_grouped_by_devices_allocatable_and_reachability() -> None:
     resource = "deviceclass.resource.kubernetes.io/any"
     offers = [{}, {resource: "1"}]
     nodes = [
-        node(f"n{i}", {"zone": f"z{i % 2}"}, allocatable={**ALLOCATABLE, **offers[i // 2 % 2]})
-        for i in range(16)
+        node(f"n{i}", {"zone": f"z{i % 2}"}, allocatable={**ALLOCATABLE, **offers[i // 2 % 2]}) for i in range(16)
     ]
     slices = [gpus(f"n{i}", *("ab" if i // 4 % 2 else "a")) for i in range(16)]
-    near = {
-        "nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "In", "values": ["z0"]}]}]
-    }
+    near = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "In", "values": ["z0"]}]}]}
     results = [{"request": "r", "driver": "drv", "pool": "net", "device": "x"}]
-    held = claim(
-        "h", exactly(), status={"allocation": {"devices": {"results": results}, "nodeSelector": near}}
-    )
+    held = claim("h", exactly(), status={"allocation": {"devices": {"results": results}, "nodeSelector": near}})
     loaded = session(*nodes, *slices, held, claim("c", exactly()), nodes=())
     decision = decide(loaded, pod("p", "h", "c", extended={resource: "1"}))
     assert decision.feasible is not None
@@ -506,9 +489,7 @@ def test_score_without_pre_filter_fails_every_pod() -> None:
 
 def test_disabled_filter_scores_zero_and_still_reserves_claims() -> None:
     wants = first_available("r", exactly("best"), exactly("any"))
-    loaded = session(
-        gpus("n1", "a"), gpus("n2", "a"), claim("c", wants), allocated("h", ("n3", "x")), off=["filter"]
-    )
+    loaded = session(gpus("n1", "a"), gpus("n2", "a"), claim("c", wants), allocated("h", ("n3", "x")), off=["filter"])
     scored = decide(loaded, pod("p", "c")).scores
     assert scored is not None
     assert next(c for c in scored.columns if c.plugin == "DynamicResources").raw.tolist() == [0, 0, 0]
@@ -562,9 +543,7 @@ def test_mix_of_allocated_and_new_claims_fails_scoring_before_1_36_2() -> None:
 @pytest.mark.parametrize(
     ("claims", "event"),
     [
-        pytest.param(
-            (), "0/1 nodes are available: 1 Insufficient cpu. preemption: 0/1 nodes", id="no claims"
-        ),
+        pytest.param((), "0/1 nodes are available: 1 Insufficient cpu. preemption: 0/1 nodes", id="no claims"),
         pytest.param(
             ("new",),
             "0/1 nodes are available: 1 cannot allocate all claims. preemption: 0/1 nodes",
@@ -619,8 +598,6 @@ def test_holding_claim_is_blamed_only_if_its_devices_would_help(
 ) -> None:
     held = [allocated(f"x-{device}", ("n1", device), on="n1") for device in "ab"]
     request = exactly("r", count, f'device.attributes["drv"].serial == "{serial}"')
-    (detail,) = decide(session(gpus("n1", "a", "b"), *held, claim("c", request)), pod("p", "c")).row_details(
-        0
-    )
+    (detail,) = decide(session(gpus("n1", "a", "b"), *held, claim("c", request)), pod("p", "c")).row_details(0)
     assert [device.claim for device in detail.held] == holders
     assert ("selector" in detail.text) is shows_selector

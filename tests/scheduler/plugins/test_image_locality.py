@@ -94,6 +94,4 @@ def test_first_reported_image_size_persists_while_any_node_has_it(after, size):
 @pytest.mark.parametrize(("version", "score"), [(V1_36, 100), (V1_34, 0)])
 def test_image_volumes_count_from_1_36(version, score):
     volume = {"name": "v", "image": {"reference": "data:1"}}
-    assert scores([holding("n0", ("data:1", 3000))], "app:1", version=version, volumes=[volume]) == {
-        "n0": score
-    }
+    assert scores([holding("n0", ("data:1", 3000))], "app:1", version=version, volumes=[volume]) == {"n0": score}

@@ -66,9 +66,7 @@ def test_affinity_and_both_anti_affinity_directions_filter_nodes(pods, expected)
     ("pods", "expected"),
     [
         pytest.param([K1], {"n2": EXISTING, "n5": AFFINITY}, id="the first of its kind"),
-        pytest.param(
-            [K1, app("a1", "api", "n5")], {"n2": EXISTING, "n5": AFFINITY}, id="one without a zone is none"
-        ),
+        pytest.param([K1, app("a1", "api", "n5")], {"n2": EXISTING, "n5": AFFINITY}, id="one without a zone is none"),
         pytest.param(
             [K1, A1],
             {"n2": EXISTING, "n3": AFFINITY, "n4": AFFINITY, "n5": AFFINITY},
@@ -129,9 +127,7 @@ def test_anti_affinity_does_not_match_the_pod_itself():
 @pytest.mark.parametrize(
     ("affinity", "expected"),
     [
-        pytest.param(
-            near(term("rack", "web")), {f"n{i}": AFFINITY for i in range(1, 6)}, id="affinity fails"
-        ),
+        pytest.param(near(term("rack", "web")), {f"n{i}": AFFINITY for i in range(1, 6)}, id="affinity fails"),
         pytest.param(apart(term("rack", "web")), {}, id="anti-affinity passes"),
     ],
 )
@@ -143,9 +139,9 @@ def test_missing_topology_key_fails_affinity_but_passes_anti_affinity(affinity, 
     "counts", [pytest.param({"terminating": True}, id="terminating"), pytest.param({}, id="running")]
 )
 def test_terminating_pods_count_for_anti_affinity(counts):
-    assert rejections_for(
-        [app("a", "api", "n1", **counts)], app("p", "x", affinity=apart(term(HOST, "api")))
-    ) == {"n1": ANTI}
+    assert rejections_for([app("a", "api", "n1", **counts)], app("p", "x", affinity=apart(term(HOST, "api")))) == {
+        "n1": ANTI
+    }
 
 
 def namespace(name, **labels):
@@ -180,11 +176,7 @@ OTHER = app("o", "api", "n1", namespace="other")
             id="by its own name",
         ),
         pytest.param(
-            {
-                "namespaceSelector": {
-                    "matchExpressions": [{"key": "env", "operator": "NotIn", "values": ["prod"]}]
-                }
-            },
+            {"namespaceSelector": {"matchExpressions": [{"key": "env", "operator": "NotIn", "values": ["prod"]}]}},
             True,
             id="a negative selector matches every namespace: as upstream",
         ),
@@ -221,11 +213,7 @@ def test_incoming_pod_term_matches_only_in_its_selected_namespaces(scope, counts
             id="no object, no labels",
         ),
         pytest.param(
-            {
-                "namespaceSelector": {
-                    "matchExpressions": [{"key": "env", "operator": "NotIn", "values": ["dev"]}]
-                }
-            },
+            {"namespaceSelector": {"matchExpressions": [{"key": "env", "operator": "NotIn", "values": ["dev"]}]}},
             True,
             False,
             id="a negative selector is right in this direction",
@@ -261,9 +249,7 @@ def test_namespace_selector_does_not_imply_the_pods_own_namespace(there, own, re
 
 def test_null_selector_matches_no_pods_and_empty_selector_matches_all():
     assert rejections_for([W1, A1], app("p", "x", affinity=apart(term(HOST)))) == {}
-    assert rejections_for([W1, A1], app("p", "x", affinity=apart(term(HOST, labelSelector={})))) == {
-        "n1": ANTI
-    }
+    assert rejections_for([W1, A1], app("p", "x", affinity=apart(term(HOST, labelSelector={})))) == {"n1": ANTI}
 
 
 @pytest.mark.parametrize(
@@ -298,9 +284,7 @@ def everywhere_but(*names):
     ("offender", "affinity"),
     [
         pytest.param(app("low", "api", "n1", priority=1), apart(term(HOST, "api")), id="own anti-affinity"),
-        pytest.param(
-            pod("low", "n1", priority=1, affinity=apart(term(HOST, "db"))), {}, id="that of the pod there"
-        ),
+        pytest.param(pod("low", "n1", priority=1, affinity=apart(term(HOST, "db"))), {}, id="that of the pod there"),
     ],
 )
 def test_preemption_evicts_the_pod_causing_the_anti_affinity_conflict(offender, affinity):

@@ -140,12 +140,8 @@ NOT_PROD = {"matchExpressions": [{"key": "env", "operator": "NotIn", "values": [
     [
         pytest.param({"matchLabels": {"env": "dev"}}, [21, 21, 20, -30, 0], [100, 100, 98, 0, 58], id="own"),
         pytest.param({}, [21, 21, 30, -20, 0], [82, 82, 100, 0, 40], id="all"),
-        pytest.param(
-            NOT_PROD, [21, 21, 30, -20, 0], [82, 82, 100, 0, 40], id="a negative selector: as upstream"
-        ),
-        pytest.param(
-            {"matchLabels": {BY_NAME: "default"}}, [21, 21, 20, -30, 0], [100, 100, 98, 0, 58], id="by name"
-        ),
+        pytest.param(NOT_PROD, [21, 21, 30, -20, 0], [82, 82, 100, 0, 40], id="a negative selector: as upstream"),
+        pytest.param({"matchLabels": {BY_NAME: "default"}}, [21, 21, 20, -30, 0], [100, 100, 98, 0, 58], id="by name"),
     ],
 )
 def test_namespace_selector_decides_which_pods_add_to_the_score(selector, raw, normalized):

@@ -28,9 +28,7 @@ def named(*names):
 
 
 def required(*terms):
-    return {
-        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": list(terms)}}
-    }
+    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": list(terms)}}}
 
 
 def preferred(*weighted):
@@ -78,16 +76,10 @@ def test_node_selector_and_node_affinity_must_both_match():
     ("terms", "passing", "others"),
     [
         pytest.param([named("n1")], ["n1"], CONFINED, id="one name"),
-        pytest.param(
-            [named("n1"), named("n2")], ["n1", "n2"], CONFINED, id="names of several terms are joined"
-        ),
-        pytest.param(
-            [named("n1"), term(expression("disk", "Exists"))], ["n1", "n3"], MISMATCH, id="one term without"
-        ),
+        pytest.param([named("n1"), named("n2")], ["n1", "n2"], CONFINED, id="names of several terms are joined"),
+        pytest.param([named("n1"), term(expression("disk", "Exists"))], ["n1", "n3"], MISMATCH, id="one term without"),
         pytest.param([named("gone")], [], CONFINED, id="a node that does not exist"),
-        pytest.param(
-            [named("n1"), term()], ["n1"], MISMATCH, id="an empty term ends the narrowing, matches nothing"
-        ),
+        pytest.param([named("n1"), term()], ["n1"], MISMATCH, id="an empty term ends the narrowing, matches nothing"),
     ],
 )
 def test_match_fields_on_node_name_narrows_nodes_in_pre_filter(terms, passing, others):
@@ -102,10 +94,7 @@ def test_match_fields_on_node_name_narrows_nodes_in_pre_filter(terms, passing, o
         (
             "151",
             "150.1",
-            (
-                "Node affinity requires build Gt [150.1] (not an integer, so it never matches); node has "
-                "build=151"
-            ),
+            ("Node affinity requires build Gt [150.1] (not an integer, so it never matches); node has build=151"),
         ),
         ("1.5k", "150", "Node affinity requires build Gt [150]; node has build=1.5k (not an integer)"),
         ("149", "150", "Node affinity requires build Gt [150]; node has build=149"),
@@ -126,9 +115,7 @@ def test_conflicting_node_name_fields_reject_the_pod():
 
 def test_added_affinity_is_checked_before_the_pod_node_selector():
     added = {
-        "requiredDuringSchedulingIgnoredDuringExecution": {
-            "nodeSelectorTerms": [term(expression("disk", "Exists"))]
-        }
+        "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term(expression("disk", "Exists"))]}
     }
     loaded = session(labelled(a=None, b="ssd"), config=profile("NodeAffinity", {"addedAffinity": added}))
     assert rejections(decide(loaded, pod("p", nodeSelector={"disk": "hdd"}))) == {

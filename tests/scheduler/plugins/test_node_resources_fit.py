@@ -48,9 +48,7 @@ def without(version, gate):
     return off
 
 
-@pytest.mark.parametrize(
-    "version", [v for v in SUPPORTED if not v.gates["PodLevelResources"].locked], ids=str
-)
+@pytest.mark.parametrize("version", [v for v in SUPPORTED if not v.gates["PodLevelResources"].locked], ids=str)
 def test_pod_level_resources_are_ignored_if_the_gate_is_off(version):
     resources = {"requests": {"cpu": "3"}, "limits": {"cpu": "3"}}
     decided = [
@@ -93,11 +91,7 @@ def huge(wanted):
     """Build a spec whose huge page limit equals its request, as the API requires."""
     requests = {"cpu": "9", "memory": "9Gi"} | wanted
     limits = {name: wanted[name] for name in (GPU, "hugepages-2Mi")}
-    return {
-        "containers": [
-            {"name": "main", "image": "app", "resources": {"requests": requests, "limits": limits}}
-        ]
-    }
+    return {"containers": [{"name": "main", "image": "app", "resources": {"requests": requests, "limits": limits}}]}
 
 
 def test_resource_missing_from_the_node_is_unresolvable():
@@ -133,12 +127,8 @@ RISING = [(0, 0), (100, 10)]
 @pytest.mark.parametrize(
     ("config", "used", "asked", "score"),
     [
-        pytest.param(
-            strategy("LeastAllocated", *BOTH), ("1", "2Gi"), ("500m", "1Gi"), 62, id="least: 62.5 and 62.5"
-        ),
-        pytest.param(
-            strategy("LeastAllocated", *BOTH), None, (None, None), 97, id="least: defaults of an empty pod"
-        ),
+        pytest.param(strategy("LeastAllocated", *BOTH), ("1", "2Gi"), ("500m", "1Gi"), 62, id="least: 62.5 and 62.5"),
+        pytest.param(strategy("LeastAllocated", *BOTH), None, (None, None), 97, id="least: defaults of an empty pod"),
         pytest.param(
             strategy("LeastAllocated", ("cpu", 3), ("memory", 1)),
             ("1", "5Gi"),
@@ -147,9 +137,7 @@ RISING = [(0, 0), (100, 10)]
             id="least: weights",
         ),
         pytest.param(strategy("MostAllocated", *BOTH), ("1", "2Gi"), ("1", "2Gi"), 50, id="most"),
-        pytest.param(
-            strategy("MostAllocated", *BOTH), ("1", "2Gi"), ("500m", "1Gi"), 37, id="most: truncates"
-        ),
+        pytest.param(strategy("MostAllocated", *BOTH), ("1", "2Gi"), ("500m", "1Gi"), 37, id="most: truncates"),
         pytest.param(
             strategy("RequestedToCapacityRatio", *BOTH, shape=RISING),
             None,
@@ -212,9 +200,9 @@ def test_pod_level_requests_count_in_filter_but_not_in_score():
     level = {"resources": {"requests": {"cpu": "4"}}}
     decision = decide(session(node("n1")), pod("p", cpu="1", memory="0", **level))
     assert column(decision, FIT) == {"n1": (75 + 100) // 2}
-    assert rejections(
-        decide(session(node("n1"), pod("old", "n1", cpu="1m")), pod("p", cpu="1", **level))
-    ) == {"n1": short("Insufficient cpu")}
+    assert rejections(decide(session(node("n1"), pod("old", "n1", cpu="1m")), pod("p", cpu="1", **level))) == {
+        "n1": short("Insufficient cpu")
+    }
 
 
 @pytest.mark.parametrize(
@@ -262,6 +250,4 @@ def test_details_omit_resources_that_dra_may_provide():
         session(node("n1", cpu="1"), device_class("gpu", "2026-01-01T00:00:00Z")),
         pod("p", cpu="2", more={GPU: "1"}),
     )
-    assert [d.reason for d in decision.row_details(0) if d.plugin == "NodeResourcesFit"] == [
-        "Insufficient cpu"
-    ]
+    assert [d.reason for d in decision.row_details(0) if d.plugin == "NodeResourcesFit"] == ["Insufficient cpu"]

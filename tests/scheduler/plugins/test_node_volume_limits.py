@@ -99,25 +99,19 @@ def test_last_limit_wins_if_a_driver_is_listed_twice():
         pytest.param({}, True, id="counts, attached or not"),
         pytest.param({"attacher": "gce"}, False, id="for the driver that attaches"),
         pytest.param({"source": {}}, False, id="not without a volume"),
-        pytest.param(
-            {"source": {"persistentVolumeName": "old"}}, False, id="not for a volume that is not CSI"
-        ),
+        pytest.param({"source": {"persistentVolumeName": "old"}}, False, id="not for a volume that is not CSI"),
         pytest.param({"nodeName": "n2"}, False, id="not on another node"),
     ],
 )
 def test_volume_attachment_counts_only_for_its_node_and_csi_driver(recorded, expected):
     spec = {"attacher": "ebs", "nodeName": "n1", "source": {"persistentVolumeName": "pv-v1"}} | recorded
-    made = msgspec.convert(
-        {"metadata": {"name": "va"}, "spec": spec, "status": {"attached": False}}, VolumeAttachment
-    )
+    made = msgspec.convert({"metadata": {"name": "va"}, "spec": spec, "status": {"attached": False}}, VolumeAttachment)
     old = volume("old", awsElasticBlockStore={"volumeID": "vol-1"})
     assert is_rejected(csi_node("n1", ebs=1), pod("p", "v4"), made, old) is expected
 
 
 def test_duplicate_volume_attachments_count_once():
-    again = msgspec.structs.replace(
-        RECORDED[0], metadata=msgspec.structs.replace(RECORDED[0].metadata, name="x")
-    )
+    again = msgspec.structs.replace(RECORDED[0], metadata=msgspec.structs.replace(RECORDED[0].metadata, name="x"))
     assert not is_rejected(csi_node("n1", ebs=2), pod("p", "v4"), RECORDED[0], again)
 
 
@@ -149,9 +143,7 @@ def test_in_tree_and_csi_names_of_one_disk_are_one_volume():
 def test_details_show_the_limit_and_used_and_needed_attachments():
     state = cluster(node("n1"), csi_node("n1", ebs=2), *DISKS, *USERS)
     decision = decide(state, pod("p", "v3", "v4"))
-    assert detail_messages(decision, "n1") == [
-        "Volume attach limit for ebs: 2 of 2 used on n1, this pod needs 2 more"
-    ]
+    assert detail_messages(decision, "n1") == ["Volume attach limit for ebs: 2 of 2 used on n1, this pod needs 2 more"]
     assert codes(decision) == {"Unschedulable"}
 
 
@@ -168,9 +160,7 @@ def high_priority_pod(*claims):
 
 
 def test_preemption_frees_a_volume_without_a_volume_attachment():
-    state = cluster(
-        node("n1"), csi_node("n1", ebs=2), *DISKS, *USERS[1:], pod("x", "v1", on="n1", priority=5)
-    )
+    state = cluster(node("n1"), csi_node("n1", ebs=2), *DISKS, *USERS[1:], pod("x", "v1", on="n1", priority=5))
     assert victims(decide(state, high_priority_pod("v4"))) == {"n1": ["q2"]}
 
 
@@ -324,9 +314,7 @@ def test_missing_pvc_is_unresolvable_without_other_volume_plugins():
     decision = decide(
         cluster(node("n1"), csi_node("n1")), pod("p", "gone"), scheduler(disabled("preFilter", "filter"))
     )
-    assert reasons(decision) == {
-        "n1": ('looking up PVC default/gone: persistentvolumeclaim "gone" not found',)
-    }
+    assert reasons(decision) == {"n1": ('looking up PVC default/gone: persistentvolumeclaim "gone" not found',)}
     assert codes(decision) == {"UnschedulableAndUnresolvable"}
 
 

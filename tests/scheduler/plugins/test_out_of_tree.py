@@ -101,9 +101,7 @@ def test_configured_plugin_is_loaded_from_a_package_entry_point(announced):
     assert announced == [ENTRY_POINT_GROUP]
 
 
-@pytest.mark.parametrize(
-    "data", [configured("ImageLocality"), {"profiles": 3}, {"profiles": [{"plugins": []}]}, None]
-)
+@pytest.mark.parametrize("data", [configured("ImageLocality"), {"profiles": 3}, {"profiles": [{"plugins": []}]}, None])
 def test_entry_points_are_not_scanned_without_unknown_plugins(announced, data):
     assert with_installed_plugins(IN_TREE, data) is IN_TREE
     assert announced == []

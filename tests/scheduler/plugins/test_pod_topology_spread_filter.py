@@ -21,9 +21,7 @@ from kschedctl.scheduler.cycle.decision import Outcome
 
 WEB = {"matchLabels": {"app": "web"}}
 SKEW = f"{U} PodTopologySpread: node(s) didn't match pod topology spread constraints"
-LABEL = (
-    f"{UU} PodTopologySpread: node(s) didn't match pod topology spread constraints (missing required label)"
-)
+LABEL = f"{UU} PodTopologySpread: node(s) didn't match pod topology spread constraints (missing required label)"
 OK, SHORT, MISSING = "", "U", "UU"
 
 
@@ -50,9 +48,7 @@ def cluster_k(**options):
 NOT_N5 = {"key": HOST, "operator": "NotIn", "values": ["n5"]}
 AWAY_FROM_N5 = {
     "nodeAffinity": {
-        "requiredDuringSchedulingIgnoredDuringExecution": {
-            "nodeSelectorTerms": [{"matchExpressions": [NOT_N5]}]
-        }
+        "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchExpressions": [NOT_N5]}]}
     }
 }
 
@@ -64,9 +60,7 @@ AWAY_FROM_N5 = {
         pytest.param([hard(skew=2), hard(HOST)], [SHORT, SHORT, OK, OK, OK, MISSING], id="zone 2, host 1"),
         pytest.param([hard(HOST), hard()], [SHORT, SHORT, SHORT, SHORT, OK, MISSING], id="host 1, zone 1"),
         pytest.param([hard(skew=2, minDomains=3)], [SHORT, SHORT, OK, OK, OK, MISSING], id="enough domains"),
-        pytest.param(
-            [hard(skew=2, minDomains=4)], [SHORT, SHORT, SHORT, SHORT, OK, MISSING], id="too few domains"
-        ),
+        pytest.param([hard(skew=2, minDomains=4)], [SHORT, SHORT, SHORT, SHORT, OK, MISSING], id="too few domains"),
         pytest.param([hard(selector={})], [OK, OK, OK, OK, OK, MISSING], id="empty selector counts nothing"),
         pytest.param([hard(selector=None)], [OK, OK, OK, OK, OK, MISSING], id="no selector matches nothing"),
     ],
@@ -90,9 +84,7 @@ def test_pod_not_matching_its_own_selector_adds_no_skew():
 )
 def test_node_affinity_policy_decides_if_unselected_domains_count(policy, expected):
     constraint = hard(nodeAffinityPolicy=policy)
-    result = rejections(
-        decide(cluster_k(), web("p", affinity=AWAY_FROM_N5, topologySpreadConstraints=[constraint]))
-    )
+    result = rejections(decide(cluster_k(), web("p", affinity=AWAY_FROM_N5, topologySpreadConstraints=[constraint])))
     assert [result.get(f"n{i}") for i in range(1, 5)] == expected
     assert "NodeAffinity" in result["n5"]
     assert "NodeAffinity" not in result["n6"]
@@ -229,9 +221,7 @@ def listed(*constraints):
     ],
 )
 def test_default_constraints_use_the_selector_of_a_matching_service(objects, own, fits):
-    loaded = session(
-        [node("a1", "A"), node("b1", "B")], web("w", "a1"), objects, config=listed(hard(selector=None))
-    )
+    loaded = session([node("a1", "A"), node("b1", "B")], web("w", "a1"), objects, config=listed(hard(selector=None)))
     assert feasible(decide(loaded, web("p", topologySpreadConstraints=own))) == fits
 
 
@@ -253,9 +243,7 @@ def replica_set(**selector):
             ["a1", "b1"],
             id="only its revision",
         ),
-        pytest.param(
-            {"apiVersion": "batch/v1", "kind": "Job", "name": "rs"}, ["b1"], id="a kind that adds nothing"
-        ),
+        pytest.param({"apiVersion": "batch/v1", "kind": "Job", "name": "rs"}, ["b1"], id="a kind that adds nothing"),
         pytest.param(
             {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "gone"},
             ["b1"],
@@ -276,9 +264,7 @@ def test_default_selector_combines_service_and_replica_set_selectors(owner, fits
     "spec",
     [
         pytest.param({"selector": {"hash": "h1"}}, id="its selector"),
-        pytest.param(
-            {"template": {"metadata": {"labels": {"hash": "h1"}}}}, id="by default its template's labels"
-        ),
+        pytest.param({"template": {"metadata": {"labels": {"hash": "h1"}}}}, id="by default its template's labels"),
     ],
 )
 def test_default_selector_comes_from_the_replication_controller(spec):
@@ -304,9 +290,7 @@ def test_replication_controller_selector_overrides_the_service_key():
     }
     owner = {"apiVersion": "v1", "kind": "ReplicationController", "name": "rc"}
     pods = [web("w1", "a1"), web("w2", "a1"), pod("o", "b1", labels={"app": "other"})]
-    loaded = session(
-        [node("a1", "A"), node("b1", "B")], pods, SERVICE, controller, config=listed(hard(selector=None))
-    )
+    loaded = session([node("a1", "A"), node("b1", "B")], pods, SERVICE, controller, config=listed(hard(selector=None)))
     # The pod does not match the selector itself, so a domain with one pod above the minimum still passes.
     assert feasible(decide(loaded, web("p", owner=owner))) == ["a1", "b1"]
     more = pod("o2", "b1", labels={"app": "other"})
@@ -340,15 +324,11 @@ def test_preempting_an_uncounted_terminating_pod_still_lowers_skew():
     nodes = [node("n1", "A"), node("n2", "B")]
     pods = [web("l1", "n1", priority=100), web("l2", "n1", priority=100), web("b", "n2", priority=100)]
     loaded = session(nodes, pods, web("t", "n1", priority=1, terminating=True))
-    decision = decide(
-        loaded, web("p", priority=10, topologySpreadConstraints=[hard()], nodeSelector={HOST: "n1"})
-    )
+    decision = decide(loaded, web("p", priority=10, topologySpreadConstraints=[hard()], nodeSelector={HOST: "n1"}))
     # The node selector excludes zone B, which leaves zone A as the only domain and thus at the minimum.
     assert decision.outcome is Outcome.SCHEDULED
     constraint = hard(nodeAffinityPolicy="Ignore")
-    decision = decide(
-        loaded, web("q", priority=10, topologySpreadConstraints=[constraint], nodeSelector={HOST: "n1"})
-    )
+    decision = decide(loaded, web("q", priority=10, topologySpreadConstraints=[constraint], nodeSelector={HOST: "n1"}))
     assert victims(decision) == {"n1": ["t"]}
 
 

@@ -19,9 +19,7 @@ def zoned(zones, cordoned=()):
 
 def placed(*counts, labels=WEB):
     """Build the given number of pods on each of n1, n2, ..."""
-    return [
-        pod(f"w{i}-{j}", f"n{i}", labels=labels) for i, count in enumerate(counts, 1) for j in range(count)
-    ]
+    return [pod(f"w{i}-{j}", f"n{i}", labels=labels) for i, count in enumerate(counts, 1) for j in range(count)]
 
 
 K = ("AABBC ", (2, 1, 1, 1, 1, 2))
@@ -58,9 +56,7 @@ def test_nodes_in_domains_with_fewer_matching_pods_score_higher(constraints, cor
 @pytest.mark.parametrize(
     ("zones", "counts", "raw", "normalized"),
     [
-        pytest.param(
-            *K, [16, 13, 12, 12, 10, 6], [37, 56, 62, 62, 75, 100], id="S4: a node without zone wins"
-        ),
+        pytest.param(*K, [16, 13, 12, 12, 10, 6], [37, 56, 62, 62, 75, 100], id="S4: a node without zone wins"),
         pytest.param("AABBC ", (), [6, 6, 6, 6, 6, 2], [33, 33, 33, 33, 33, 100], id="S4 without pods"),
         pytest.param("AABBCC", (2, 1, 1, 0, 4), [15, 13, 10, 8, 21, 12], [66, 76, 90, 100, 38, 80], id="S5"),
     ],
@@ -89,9 +85,7 @@ def test_each_constraint_counts_pods_with_its_own_selector():
         pod("h", "n5", labels=both, namespace="other"),
     ]
     constraints = [soft(skew=2), soft(HOST, labels=FE)]
-    decision = decide(
-        session(zoned("AABBB"), pods), pod("p", labels=both, topologySpreadConstraints=constraints)
-    )
+    decision = decide(session(zoned("AABBB"), pods), pod("p", labels=both, topologySpreadConstraints=constraints))
     assert scores(decision) == ([7, 5, 6, 2, 2], [28, 57, 42, 100, 100])
 
 
@@ -173,17 +167,13 @@ def test_pods_on_nodes_that_lack_one_of_the_keys_do_not_count():
     """n2 is in zone A but has no rack, so it scores 0 and its pods do not count against n1."""
     nodes = [node("n1", "A", labels={"rack": "r"}), node("n2", "A"), node("n3", "B", labels={"rack": "r"})]
     constraints = [soft(), soft("rack")]
-    decision = decide(
-        session(nodes, placed(0, 3)), pod("p", labels=WEB, topologySpreadConstraints=constraints)
-    )
+    decision = decide(session(nodes, placed(0, 3)), pod("p", labels=WEB, topologySpreadConstraints=constraints))
     assert scores(decision) == ([0, 0, 0], [100, 0, 100])
 
 
 def test_custom_per_node_label_works_as_a_topology_key():
     nodes = [node(f"n{i}", labels={"name": f"n{i}"}) for i in (1, 2)]
-    decision = decide(
-        session(nodes, placed(1)), pod("p", labels=WEB, topologySpreadConstraints=[soft("name")])
-    )
+    decision = decide(session(nodes, placed(1)), pod("p", labels=WEB, topologySpreadConstraints=[soft("name")]))
     assert scores(decision) == ([1, 0], [0, 100])
 
 

@@ -67,11 +67,7 @@ def test_coscheduling_binds_the_group_once_min_available_pods_fit():
 
 
 def test_coscheduling_releases_nodes_when_the_group_times_out():
-    story = (
-        ScriptedRun(node("n", cpu="1"), plugins=[COSCHEDULING])
-        .create(0, member("a"), member("b"))
-        .play(until=60)
-    )
+    story = ScriptedRun(node("n", cpu="1"), plugins=[COSCHEDULING]).create(0, member("a"), member("b")).play(until=60)
     assert "60 FailedScheduling Coscheduling -> Unschedulable" in story.of("a")
     assert story.of("b")[-1] == "60 WaitingOnPermit n for Coscheduling"
     assert story.nodes == {"a": "", "b": ""}
@@ -86,9 +82,7 @@ def test_coscheduling_rejects_pods_until_the_group_is_complete():
 
 def test_coscheduling_schedules_pods_of_a_group_consecutively():
     story = ScriptedRun(node("n", cpu="3"), plugins=[COSCHEDULING])
-    story.create(
-        0, member("a1", group="a"), member("b1", group="b"), member("a2", group="a"), member("b2", group="b")
-    )
+    story.create(0, member("a1", group="a"), member("b1", group="b"), member("a2", group="a"), member("b2", group="b"))
     story.play(until=1)
     assert story.nodes == {"a1": "n", "a2": "n", "b1": "", "b2": ""}
 
@@ -112,9 +106,7 @@ def running(name, namespace, cpu):
     [
         pytest.param([], "a", "", id="within its guarantee"),
         pytest.param([("a", "2")], "a", "", id="it borrows"),
-        pytest.param(
-            [("a", "2500m")], "a", "namespace a would use more cpu than its max", id="above its max"
-        ),
+        pytest.param([("a", "2500m")], "a", "namespace a would use more cpu than its max", id="above its max"),
         pytest.param(
             [("a", "2"), ("b", "1500m")],
             "a",

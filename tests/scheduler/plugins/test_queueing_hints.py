@@ -15,8 +15,7 @@ def affinity(kind, *terms, key=HOST):
     return {
         kind: {
             "requiredDuringSchedulingIgnoredDuringExecution": [
-                {"topologyKey": key, "labelSelector": {"matchLabels": dict([term.split("=")])}}
-                for term in terms
+                {"topologyKey": key, "labelSelector": {"matchLabels": dict([term.split("=")])}} for term in terms
             ]
         }
     }
@@ -24,10 +23,7 @@ def affinity(kind, *terms, key=HOST):
 
 def spread(app, key=HOST, **more):
     selector = {"matchLabels": {"app": app}}
-    return [
-        {"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector}
-        | more
-    ]
+    return [{"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector} | more]
 
 
 class Bench:
@@ -75,15 +71,9 @@ TOLERANT = [{"key": "k", "operator": "Exists"}]
 @pytest.mark.parametrize(
     ("plugin", "waiting", "action", "old", "new", "helps"),
     [
-        pytest.param(
-            FIT, pod("w", cpu="4"), Action.ADD, None, node("m", cpu="4"), True, id="fit: it would fit"
-        ),
-        pytest.param(
-            FIT, pod("w", cpu="5"), Action.ADD, None, node("m", cpu="4"), False, id="fit: not even alone"
-        ),
-        pytest.param(
-            FIT, pod("w"), Action.ADD, None, node("m", pods="0"), False, id="fit: no place for a pod"
-        ),
+        pytest.param(FIT, pod("w", cpu="4"), Action.ADD, None, node("m", cpu="4"), True, id="fit: it would fit"),
+        pytest.param(FIT, pod("w", cpu="5"), Action.ADD, None, node("m", cpu="4"), False, id="fit: not even alone"),
+        pytest.param(FIT, pod("w"), Action.ADD, None, node("m", pods="0"), False, id="fit: no place for a pod"),
         pytest.param(
             FIT,
             pod("w", cpu="2"),
@@ -157,9 +147,7 @@ TOLERANT = [{"key": "k", "operator": "Exists"}]
             False,
             id="taint: was fine before",
         ),
-        pytest.param(
-            CORDON, pod("w"), Action.ADD, None, node("m", cordoned=True), False, id="cordon: cordoned"
-        ),
+        pytest.param(CORDON, pod("w"), Action.ADD, None, node("m", cordoned=True), False, id="cordon: cordoned"),
         pytest.param(CORDON, pod("w"), Action.ADD, None, node("m"), True, id="cordon: open"),
         pytest.param(
             CORDON,
@@ -206,9 +194,7 @@ TOLERANT = [{"key": "k", "operator": "Exists"}]
             False,
             id="affinity: does not match",
         ),
-        pytest.param(
-            PORTS, pod("w"), Action.ADD, None, node("m", cordoned=True), True, id="ports: any new node"
-        ),
+        pytest.param(PORTS, pod("w"), Action.ADD, None, node("m", cordoned=True), True, id="ports: any new node"),
         pytest.param(
             SPREAD,
             pod("w", topologySpreadConstraints=spread("w", ZONE)),
@@ -299,12 +285,8 @@ TOLERANT = [{"key": "k", "operator": "Exists"}]
             True,
             id="inter-pod: repelled, the key is gone",
         ),
-        pytest.param(
-            "NodeDeclaredFeatures", pod("w"), Action.ADD, None, node("m"), True, id="features: any new node"
-        ),
-        pytest.param(
-            "VolumeBinding", pod("w"), Action.ADD, None, node("m"), True, id="volumes: any new node"
-        ),
+        pytest.param("NodeDeclaredFeatures", pod("w"), Action.ADD, None, node("m"), True, id="features: any new node"),
+        pytest.param("VolumeBinding", pod("w"), Action.ADD, None, node("m"), True, id="volumes: any new node"),
         pytest.param(
             "NodeVolumeLimits",
             pod("w"),
@@ -492,9 +474,7 @@ def test_assigned_pod_event_requeues_a_pod_only_if_it_may_help(plugin, waiting, 
         ),
     ],
 )
-def test_pod_blocked_by_existing_anti_affinity_is_requeued_since_1_36(
-    version, helps, resource, action, old, new
-):
+def test_pod_blocked_by_existing_anti_affinity_is_requeued_since_1_36(version, helps, resource, action, old, new):
     bench = Bench(INTER_POD, pod("w", labels={"app": "w"}), version)
     assert bench.helps(resource, action, old, new) is helps
 
@@ -742,9 +722,7 @@ WITH_DEVICES = pod("w", resourceClaims=[{"name": "r", "resourceClaimName": "c"}]
     [
         pytest.param(True, Action.ADD, None, device_claim(), "1.36", True, id="its claim comes"),
         pytest.param(True, Action.ADD, None, device_claim("x"), "1.36", False, id="another comes"),
-        pytest.param(
-            False, Action.ADD, None, device_claim("x"), "1.36", False, id="its own is still missing"
-        ),
+        pytest.param(False, Action.ADD, None, device_claim("x"), "1.36", False, id="its own is still missing"),
         pytest.param(
             True,
             Action.UPDATE,
@@ -754,9 +732,7 @@ WITH_DEVICES = pod("w", resourceClaims=[{"name": "r", "resourceClaimName": "c"}]
             True,
             id="another gives devices back",
         ),
-        pytest.param(
-            True, Action.UPDATE, device_claim(), device_claim(), "1.36", False, id="the same status"
-        ),
+        pytest.param(True, Action.UPDATE, device_claim(), device_claim(), "1.36", False, id="the same status"),
         pytest.param(
             True,
             Action.DELETE,
@@ -785,9 +761,7 @@ def test_resource_claim_event_requeues_a_pod_only_if_it_may_help(there, action, 
 
 def test_device_class_that_starts_backing_a_resource_requeues_the_pod():
     bench = Bench(FIT, pod("w", more={"example.com/gpu": "1"}))
-    backing = named(
-        "DeviceClass", "resource.k8s.io/v1", "g", spec={"extendedResourceName": "example.com/gpu"}
-    )
+    backing = named("DeviceClass", "resource.k8s.io/v1", "g", spec={"extendedResourceName": "example.com/gpu"})
     bare = named("DeviceClass", "resource.k8s.io/v1", "g", spec={})
     result = [
         bench.helps(Resource.DEVICE_CLASS, action, old, new)

@@ -117,6 +117,4 @@ def test_unpickled_fast_path_table_sees_later_placements():
     loaded = pickle.loads(pickle.dumps(loaded))
     loaded.cluster.assume(enter(loaded, pod("p", cpu="3")).id, 0)
     formula = ResourceFormula.for_plugins(*plugins_for(loaded, pod("q", cpu="2")))
-    assert formula.evaluate(ResourceTable.for_cluster(loaded.cluster).columns, ARRAY_OPS)[0].tolist() == [
-        False
-    ]
+    assert formula.evaluate(ResourceTable.for_cluster(loaded.cluster).columns, ARRAY_OPS)[0].tolist() == [False]

@@ -101,10 +101,7 @@ def test_note_explains_that_min_domains_is_not_met() -> None:
         only(decision).notes[0] == "Missing domains count as empty (minDomains is 4, but nodes exist in 3); "
         "this pod would add 1 to its domain's count."
     )
-    assert (
-        "0 in a missing domain (minDomains is 4, but nodes exist in 3), skew would be 2"
-        in texts(decision, "n5")[0]
-    )
+    assert "0 in a missing domain (minDomains is 4, but nodes exist in 3), skew would be 2" in texts(decision, "n5")[0]
 
 
 TAINTED = node("n7", "d", taints=("dedicated=gpu:NoSchedule",))
@@ -146,12 +143,8 @@ def test_note_says_if_the_pod_cannot_use_the_emptiest_domain() -> None:
 @pytest.mark.parametrize(
     ("policy", "counted", "cause"),
     [
-        pytest.param(
-            "Honor", False, "the pod's node selector or affinity, nodeAffinityPolicy Honor", id="honored"
-        ),
-        pytest.param(
-            "Ignore", True, "its node selector or affinity, nodeAffinityPolicy Ignore", id="ignored"
-        ),
+        pytest.param("Honor", False, "the pod's node selector or affinity, nodeAffinityPolicy Honor", id="honored"),
+        pytest.param("Ignore", True, "its node selector or affinity, nodeAffinityPolicy Ignore", id="ignored"),
     ],
 )
 def test_note_says_whether_unselected_nodes_count_for_skew(policy: str, counted: bool, cause: str) -> None:
@@ -161,9 +154,7 @@ def test_note_says_whether_unselected_nodes_count_for_skew(policy: str, counted:
             "nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "DoesNotExist"}]}]
         }
     }
-    decision = decision_for(
-        constraint(nodeAffinityPolicy=policy), more=(other,), affinity={"nodeAffinity": selected}
-    )
+    decision = decision_for(constraint(nodeAffinityPolicy=policy), more=(other,), affinity={"nodeAffinity": selected})
 
     background = only(decision)
     assert by_domain(background, "counted")["d"] is counted
@@ -174,9 +165,7 @@ def test_note_lists_nodes_lacking_the_key_of_another_constraint() -> None:
     decision = decision_for(constraint(), constraint("rack", 9))
 
     zone = decision.plugin_tables()[0]
-    assert (
-        "Not counted for skew: n1, n2, n3, n4, n5 (lacks the key of another hard constraint)." in zone.notes
-    )
+    assert "Not counted for skew: n1, n2, n3, n4, n5 (lacks the key of another hard constraint)." in zone.notes
     assert set(by_domain(zone, "counted").values()) == {False}
 
 
@@ -216,6 +205,4 @@ def test_no_spread_table_if_the_plugin_is_disabled() -> None:
     off = profile(plugins={"multiPoint": {"disabled": [{"name": "PodTopologySpread"}]}})
     loaded = session(node("n1", "a"), config=off, every_failure=True)
 
-    assert (
-        decide(loaded, pod("new", labels=WEB, topologySpreadConstraints=[constraint()])).plugin_tables() == ()
-    )
+    assert decide(loaded, pod("new", labels=WEB, topologySpreadConstraints=[constraint()])).plugin_tables() == ()

@@ -17,9 +17,7 @@ def rejection(taints, tolerations, **options):
 @pytest.mark.parametrize(
     ("taint", "toleration", "tolerated"),
     [
-        pytest.param(
-            "k=v:NoSchedule", {"key": "k", "operator": "Equal", "value": "v"}, True, id="equal, any effect"
-        ),
+        pytest.param("k=v:NoSchedule", {"key": "k", "operator": "Equal", "value": "v"}, True, id="equal, any effect"),
         pytest.param("k=v:NoSchedule", {"key": "k", "value": "v"}, True, id="no operator is Equal"),
         pytest.param("k=v:NoSchedule", {"key": "k", "value": "w"}, False, id="other value"),
         pytest.param("k=v:NoSchedule", {"key": "k", "operator": "Exists"}, True, id="exists, value ignored"),
@@ -106,13 +104,9 @@ CORDON = "node.kubernetes.io/unschedulable"
         pytest.param({"operator": "Exists"}, True, id="exists, no key"),
         pytest.param({"key": CORDON, "operator": "Exists"}, True, id="exists"),
         pytest.param({"key": CORDON, "operator": "Equal", "value": ""}, True, id="equal to nothing"),
-        pytest.param(
-            {"key": CORDON, "operator": "Exists", "effect": "NoSchedule"}, True, id="effect NoSchedule"
-        ),
+        pytest.param({"key": CORDON, "operator": "Exists", "effect": "NoSchedule"}, True, id="effect NoSchedule"),
         pytest.param({"key": CORDON, "operator": "Equal", "value": "x"}, False, id="equal to something"),
-        pytest.param(
-            {"key": CORDON, "operator": "Exists", "effect": "NoExecute"}, False, id="effect NoExecute"
-        ),
+        pytest.param({"key": CORDON, "operator": "Exists", "effect": "NoExecute"}, False, id="effect NoExecute"),
     ],
 )
 def test_cordoned_node_requires_the_unschedulable_toleration(toleration, helps):

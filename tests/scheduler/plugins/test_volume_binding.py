@@ -69,9 +69,7 @@ OWNED = {"ownerReferences": [{"controller": True, "uid": "u"}]}
             "PVC default/p-scratch was not created for pod default/p (pod is not owner)",
             id="not the owner",
         ),
-        pytest.param(
-            [claim("c", None)], ["c"], "pod has unbound immediate PersistentVolumeClaims", id="unbound"
-        ),
+        pytest.param([claim("c", None)], ["c"], "pod has unbound immediate PersistentVolumeClaims", id="unbound"),
     ],
 )
 def test_lost_deleted_or_unbound_pvc_is_rejected_in_pre_filter(claims, volumes, text):
@@ -88,9 +86,7 @@ def rejection_reasons(*objects, volumes=("c",)):
 @pytest.mark.parametrize(
     ("objects", "expected"),
     [
-        pytest.param(
-            [claim("c", volume="pv"), volume("pv", zone="a")], {"n2": (REASON_NODE_CONFLICT,)}, id="zonal"
-        ),
+        pytest.param([claim("c", volume="pv"), volume("pv", zone="a")], {"n2": (REASON_NODE_CONFLICT,)}, id="zonal"),
         pytest.param([claim("c", volume="pv"), volume("pv", phase="Failed")], {}, id="bound: phase unread"),
         pytest.param(
             [claim("c", volume="pv"), volume("pv", meta={"deletionTimestamp": "2026-01-01"})],
@@ -110,9 +106,7 @@ def rejection_reasons(*objects, volumes=("c",)):
         pytest.param([FAST, claim("c"), volume("pv", on="n1")], {}, id="provisioned where none fits"),
         pytest.param(
             [
-                storage_class(
-                    "fast", allowedTopologies=[{"matchLabelExpressions": [{"key": ZONE, "values": ["a"]}]}]
-                ),
+                storage_class("fast", allowedTopologies=[{"matchLabelExpressions": [{"key": ZONE, "values": ["a"]}]}]),
                 claim("c"),
             ],
             {"n2": (REASON_BIND_CONFLICT,)},
@@ -317,8 +311,7 @@ def test_second_pod_is_unschedulable_once_the_only_pv_is_taken():
     decision = decide(state, pod("q", "b"))
     assert reasons(decision) == {"n1": (REASON_BIND_CONFLICT,), "n2": (REASON_BIND_CONFLICT,)}
     assert detail_messages(decision, "n1") == [
-        "PVC b: no matching PV of StorageClass local (pv bound to another PVC)"
-        ", and the class has no provisioner"
+        "PVC b: no matching PV of StorageClass local (pv bound to another PVC), and the class has no provisioner"
     ]
 
 
@@ -358,9 +351,7 @@ def test_csi_storage_capacity_is_not_reduced_by_placed_pods():
 
 def test_details_show_needed_and_free_csi_storage_capacity():
     in_zone_a = capacity("fast", {"matchLabels": {ZONE: "a"}}, capacity="4Gi")
-    decision = decide(
-        cluster(*NODES, FAST, claim("c"), csi_driver(storageCapacity=True), in_zone_a), pod("p", "c")
-    )
+    decision = decide(cluster(*NODES, FAST, claim("c"), csi_driver(storageCapacity=True), in_zone_a), pod("p", "c"))
     details = {report.name: report.all_failures[0].details for report in node_reports(decision)}
     amounts = {name: [(d.subject, d.needs, d.free, d.total) for d in item] for name, item in details.items()}
     assert amounts == {
@@ -404,9 +395,7 @@ def local_volumes(one, other):
 @pytest.mark.parametrize(
     ("config", "objects", "expected"),
     [
-        pytest.param(
-            None, [*WAITING, *local_volumes("100Gi", "20Gi")], {"n1": 90, "n2": 50}, id="emptier is better"
-        ),
+        pytest.param(None, [*WAITING, *local_volumes("100Gi", "20Gi")], {"n1": 90, "n2": 50}, id="emptier is better"),
         pytest.param(
             shaped((0, 0), (100, 10)),
             [*WAITING, *local_volumes("100Gi", "10Gi")],

@@ -45,18 +45,12 @@ def candidates():
         pytest.param(
             "cache",
             {
-                "worker-a2": [
-                    no_local_volume("ssd-c1 too small; ssd-a1-small, ssd-b1, ssd-a1-big not reachable")
-                ],
-                "worker-c1": [
-                    no_local_volume("ssd-c1 too small; ssd-a1-small, ssd-b1, ssd-a1-big not reachable")
-                ],
+                "worker-a2": [no_local_volume("ssd-c1 too small; ssd-a1-small, ssd-b1, ssd-a1-big not reachable")],
+                "worker-c1": [no_local_volume("ssd-c1 too small; ssd-a1-small, ssd-b1, ssd-a1-big not reachable")],
             },
             id="local volumes",
         ),
-        pytest.param(
-            "reader", {name: [ZONE_B] for name in ("worker-a1", "worker-a2", "worker-c1")}, id="zonal disk"
-        ),
+        pytest.param("reader", {name: [ZONE_B] for name in ("worker-a1", "worker-a2", "worker-c1")}, id="zonal disk"),
         pytest.param("builder", {"worker-c1": [NEW_DISK]}, id="class of two zones"),
         pytest.param(
             "auditor",

@@ -142,9 +142,7 @@ def test_nominated_pod_alone_does_not_hold_a_read_write_once_pod_pvc(members, ex
 
 
 def test_preemption_cannot_free_a_pvc_that_a_nominated_pod_uses():
-    state = cluster(
-        node("n1"), *read_write_once_pod_claim("c"), pod("x", "c", priority=20), pod("q", "c", on="n1")
-    )
+    state = cluster(node("n1"), *read_write_once_pod_claim("c"), pod("x", "c", priority=20), pod("q", "c", on="n1"))
     state.nominate(pod_named(state, "x").id, "n1")
     assert victims(decide(state, high_priority_pod("c"))) == {}
 
@@ -242,9 +240,7 @@ def test_filter_errors_if_its_pre_filter_is_disabled():
 WITHOUT_OTHERS = {
     "apiVersion": "kubescheduler.config.k8s.io/v1",
     "kind": "KubeSchedulerConfiguration",
-    "profiles": [
-        {"plugins": {"multiPoint": {"disabled": [{"name": "VolumeBinding"}, {"name": "NodeVolumeLimits"}]}}}
-    ],
+    "profiles": [{"plugins": {"multiPoint": {"disabled": [{"name": "VolumeBinding"}, {"name": "NodeVolumeLimits"}]}}}],
 }
 
 

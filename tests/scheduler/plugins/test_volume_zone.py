@@ -53,13 +53,9 @@ WITHOUT_BINDING = {
 @pytest.mark.parametrize(
     ("claims", "config", "text"),
     [
-        pytest.param(
-            [claim("c", volume="pv")], None, 'persistentvolume "pv" not found', id="the volume is missing"
-        ),
+        pytest.param([claim("c", volume="pv")], None, 'persistentvolume "pv" not found', id="the volume is missing"),
         pytest.param([], WITHOUT_BINDING, 'persistentvolumeclaim "c" not found', id="the claim is missing"),
-        pytest.param(
-            [claim("c", "x")], WITHOUT_BINDING, 'storageclass.storage.k8s.io "x" not found', id="the class"
-        ),
+        pytest.param([claim("c", "x")], WITHOUT_BINDING, 'storageclass.storage.k8s.io "x" not found', id="the class"),
         pytest.param(
             [claim("c", None)],
             WITHOUT_BINDING,

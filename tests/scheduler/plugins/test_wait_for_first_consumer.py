@@ -45,9 +45,7 @@ def rejection_reasons(*objects, volumes=("c",)):
 
 
 def within(zone):
-    return storage_class(
-        "fast", allowedTopologies=[{"matchLabelExpressions": [{"key": ZONE, "values": [zone]}]}]
-    )
+    return storage_class("fast", allowedTopologies=[{"matchLabelExpressions": [{"key": ZONE, "values": [zone]}]}])
 
 
 @pytest.mark.parametrize(
@@ -210,9 +208,7 @@ def test_scores_are_rounded_half_away_from_zero():
                 "pluginConfig": [
                     {
                         "name": "VolumeBinding",
-                        "args": {
-                            "shape": [{"utilization": 0, "score": 0}, {"utilization": 100, "score": 10}]
-                        },
+                        "args": {"shape": [{"utilization": 0, "score": 0}, {"utilization": 100, "score": 10}]},
                     }
                 ]
             }

@@ -73,9 +73,7 @@ FIT_FIRST = profile(
     plugins={
         "filter": {
             "disabled": [{"name": "*"}],
-            "enabled": [
-                {"name": n} for n in ("NodeResourcesFit", "NodePorts", "NodeAffinity", "InterPodAffinity")
-            ],
+            "enabled": [{"name": n} for n in ("NodeResourcesFit", "NodePorts", "NodeAffinity", "InterPodAffinity")],
         }
     }
 )
@@ -136,8 +134,7 @@ class History:
         # Use a copy, because the oracle removes and re-adds every pod, which the caches must not see.
         copy = pickle.loads(pickle.dumps(self.asked))
         decision, other = (
-            one.scheduler.decide(one.cluster.pods.records[preemptor], one.cluster)
-            for one in (self.asked, copy)
+            one.scheduler.decide(one.cluster.pods.records[preemptor], one.cluster) for one in (self.asked, copy)
         )
         if decision.outcome is Outcome.UNSCHEDULABLE and decision.preemption.eligible:
             assert actual_result(decision) == expected(other)

@@ -65,9 +65,7 @@ def clusters(draw):
             "kind": "PodDisruptionBudget",
             "metadata": {"name": f"b{i}", "namespace": draw(st.sampled_from(("default", "other")))},
             "spec": draw(
-                st.sampled_from(
-                    ({}, {"selector": {}}, *({"selector": {"matchLabels": {"app": a}}} for a in APPS))
-                )
+                st.sampled_from(({}, {"selector": {}}, *({"selector": {"matchLabels": {"app": a}}} for a in APPS)))
             ),
             "status": {
                 "disruptionsAllowed": draw(st.integers(0, 2)),

@@ -38,17 +38,13 @@ def covers(budget, record):
         return False
     selector = parse_label_selector(budget.spec.selector)
     labels = record.pod.labels
-    return bool(
-        selector.requirements and labels and budget.namespace == record.namespace and selector.matches(labels)
-    )
+    return bool(selector.requirements and labels and budget.namespace == record.namespace and selector.matches(labels))
 
 
 @pytest.mark.parametrize("seed", range(5))
 def test_pdb_index_equals_matching_every_pdb_against_every_pod(seed):
     rng = random.Random(seed)
-    budgets = [
-        budget(f"b{i}", rng.choice(NAMESPACES), selector) for i, selector in enumerate([*SELECTORS] * 2)
-    ]
+    budgets = [budget(f"b{i}", rng.choice(NAMESPACES), selector) for i, selector in enumerate([*SELECTORS] * 2)]
     loaded = session([node("n1"), *budgets])
     for round_ in range(3):  # pods added later, with new labels
         entered = [

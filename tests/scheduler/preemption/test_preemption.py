@@ -11,9 +11,7 @@ EARLY, LATE, LATER = (f"2024-01-0{day}T00:00:00Z" for day in (1, 2, 3))
 def victims(decision):
     """Map each candidate node to its victims in order."""
     names, records = decision.cluster.nodes.names, decision.cluster.pods.records
-    return {
-        names[row]: [records[v].name for v in c.victims] for row, c in decision.preemption.candidates.items()
-    }
+    return {names[row]: [records[v].name for v in c.victims] for row, c in decision.preemption.candidates.items()}
 
 
 def violations(decision):
@@ -62,9 +60,7 @@ def leaving(name, on, *, priority=1, reason="PreemptionByScheduler", status="Tru
     [
         pytest.param(leaving("v", "n1"), False, id="it waits for its victim"),
         pytest.param(leaving("v", "n1", terminating=False), True, id="not leaving yet"),
-        pytest.param(
-            leaving("v", "n1", reason="EvictionByEvictionAPI"), True, id="leaving for another reason"
-        ),
+        pytest.param(leaving("v", "n1", reason="EvictionByEvictionAPI"), True, id="leaving for another reason"),
         pytest.param(leaving("v", "n1", status="False"), True, id="no longer a target"),
         pytest.param(leaving("v", "n1", priority=10), True, id="of equal priority"),
         pytest.param(leaving("v", "n2"), True, id="on another node"),
@@ -188,9 +184,7 @@ def three():
         pytest.param([budget("b", 1, selector=DB)], 2, id="one is allowed"),
         pytest.param([budget("b", 3, selector=DB)], 0, id="all are"),
         pytest.param([budget("b", 0, selector=DB), budget("c", 9, selector=DB)], 3, id="every budget counts"),
-        pytest.param(
-            [budget("b", 0, selector=DB, disrupted=("v1",))], 2, id="one that is being disrupted is free"
-        ),
+        pytest.param([budget("b", 0, selector=DB, disrupted=("v1",))], 2, id="one that is being disrupted is free"),
         pytest.param([budget("b", 0, selector={})], 0, id="an empty selector covers nothing"),
         pytest.param([budget("b", 0)], 0, id="so does none"),
         pytest.param([budget("b", 0, selector=DB, namespace="other")], 0, id="another namespace"),
@@ -232,13 +226,9 @@ def on(name, *victims, **more):
 @pytest.mark.parametrize(
     ("worlds", "winners", "loser", "criterion"),
     [
-        pytest.param(
-            [on("n1", 5), on("n2", 3)], ["n2"], "n1", "highest victim priority", id="highest priority"
-        ),
+        pytest.param([on("n1", 5), on("n2", 3)], ["n2"], "n1", "highest victim priority", id="highest priority"),
         pytest.param([on("n1", 5, 5), on("n2", 5, 3)], ["n2"], "n1", "sum of victim priorities", id="sum"),
-        pytest.param(
-            [on("n1", -5, -5), on("n2", -5)], ["n2"], "n1", "sum of victim priorities", id="sum, negative"
-        ),
+        pytest.param([on("n1", -5, -5), on("n2", -5)], ["n2"], "n1", "sum of victim priorities", id="sum, negative"),
         pytest.param(
             [on("n1", (5, EARLY)), on("n2", (5, LATE))],
             ["n2"],
@@ -261,9 +251,7 @@ def on(name, *victims, **more):
             id="the start of the highest priority alone",
         ),
         pytest.param([on("n1", 5), on("n2", 5)], ["n1", "n2"], None, None, id="equal"),
-        pytest.param(
-            [on("n1", (5, None)), on("n2", (5, None))], ["n1", "n2"], None, None, id="equal without starts"
-        ),
+        pytest.param([on("n1", (5, None)), on("n2", (5, None))], ["n1", "n2"], None, None, id="equal without starts"),
     ],
 )
 def test_node_is_chosen_by_victim_priority_then_sum_then_start_time(worlds, winners, loser, criterion):

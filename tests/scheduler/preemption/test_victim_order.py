@@ -14,9 +14,7 @@ from kschedctl.scheduler.preemption.victim_order import ranked_victims, sort_by_
 
 STARTS = (None, "2026-01-01T00:00:00Z", "2026-01-01T02:00:00+02:00", "2026-01-01T00:00:00.000000001Z")
 
-pods_of_a_row = st.lists(
-    st.tuples(st.sampled_from((0, 1, 2)), st.sampled_from(STARTS)), min_size=1, max_size=40
-)
+pods_of_a_row = st.lists(st.tuples(st.sampled_from((0, 1, 2)), st.sampled_from(STARTS)), min_size=1, max_size=40)
 
 
 def as_go_sorts(pods, *, clock):
@@ -54,9 +52,7 @@ def test_vectorized_victim_order_matches_go_sort_per_node(version, rows):
     victims = sort_by_importance(cluster, ranked_victims(np.arange(len(pods)), at), version.facts)
     first = np.searchsorted(at, np.arange(len(rows)))
     expected = [
-        int(first[i]) + place
-        for i, row in enumerate(rows)
-        for place in as_go_sorts(row, clock=version is V1_36)
+        int(first[i]) + place for i, row in enumerate(rows) for place in as_go_sorts(row, clock=version is V1_36)
     ]
     assert victims.pods.tolist() == expected
 

@@ -21,9 +21,7 @@ def at(seconds):
 )
 def test_backoff_doubles_per_failure_up_to_the_maximum(initial, maximum, seconds):
     backoff = Backoff(initial, maximum)
-    assert [backoff.calculate_backoff_duration(n) for n in range(len(seconds))] == [
-        s * SECOND for s in seconds
-    ]
+    assert [backoff.calculate_backoff_duration(n) for n in range(len(seconds))] == [s * SECOND for s in seconds]
 
 
 def test_backoff_stays_at_the_maximum_after_many_failures():

@@ -81,9 +81,7 @@ def test_deleting_the_last_chosen_node_ends_the_batch():
 
 
 def test_batch_hint_for_an_infeasible_node_is_ignored():
-    result = (
-        story().change(6, "Node", "b", {"spec.unschedulable": True}).create(10, batch_pod("second")).play()
-    )
+    result = story().change(6, "Node", "b", {"spec.unschedulable": True}).create(10, batch_pod("second")).play()
     assert result.nodes["second"] == "new"
 
 

@@ -16,10 +16,7 @@ from kschedctl.scheduler.queue.event_loop import RunOptions, SchedulerRun
 def full_nodes(*names, grace=30, cpu="2"):
     """Build 2-CPU nodes, each filled by one low-priority pod."""
     nodes = [node(name, cpu="2") for name in names]
-    pods = [
-        pod(f"low-{name}", on=name, cpu=cpu, priority=0, terminationGracePeriodSeconds=grace)
-        for name in names
-    ]
+    pods = [pod(f"low-{name}", on=name, cpu=cpu, priority=0, terminationGracePeriodSeconds=grace) for name in names]
     return [*nodes, *pods]
 
 
@@ -73,9 +70,7 @@ def test_terminating_victims_are_not_evicted_again():
 
 
 def test_lower_priority_pod_cannot_take_capacity_freed_for_a_preemptor():
-    story = (
-        ScriptedRun(full_nodes("a")).create(0, high("x")).create(10, pod("late", cpu="1", priority=5)).play()
-    )
+    story = ScriptedRun(full_nodes("a")).create(0, high("x")).create(10, pod("late", cpu="1", priority=5)).play()
     assert story.nodes == {"x": "a", "late": ""}
 
 
@@ -225,9 +220,7 @@ def test_pods_count_again_when_their_node_is_recreated():
 def test_pod_bound_to_a_missing_node_counts_once_the_node_appears():
     story = ScriptedRun(node("a"), pod("e", on="gone", cpu="4"))
     story.change(1, "Pod", "e", {"metadata.labels": {"x": "y"}}).create(2, node("gone", cpu="4"))
-    story.create(3, pod("x", cpu="4", nodeSelector={"kubernetes.io/hostname": "gone"})).delete(
-        4, "Pod", "e", 0
-    )
+    story.create(3, pod("x", cpu="4", nodeSelector={"kubernetes.io/hostname": "gone"})).delete(4, "Pod", "e", 0)
     assert story.play().of("x")[-2:] == ["4 Queued Backoff AssignedPodDelete", "4 Scheduled gone"]
 
 
@@ -271,9 +264,7 @@ def test_unschedulable_pod_is_retried_after_five_minutes():
 @pytest.mark.parametrize(
     ("version", "names"),
     [
-        pytest.param(
-            "1.36", ["UnschedulablePodAdd", "NodeUpdateNodeTaint"], id="1.36: taints wake whom nodes wake"
-        ),
+        pytest.param("1.36", ["UnschedulablePodAdd", "NodeUpdateNodeTaint"], id="1.36: taints wake whom nodes wake"),
         pytest.param("1.37", ["UnscheduledPodAdd"], id="1.37: they do not"),
     ],
 )
@@ -292,11 +283,7 @@ def test_taint_update_requeues_a_pod_short_of_cpu_in_1_36_but_not_1_37(version, 
 )
 def test_binding_a_preemptor_requeues_other_pods_only_in_1_34(version, woken_again):
     patient = high("patient", cpu="2", preemptionPolicy="Never")
-    story = (
-        ScriptedRun(full_nodes("a"), version=get_version(version))
-        .create(0, patient, high("x", cpu="1"))
-        .play()
-    )
+    story = ScriptedRun(full_nodes("a"), version=get_version(version)).create(0, patient, high("x", cpu="1")).play()
     assert ("30 Queued Backoff AssignedPodDelete" in story.of("patient")) is woken_again
     assert story.run.api.pods["default/x"].nominated_node_name == ("a" if woken_again else "")
 

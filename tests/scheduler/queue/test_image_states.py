@@ -23,9 +23,7 @@ def seen(story):
     """Return the image's size in MiB and, for each node that has it, the node count that this node reports."""
     spread = story.run.cache.cluster.nodes.images["app:latest"]
     counts = (
-        [len(spread.rows)] * len(spread.rows)
-        if spread.snapshot_node_counts is None
-        else spread.snapshot_node_counts
+        [len(spread.rows)] * len(spread.rows) if spread.snapshot_node_counts is None else spread.snapshot_node_counts
     )
     names = story.run.cache.cluster.nodes.names
     return spread.size // MIB, {names[row]: int(n) for row, n in zip(spread.rows, counts, strict=True)}
@@ -38,9 +36,7 @@ def test_image_size_from_the_first_node_outlives_that_node():
 
 
 def test_image_size_resets_once_no_node_has_the_image():
-    story = (
-        ScriptedRun(with_image("a", 100), empty("b")).delete(0, "Node", "a").create(1, with_image("c", 900))
-    )
+    story = ScriptedRun(with_image("a", 100), empty("b")).delete(0, "Node", "a").create(1, with_image("c", 900))
     assert seen(story.create(2, pod("x")).play()) == (900, {"c": 1})
     assert story.nodes["x"] == "c"
 

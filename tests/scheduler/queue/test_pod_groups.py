@@ -156,18 +156,9 @@ def test_gang_pod_holds_its_node_for_five_minutes_in_permit_in_1_35():
 
 def test_gang_pods_waiting_in_permit_time_out_together_in_1_35():
     small = workers(3, cpu="1")
-    result = (
-        old_story(node("a", cpu="2"), workload(3), small[0])
-        .create(0, small[2])
-        .create(100, small[1])
-        .play(500)
-    )
+    result = old_story(node("a", cpu="2"), workload(3), small[0]).create(0, small[2]).create(100, small[1]).play(500)
     assert result.of("g-0")[0].endswith("Gated GangScheduling")
-    ends = {
-        line.split()[0]
-        for line in result.event_lines
-        if "FailedScheduling" in line and "GangScheduling" in line
-    }
+    ends = {line.split()[0] for line in result.event_lines if "FailedScheduling" in line and "GangScheduling" in line}
     assert ends == {"400"}
 
 

@@ -85,9 +85,7 @@ def test_replay_matches_placements_recorded_on_a_real_cluster(version, data, tmp
     run, real = replayed(version, data, tmp_path), data["real"]
     name = f"{version} {data['name']}"
     at_end = {key: pod.node_name or None for key, pod in run.api.pods.items()}
-    assert (at_end == {key: pod["node"] for key, pod in real["pods"].items()}) == (
-        name not in DIFFERENT_PLACEMENTS
-    )
+    assert (at_end == {key: pod["node"] for key, pod in real["pods"].items()}) == (name not in DIFFERENT_PLACEMENTS)
     recorded = {
         key: next((text for kind, text in events if kind == "FailedScheduling"), None)
         for key, events in real["events"].items()

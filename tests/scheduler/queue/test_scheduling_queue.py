@@ -48,9 +48,7 @@ class Bench:
         self.gates = {}
         self._cluster = session(node("n"))
         backoff = Backoff(pop_from_backoff_q=pops_when_idle)
-        self.queue = SchedulingQueue(
-            self.clock, backoff, self._gate, Rules(), lambda pod: (-pod.priority,), self
-        )
+        self.queue = SchedulingQueue(self.clock, backoff, self._gate, Rules(), lambda pod: (-pod.priority,), self)
 
     def _gate(self, record, known):
         return self.gates.get(record.name, "")
@@ -216,9 +214,7 @@ def test_event_during_a_scheduling_cycle_requeues_the_failed_pod():
     bench.clock.tick()
     popped = bench.queue.pop()
     bench.queue.move_all_to_active_or_backoff_queue(POD_DELETED)
-    assert (
-        bench.queue.add_unschedulable_if_not_present(popped, popped.record, FIT, "failed") is Subqueue.BACKOFF
-    )
+    assert bench.queue.add_unschedulable_if_not_present(popped, popped.record, FIT, "failed") is Subqueue.BACKOFF
     assert bench.fail("b") is Subqueue.UNSCHEDULABLE
 
 
@@ -228,13 +224,8 @@ def test_event_before_a_pod_is_popped_does_not_requeue_it():
     first = bench.queue.pop()
     bench.queue.move_all_to_active_or_backoff_queue(POD_DELETED)
     second = bench.queue.pop()
-    assert (
-        bench.queue.add_unschedulable_if_not_present(second, second.record, FIT, "failed")
-        is Subqueue.UNSCHEDULABLE
-    )
-    assert (
-        bench.queue.add_unschedulable_if_not_present(first, first.record, FIT, "failed") is Subqueue.BACKOFF
-    )
+    assert bench.queue.add_unschedulable_if_not_present(second, second.record, FIT, "failed") is Subqueue.UNSCHEDULABLE
+    assert bench.queue.add_unschedulable_if_not_present(first, first.record, FIT, "failed") is Subqueue.BACKOFF
 
 
 def test_pod_updated_during_its_cycle_is_requeued_on_failure():

@@ -39,9 +39,7 @@ class Bench:
     def __init__(self):
         self.rules, self.requeued, self.cluster = Rules(), [], session(node("n"))
         self.clock = Clock()
-        self.queue = SchedulingQueue(
-            self.clock, Backoff(), lambda pod, known: "", self.rules, lambda pod: (0,), self
-        )
+        self.queue = SchedulingQueue(self.clock, Backoff(), lambda pod, known: "", self.rules, lambda pod: (0,), self)
         self.records = {}
 
     def on_queued(self, pod, subqueue, event_name):
@@ -62,9 +60,7 @@ class Bench:
         self.requeued.clear()
         self.clock.advance_to(self.clock.seconds + 100)
         subject = self.records.get(about)
-        self.queue.move_all_to_active_or_backoff_queue(
-            ClusterEvent(Resource.ASSIGNED_POD, GONE, old=subject), among
-        )
+        self.queue.move_all_to_active_or_backoff_queue(ClusterEvent(Resource.ASSIGNED_POD, GONE, old=subject), among)
         return self.requeued
 
 

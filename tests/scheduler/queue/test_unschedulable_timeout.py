@@ -7,11 +7,7 @@ WEB = {"app": "web"}
 
 
 def test_pod_that_still_fits_nowhere_is_not_retried():
-    story = (
-        ScriptedRun(node("a", cpu="1"), skips_futile_retries=True)
-        .create(0, pod("x", cpu="2"))
-        .play(until=700)
-    )
+    story = ScriptedRun(node("a", cpu="1"), skips_futile_retries=True).create(0, pod("x", cpu="2")).play(until=700)
     assert sum("FailedScheduling" in line for line in story.of("x")) == 1
 
 

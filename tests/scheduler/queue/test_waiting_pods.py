@@ -76,9 +76,7 @@ def test_pod_waits_in_permit_until_another_pod_allows_it():
 
 
 def test_waiting_pod_reserves_capacity_on_its_node():
-    story = (
-        ScriptedRun(node("n1", cpu="1"), plugins=[Pairs]).create(0, twin("a")).create(1, pod("c", cpu="1"))
-    )
+    story = ScriptedRun(node("n1", cpu="1"), plugins=[Pairs]).create(0, twin("a")).create(1, pod("c", cpu="1"))
     story.play(until=2)
     assert story.of("c")[-1] == "1 FailedScheduling NodeResourcesFit -> Unschedulable"
 
@@ -113,12 +111,7 @@ def test_permit_plugin_can_activate_other_pending_pods():
             others = [r.id for r in cluster.pods.records if r.id != pod.id and cluster.pods.node[r.id] < 0]
             return PermitResult(activates=tuple(others))
 
-    story = (
-        ScriptedRun(node("n1", cpu="2"), plugins=[Calls])
-        .create(0, pod("big", cpu="9"))
-        .create(1, pod("a"))
-        .play()
-    )
+    story = ScriptedRun(node("n1", cpu="2"), plugins=[Calls]).create(0, pod("big", cpu="9")).create(1, pod("a")).play()
     assert story.of("big")[2:4] == [
         "1 Queued Active ForceActivate",
         "1 FailedScheduling NodeResourcesFit -> Unschedulable",
@@ -131,17 +124,13 @@ def test_permit_timeout_is_capped_at_15_minutes():
 
 
 def test_pod_is_bound_once_all_permit_plugins_allow_it():
-    story = (
-        ScriptedRun(node("n1"), plugins=[Slow, Pairs]).create(0, twin("a")).create(5, twin("b")).play(until=6)
-    )
+    story = ScriptedRun(node("n1"), plugins=[Slow, Pairs]).create(0, twin("a")).create(5, twin("b")).play(until=6)
     assert story.nodes == {"a": "n1", "b": "n1"}
 
 
 def test_permit_plugin_can_reject_a_waiting_pod():
     alone = pod("z", cpu="1", labels={"alone": "yes"})
-    story = (
-        ScriptedRun(node("n1", cpu="2"), plugins=[Pairs]).create(0, twin("a")).create(5, alone).play(until=6)
-    )
+    story = ScriptedRun(node("n1", cpu="2"), plugins=[Pairs]).create(0, twin("a")).create(5, alone).play(until=6)
     assert story.of("a")[2:] == ["5 FailedScheduling Pairs -> Unschedulable"]
     assert messages(story, "a")[-1] == '0/1 nodes are available: 1 rejected by plugin "Pairs".'
 
@@ -160,9 +149,7 @@ def test_permit_rejection_is_unschedulable_and_an_error_backs_off(plugin, told, 
 
 
 def test_deleting_a_waiting_pod_frees_its_node():
-    story = (
-        ScriptedRun(node("n1", cpu="1"), plugins=[Pairs]).create(0, twin("a")).create(1, pod("c", cpu="1"))
-    )
+    story = ScriptedRun(node("n1", cpu="1"), plugins=[Pairs]).create(0, twin("a")).create(1, pod("c", cpu="1"))
     story.delete(5, "Pod", "a").play()
     assert story.nodes == {"c": "n1"}
     assert story.of("c")[-1] == "5 Scheduled n1"

@@ -66,15 +66,13 @@ def test_in_tree_volume_translates_to_its_csi_volume_handle(source, labels, expe
         pytest.param(
             {"awsElasticBlockStore": {"volumeID": "aws:///eu-1a/vol-2"}},
             {},
-            "failed to translate Kubernetes ID to EBS Volume ID "
-            "Invalid format for AWS volume (aws:///eu-1a/vol-2)",
+            "failed to translate Kubernetes ID to EBS Volume ID Invalid format for AWS volume (aws:///eu-1a/vol-2)",
             id="zone in the path of an EBS URL",
         ),
         pytest.param(
             {"awsElasticBlockStore": {"volumeID": "aws://["}},
             {},
-            "failed to translate Kubernetes ID to EBS Volume ID "
-            "Invalid disk name (aws://[): Invalid IPv6 URL",
+            "failed to translate Kubernetes ID to EBS Volume ID Invalid disk name (aws://[): Invalid IPv6 URL",
             id="no URL",
         ),
         pytest.param(
@@ -86,15 +84,13 @@ def test_in_tree_volume_translates_to_its_csi_volume_handle(source, labels, expe
         pytest.param(
             PD,
             {ZONE: "eu-w1-a__b"},
-            "failed to get region from zones: zone in unexpected format, "
-            "expected: {locale}-{region}-{zone}, got: b",
+            "failed to get region from zones: zone in unexpected format, expected: {locale}-{region}-{zone}, got: b",
             id="zone without three parts",
         ),
         pytest.param(
             PD,
             {ZONE: "us-1-a__eu-1-a"},
-            "failed to get region from zones: multiple or no regions gotten from zones, "
-            "got: map[eu-1:{} us-1:{}]",
+            "failed to get region from zones: multiple or no regions gotten from zones, got: map[eu-1:{} us-1:{}]",
             id="two regions",
         ),
     ],
@@ -121,13 +117,9 @@ def selector(*terms):
             [{EBS_ZONE: "a", "disk": "ssd"}, {EBS_ZONE: "b"}],
             id="in all terms, other keys stay",
         ),
-        pytest.param(
-            {ZONE: "b__a__a"}, None, [{EBS_ZONE: ["a", "b"]}], id="a label alone becomes an expression"
-        ),
+        pytest.param({ZONE: "b__a__a"}, None, [{EBS_ZONE: ["a", "b"]}], id="a label alone becomes an expression"),
         pytest.param({BETA_ZONE: "a"}, None, [{EBS_ZONE: "a"}], id="a beta label too"),
-        pytest.param(
-            {ZONE: "a"}, [{"disk": "ssd"}], [{"disk": "ssd", EBS_ZONE: "a"}], id="added to every term"
-        ),
+        pytest.param({ZONE: "a"}, [{"disk": "ssd"}], [{"disk": "ssd", EBS_ZONE: "a"}], id="added to every term"),
         pytest.param({ZONE: "b"}, [{ZONE: "a"}], [{EBS_ZONE: "a"}], id="an expression beats the label"),
         pytest.param({ZONE: " __ "}, None, None, id="a label of separators says nothing"),
         pytest.param(

@@ -11,9 +11,7 @@ SCRATCH = {"name": "scratch", "ephemeral": {}}
     [
         pytest.param([], ["c"], "PersistentVolumeClaim default/c is not in the input", id="claim missing"),
         pytest.param([], [SCRATCH], "PVC p-scratch is created after the pod", id="ephemeral claim missing"),
-        pytest.param(
-            [claim("c", volume="pv", status={"phase": "Lost"})], ["c"], "PVC c has lost its PV", id="lost"
-        ),
+        pytest.param([claim("c", volume="pv", status={"phase": "Lost"})], ["c"], "PVC c has lost its PV", id="lost"),
         pytest.param(
             [claim("c", volume="pv", meta={"deletionTimestamp": "2026-01-01"})],
             ["c"],
@@ -30,9 +28,7 @@ SCRATCH = {"name": "scratch", "ephemeral": {}}
             "StorageClass x uses Immediate binding",
             id="immediate",
         ),
-        pytest.param(
-            [claim("c", volume="pv")], ["c"], "PersistentVolume pv is not in the input", id="volume missing"
-        ),
+        pytest.param([claim("c", volume="pv")], ["c"], "PersistentVolume pv is not in the input", id="volume missing"),
     ],
 )
 def test_each_pvc_problem_gets_a_specific_hint(objects, volumes, part):

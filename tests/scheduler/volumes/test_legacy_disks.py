@@ -28,12 +28,8 @@ READ_ONLY = {"readOnly": True}
             False,
             id="gce, read",
         ),
-        pytest.param(
-            {"gcePersistentDisk": GCE | READ_ONLY}, {"gcePersistentDisk": GCE}, True, id="one writes"
-        ),
-        pytest.param(
-            {"gcePersistentDisk": GCE}, {"gcePersistentDisk": {"pdName": "e"}}, False, id="other gce"
-        ),
+        pytest.param({"gcePersistentDisk": GCE | READ_ONLY}, {"gcePersistentDisk": GCE}, True, id="one writes"),
+        pytest.param({"gcePersistentDisk": GCE}, {"gcePersistentDisk": {"pdName": "e"}}, False, id="other gce"),
         pytest.param(
             {"awsElasticBlockStore": EBS | READ_ONLY},
             {"awsElasticBlockStore": EBS | READ_ONLY},

@@ -23,9 +23,7 @@ def offer(wanted, *objects, cls=None):
     ],
 )
 def test_pvc_must_fit_maximum_volume_size_or_else_capacity(published, fits):
-    offered = offer(
-        claim("c", size="5Gi"), csi_driver(storageCapacity=True), capacity("fast", {}, **published)
-    )
+    offered = offer(claim("c", size="5Gi"), csi_driver(storageCapacity=True), capacity("fast", {}, **published))
     assert offered.has_enough_capacity.tolist() == [fits, fits]
 
 
@@ -35,9 +33,7 @@ def test_pvc_must_fit_maximum_volume_size_or_else_capacity(published, fits):
         pytest.param({}, [], [True, True], id="no CSIDriver: not checked"),
         pytest.param({}, [csi_driver()], [True, True], id="the driver publishes none"),
         pytest.param({}, [csi_driver(storageCapacity=True)], [False, False], id="no capacity object"),
-        pytest.param(
-            {"size": None}, [csi_driver(storageCapacity=True)], [True, True], id="no size asked for"
-        ),
+        pytest.param({"size": None}, [csi_driver(storageCapacity=True)], [True, True], id="no size asked for"),
         pytest.param(
             {},
             [

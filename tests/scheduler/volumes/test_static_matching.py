@@ -48,9 +48,7 @@ def found_for(wanted, *volumes, assumed=None):
         pytest.param({}, [("a", "10Gi", {"phase": "Pending"})], None, id="not available yet"),
         pytest.param({}, [("a", "10Gi", {"phase": ""})], None, id="no phase"),
         pytest.param({}, [("a", "10Gi", {"volumeMode": "Block"})], None, id="another mode"),
-        pytest.param(
-            {}, [("a", "10Gi", {"volumeMode": "Filesystem"})], "a", id="the default mode written out"
-        ),
+        pytest.param({}, [("a", "10Gi", {"volumeMode": "Filesystem"})], "a", id="the default mode written out"),
         pytest.param({}, [("a", "10Gi", {"volumeAttributesClassName": "gold"})], None, id="attributes class"),
         pytest.param(
             {"volumeAttributesClassName": "gold"},
@@ -221,9 +219,7 @@ def volumes_(draw):
         ):
             extra["claimRef"] = {"namespace": "default", "name": owner, "uid": ""}
         phase = draw(st.sampled_from(["Available", "Available", "Bound"]))
-        made.append(
-            volume(f"pv{i}", size=draw(SIZES), on=draw(st.sampled_from(["", *HOSTS])), phase=phase, **extra)
-        )
+        made.append(volume(f"pv{i}", size=draw(SIZES), on=draw(st.sampled_from(["", *HOSTS])), phase=phase, **extra))
     return made
 
 
@@ -237,6 +233,4 @@ def claims_(draw):
 @given(claims_(), volumes_())
 def test_vectorized_pv_matching_equals_upstream_on_every_node(claims, volumes):
     result = find(claims, volumes)
-    assert [list(column) for column in zip(*result, strict=True)] == [
-        rules(claims, volumes, host) for host in HOSTS
-    ]
+    assert [list(column) for column in zip(*result, strict=True)] == [rules(claims, volumes, host) for host in HOSTS]

@@ -58,9 +58,7 @@ def expression(key, operator, *values):
             {"a1", "a2b", "bare"},
             id="fields are not looked at",
         ),
-        pytest.param(
-            [{"matchFields": [expression("metadata.name", "Exists")]}], set(), id="but must be well-formed"
-        ),
+        pytest.param([{"matchFields": [expression("metadata.name", "Exists")]}], set(), id="but must be well-formed"),
         pytest.param(
             [
                 {"matchExpressions": [expression("a", "Near", "1")]},

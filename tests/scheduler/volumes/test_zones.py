@@ -46,12 +46,8 @@ def test_zone_label_with_an_empty_part_is_ignored(value):
     [
         pytest.param("", [], UnknownZones(ZoneProblem.CLAIM_UNNAMED), id="no claim name"),
         pytest.param("c", [], UnknownZones(ZoneProblem.CLAIM_MISSING, "c"), id="no claim"),
-        pytest.param(
-            "c", [claim("c", None)], UnknownZones(ZoneProblem.NEITHER_VOLUME_NOR_CLASS), id="neither"
-        ),
-        pytest.param(
-            "c", [claim("c", "x")], UnknownZones(ZoneProblem.CLASS_MISSING, "x"), id="no such class"
-        ),
+        pytest.param("c", [claim("c", None)], UnknownZones(ZoneProblem.NEITHER_VOLUME_NOR_CLASS), id="neither"),
+        pytest.param("c", [claim("c", "x")], UnknownZones(ZoneProblem.CLASS_MISSING, "x"), id="no such class"),
         pytest.param(
             "c",
             [claim("c", "now"), storage_class("now", wait=False)],
@@ -59,9 +55,7 @@ def test_zone_label_with_an_empty_part_is_ignored(value):
             id="immediate class",
         ),
         pytest.param("c", [claim("c", "wait"), storage_class("wait")], (), id="waiting class"),
-        pytest.param(
-            "c", [claim("c", volume="pv")], UnknownZones(ZoneProblem.VOLUME_MISSING, "pv"), id="no volume"
-        ),
+        pytest.param("c", [claim("c", volume="pv")], UnknownZones(ZoneProblem.VOLUME_MISSING, "pv"), id="no volume"),
     ],
 )
 def test_missing_pvc_pv_or_storage_class_gives_a_specific_problem(claim_name, objects, expected):

@@ -68,9 +68,7 @@ def test_cheaper_of_two_node_types_is_chosen():
 
 def test_scoring_by_a_resource_that_no_node_has_does_not_crash():
     """The resource first appears during scoring, which is skipped while there is only one node."""
-    args = {
-        "scoringStrategy": {"type": "MostAllocated", "resources": [{"name": "nobody.has/this", "weight": 1}]}
-    }
+    args = {"scoringStrategy": {"type": "MostAllocated", "resources": [{"name": "nobody.has/this", "weight": 1}]}}
     enabled = [{"name": name} for name in ("PrioritySort", "DefaultBinder", "NodeResourcesFit")]
     config = profile(
         "NodeResourcesFit", args, plugins={"multiPoint": {"disabled": [{"name": "*"}], "enabled": enabled}}
@@ -135,18 +133,14 @@ def random_release(rng):
                     "labelSelector": labels,
                 }
             ]
-        yield workload(
-            "Deployment", name, rng.randint(1, 8), cpu=f"{rng.choice((250, 500, 1000, 1500))}m", pod=more
-        )
+        yield workload("Deployment", name, rng.randint(1, 8), cpu=f"{rng.choice((250, 500, 1000, 1500))}m", pod=more)
 
 
 @pytest.mark.parametrize("seed", range(6))
 def test_plan_schedules_all_pods_and_respects_the_lower_bound(seed):
     rng = random.Random(seed)
     shapes = [
-        node_type(
-            f"s{at}", rng.choice((4, 8, 16)), rng.randint(2, 9) / 4, zones=("a", "b")[: rng.randint(1, 2)]
-        )
+        node_type(f"s{at}", rng.choice((4, 8, 16)), rng.randint(2, 9) / 4, zones=("a", "b")[: rng.randint(1, 2)])
         for at in range(rng.randint(1, 3))
     ]
     cluster, release = [a_node("old", "a", cpu="2")], list(random_release(rng))

@@ -43,9 +43,7 @@ ONE_BY_ONE = {"most": np.array([[2]]), "request": np.array([[1.5, 1.0]])}
         pytest.param(ONE_BY_ONE, [5], 5, id="two on each node and a rest of nothing"),
         pytest.param(TWO, [0, 5], 9.5, id="the larger shape is cheaper"),
         pytest.param(TWO | {"limit": [None, 2]}, [6, 2], 9.8, id="and has a limit"),
-        pytest.param(
-            {"free": np.array([6.0, 9.0]), "at_home": np.array([2])}, [8], 8, id="room that is there"
-        ),
+        pytest.param({"free": np.array([6.0, 9.0]), "at_home": np.array([2])}, [8], 8, id="room that is there"),
         pytest.param(
             {"free": np.array([6.0, 9.0]), "at_home": np.array([1])},
             [9],

@@ -68,9 +68,7 @@ def after_each_step(cluster, found: ConsolidationResult) -> Session:
     for number in range(1, len(found.drains) + 1):
         going = [removal.node.name for removal in found.removals if removal.round == number]
         for name in going:
-            closed = [
-                Cordon(other) for other in going if any(n.name == other for n in now.cluster.nodes.objects)
-            ]
+            closed = [Cordon(other) for other in going if any(n.name == other for n in now.cluster.nodes.objects)]
             plan = drain(now, OPTIONS, [name], changes=closed)
             assert plan.succeeds, name
             world = ApiState(plan.simulator.objects())

@@ -32,9 +32,7 @@ def problem(**changes):
         pytest.param({"limit": [None, 0]}, [5, 0], 5, id="a shape that cannot be had"),
         pytest.param({"most": np.array([[1, 1]])}, [10, 0], 10, id="pods that keep away from their kind"),
         pytest.param({"most": np.array([[0, 8]])}, [0, 2], 6, id="pods that do not go to a shape"),
-        pytest.param(
-            {"at_home": np.array([9]), "free": np.array([4.0, 9.0])}, [0, 1], 3, id="room that is there"
-        ),
+        pytest.param({"at_home": np.array([9]), "free": np.array([4.0, 9.0])}, [0, 1], 3, id="room that is there"),
         pytest.param(
             {"at_home": np.array([9]), "free": np.array([4.0, 9.0]), "evictable": True},
             [0, 1],

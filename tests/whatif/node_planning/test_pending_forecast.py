@@ -42,21 +42,15 @@ def test_forecast_of_pending_pods_equals_the_simulation(case):
     added = np.array([[0] * a + [1] * b + [-1] * (6 - a - b) for a, b in mixes]).T
     forecast = SampleCluster(loaded, OPTIONS, plan, [offer], []).build_forecast(pods)
 
-    changes = [
-        [offer.add_nodes_change(zone, n) for zone, n in zip("ab", mix, strict=True) if n] for mix in mixes
-    ]
-    pending = [
-        len(simulate(loaded, OPTIONS, SimulationSpec(plan.manifests, changes=c)).unscheduled) for c in changes
-    ]
+    changes = [[offer.add_nodes_change(zone, n) for zone, n in zip("ab", mix, strict=True) if n] for mix in mixes]
+    pending = [len(simulate(loaded, OPTIONS, SimulationSpec(plan.manifests, changes=c)).unscheduled) for c in changes]
     assert forecast.estimate_pending(added, np.random.RandomState(0)).tolist() == pending
     assert min(pending) == 0 < max(pending)
 
 
 @pytest.mark.parametrize("pending", [0.0, 99.0])
 def test_wrong_forecast_still_gives_a_plan_that_works(monkeypatch, pending):
-    monkeypatch.setattr(
-        PendingPodForecast, "estimate_pending", lambda _, added, __: np.full(added.shape[1], pending)
-    )
+    monkeypatch.setattr(PendingPodForecast, "estimate_pending", lambda _, added, __: np.full(added.shape[1], pending))
     shapes = [node_type("small", 4, 1), node_type("large", 12, 3.5)]
     fleet = plan_nodes([], SMALL_THEN_LARGE, shapes)
 

@@ -36,9 +36,7 @@ def one_per(key, app):
 def test_new_node_has_the_storage_label_of_its_own_zone(copied, zone):
     cluster = [node("a1", "a", cpu="2", labels={EBS_ZONE: "a"}), pod("full", "a1", cpu="2")]
     offer = NodeType("std", like="a1", zones=("b",)) if copied else node_type("std", 2, 1, zones=("b",))
-    fleet = plan_nodes(
-        cluster, [workload("Deployment", "db", 1, pod={"nodeSelector": {EBS_ZONE: zone}})], [offer]
-    )
+    fleet = plan_nodes(cluster, [workload("Deployment", "db", 1, pod={"nodeSelector": {EBS_ZONE: zone}})], [offer])
 
     assert (fleet.meets_requirements, fleet.cost) == ((True, 1) if zone == "b" else (False, 0))
 
@@ -104,13 +102,9 @@ def random_problem(rng):
             running["spec"] |= TOLERANT if kind == "batch" else {}
             old["spec"]["replicas"] += kind == "web"
             cluster.append(running)
-    release = [workload("DaemonSet", "agent", cpu="250m", pod={"priorityClassName": "high"})][
-        : rng.randint(0, 1)
-    ]
+    release = [workload("DaemonSet", "agent", cpu="250m", pod={"priorityClassName": "high"})][: rng.randint(0, 1)]
     for name in rng.sample(("web", "api", "cache"), rng.randint(1, 3)):
-        spec = rng.choice(({}, {"priorityClassName": "high"})) | rng.choice(
-            ({}, TOLERANT, one_per(HOSTNAME, name))
-        )
+        spec = rng.choice(({}, {"priorityClassName": "high"})) | rng.choice(({}, TOLERANT, one_per(HOSTNAME, name)))
         kind = "StatefulSet" if name == "cache" else "Deployment"
         release.append(workload(kind, name, rng.randint(1, 6), cpu=rng.choice(("500m", "1", "3")), pod=spec))
     return cluster, release
@@ -136,6 +130,4 @@ def test_lower_bound_never_exceeds_the_cost_of_a_feasible_plan(seed):
 def test_new_nodes_do_not_share_the_hostname_of_their_template():
     shapes = [node_type(name, 4, 1, limit=1, labels={HOSTNAME: "template"}) for name in ("x", "y")]
 
-    assert plan_nodes(
-        [], [workload("Deployment", "db", 2, pod=one_per(HOSTNAME, "db"))], shapes
-    ).meets_requirements
+    assert plan_nodes([], [workload("Deployment", "db", 2, pod=one_per(HOSTNAME, "db"))], shapes).meets_requirements

@@ -122,8 +122,7 @@ def test_last_axis_varies_fastest(axes_of):
 def test_node_in_a_failed_zone_is_not_removed_twice(axes_of, labels, told):
     axes = axes_of({"loseNodes": "*"}, {"loseDomains": ZONE, "baseline": True})
     settings = [
-        next(item for item in axis.values if item.label == label)
-        for axis, label in zip(axes, labels, strict=True)
+        next(item for item in axis.values if item.label == label) for axis, label in zip(axes, labels, strict=True)
     ]
     assert [change for item in in_application_order(axes, settings) for change in item.changes] == told
 
@@ -142,9 +141,7 @@ def test_scenario_files_can_be_axis_values(axes_of, tmp_path):
     assert axis.kind is AxisKind.SCENARIOS
 
 
-KINDS = (
-    "loseNodes, loseDomains, addNodes, weight, schedulers, versions, seeds, releases, changes or scenarios"
-)
+KINDS = "loseNodes, loseDomains, addNodes, weight, schedulers, versions, seeds, releases, changes or scenarios"
 
 
 @pytest.mark.parametrize(
@@ -182,9 +179,7 @@ KINDS = (
             "axes[0].seeds: the range from 3 to 1 is empty",
             id="an empty range",
         ),
-        pytest.param(
-            [{"seeds": [1]}, {"seeds": [2]}], {}, "axes[1]: duplicate axis name 'seed'", id="a name twice"
-        ),
+        pytest.param([{"seeds": [1]}, {"seeds": [2]}], {}, "axes[1]: duplicate axis name 'seed'", id="a name twice"),
         pytest.param(
             [{"seeds": {"from": 0, "to": 999}}, {"name": "other", "seeds": {"from": 0, "to": 999}}],
             {},
@@ -194,13 +189,10 @@ KINDS = (
         pytest.param(
             [{"seeds": ["1"]}],
             {},
-            'axes[0].seeds[0]: expected a whole number from 0 to 100000, got the string "1"; '
-            "write it without quotes",
+            'axes[0].seeds[0]: expected a whole number from 0 to 100000, got the string "1"; write it without quotes',
             id="a number in quotes",
         ),
-        pytest.param(
-            [{"seeds": [1]}], {"kind": "Scenario"}, "None: expected a Sweep, got kind Scenario", id="kind"
-        ),
+        pytest.param([{"seeds": [1]}], {"kind": "Scenario"}, "None: expected a Sweep, got kind Scenario", id="kind"),
     ],
 )
 def test_invalid_sweep_file_error_names_the_field(problems, axes, parts, told):

@@ -108,9 +108,7 @@ def test_filter_matches_rows_and_nodes(browser, page):
     browser.open(explain(page))
     browser.run("document.querySelector('#filter').focus()")
     browser.type("gpu-1 taint")
-    rows = browser.run(
-        "Array.from(document.querySelectorAll('tbody tr:not([hidden])'), (r) => r.textContent)"
-    )
+    rows = browser.run("Array.from(document.querySelectorAll('tbody tr:not([hidden])'), (r) => r.textContent)")
     assert rows
     assert all("gpu-1" in row for row in rows)
     assert (
@@ -172,16 +170,12 @@ def test_arrow_keys_navigate_timeline_rows(browser, page):
 def test_url_fragment_focuses_a_node(browser, page):
     browser.open(explain(page) + "#node=gpu-2")
     assert browser.run("document.activeElement.id") == "node=gpu-2"
-    assert browser.run("document.querySelector('.told').textContent").startswith(
-        "gpu-2: Untolerated taint dedicated"
-    )
+    assert browser.run("document.querySelector('.told').textContent").startswith("gpu-2: Untolerated taint dedicated")
 
 
 def test_nodes_can_be_recolored_and_regrouped(browser, page):
     browser.open(explain(page))
-    squares = (
-        "Array.from(document.querySelector('figure.nodes').querySelectorAll('.grid'), (g) => g.textContent)"
-    )
+    squares = "Array.from(document.querySelector('figure.nodes').querySelectorAll('.grid'), (g) => g.textContent)"
     titles = "Array.from(document.querySelectorAll('figure.nodes')[0].querySelectorAll('.grid'), (g) => g.ariaLabel)"
     before = browser.run(squares)
     choose = """((which, label) => {
@@ -221,16 +215,12 @@ def browser_work(browser):
     metrics = {metric["name"]: metric["value"] for metric in browser.ask("Performance.getMetrics")["metrics"]}
     scripts = browser.ask("Profiler.takePreciseCoverage")["result"]
     functions = [function for script in scripts for function in script["functions"]]
-    return metrics["LayoutCount"], max(
-        block["count"] for function in functions for block in function["ranges"]
-    )
+    return metrics["LayoutCount"], max(block["count"] for function in functions for block in function["ranges"])
 
 
 def test_page_with_5000_nodes_renders_and_filters_in_linear_work(browser, tmp_path, page):
     cluster, manifest = tmp_path / "cluster.json", Path("fixtures/quickstart/pod.yaml")
-    cluster.write_text(
-        dumps({"kind": "List", "apiVersion": "v1", "items": [node(f"n{i}") for i in range(5000)]})
-    )
+    cluster.write_text(dumps({"kind": "List", "apiVersion": "v1", "items": [node(f"n{i}") for i in range(5000)]}))
     browser.ask("Performance.enable")
     browser.ask("Profiler.enable")
     browser.ask("Profiler.startPreciseCoverage", callCount=True, detailed=True)

@@ -51,9 +51,7 @@ from kschedctl.writers.html.figures.axes import ticks
 from kschedctl.writers.html.page import html_pieces
 
 VOID = {"meta", "input"}
-EVIL = (
-    """</title><script>alert(1)</script><img src=x onerror=alert(1)>"' onmouseover='alert(1)' &amp; \u202e"""
-)
+EVIL = """</title><script>alert(1)</script><img src=x onerror=alert(1)>"' onmouseover='alert(1)' &amp; \u202e"""
 
 
 class Page(HTMLParser):
@@ -115,9 +113,7 @@ def everything(text):
             BarChart(text, [Bar(text, 3, text, Tone.YES), Bar(text, -2)], 1, text),
             TreeChart(text, [TreeBranch(text, text, Tone.NO, [TreeBranch(text)])]),
             PanelChart(text, [Panel(text, text, Tone.NO, [(text, [text])], chosen=True)]),
-            TimelineChart(
-                text, 1, [(text, Tone.NO)], [TimeLane(text, [TimeSpan(0, 1, 0)], [(0, text)])], text
-            ),
+            TimelineChart(text, 1, [(text, Tone.NO)], [TimeLane(text, [TimeSpan(0, 1, 0)], [(0, text)])], text),
             CurveChart(text, text, 1, [Curve(text, [(0, 1), (0.5, 2)])]),
             StackedBars(text, [text, text], [(text, [1, 2])]),
         ],
@@ -141,9 +137,7 @@ def test_all_input_is_escaped():
     plain, evil = Page(page(everything("p" * len(EVIL)))), Page(page(everything(EVIL)))
 
     assert [tag for tag, _ in evil.tags] == [tag for tag, _ in plain.tags]
-    assert [sorted(attributes) for _, attributes in evil.tags] == [
-        sorted(attributes) for _, attributes in plain.tags
-    ]
+    assert [sorted(attributes) for _, attributes in evil.tags] == [sorted(attributes) for _, attributes in plain.tags]
     assert any("<script>alert(1)</script>" in text for text in evil.texts)
     assert "\u202e" not in page(everything(EVIL))
 
@@ -166,9 +160,7 @@ def test_content_security_policy_allows_only_inline_style_and_script():
         "form-action": "'none'",
     }
     assert not any(
-        name in ("style", "src", "href", "srcset") or name.startswith("on")
-        for _, a in parsed.tags
-        for name in a
+        name in ("style", "src", "href", "srcset") or name.startswith("on") for _, a in parsed.tags for name in a
     )
     assert "://" not in text.replace("http://www.w3.org", "")
 
@@ -181,9 +173,7 @@ def test_nodes_can_be_linked_to_and_ids_are_unique():
 
 def test_each_node_group_has_one_tab_stop():
     group = NodeGroup("feasible", True, [(f"n{i}", "") for i in range(100)])
-    parsed = Page(
-        page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [NodeGrid("nodes", [group] * 2)]))
-    )
+    parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [NodeGrid("nodes", [group] * 2)])))
     assert [square["tabindex"] for square in parsed.all("i")].count("0") == 2
     assert {square["aria-label"] for square in parsed.all("i")} == {f"n{i}: feasible" for i in range(100)}
 
@@ -199,9 +189,7 @@ def test_quiet_page_shows_only_the_verdict():
     assert "41 points" not in text
 
 
-@pytest.mark.parametrize(
-    ("part", "width"), [(0.0, "0.0"), (0.5, "50.0"), (1.3, "100.0"), (-0.5, "0.0")], ids=str
-)
+@pytest.mark.parametrize(("part", "width"), [(0.0, "0.0"), (0.5, "50.0"), (1.3, "100.0"), (-0.5, "0.0")], ids=str)
 def test_percentage_bars_are_clamped_to_0_and_100(part, width):
     table = Table([Column("used", CellKind.SHARE)], [Row([FractionCell(part, "so much")])])
     parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), blocks=[table])))
@@ -245,17 +233,13 @@ def test_long_pod_list_is_collapsed():
 
 def test_tree_branch_with_many_children_is_collapsed():
     below = [TreeBranch(f"pod-{at}") for at in range(100)]
-    tree = TreeChart(
-        "who goes where", [TreeBranch("n1", children=below), TreeBranch("n2", children=below[:2])]
-    )
+    tree = TreeChart("who goes where", [TreeBranch("n1", children=below), TreeBranch("n2", children=below[:2])])
     parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [tree])))
     assert ["open" in details for details in parsed.all("details")] == [False, True]
 
 
 def test_timeline_rows_show_durations_and_events():
-    lane = TimeLane(
-        "web", [TimeSpan(0, 30, 1), TimeSpan(30, 40, 0)], [(0.0, "unschedulable"), (30.0, "bound to n1")]
-    )
+    lane = TimeLane("web", [TimeSpan(0, 30, 1), TimeSpan(30, 40, 0)], [(0.0, "unschedulable"), (30.0, "bound to n1")])
     lanes = TimelineChart("in time", 30, [("on its node", Tone.YES), ("waits", Tone.NO)], [lane, lane])
     parsed = Page(page(ReportDocument(Headline(Tone.YES, ""), build_charts=lambda: [lanes])))
     spans = [(piece["x"], piece["width"]) for piece in parsed.all("rect") if piece["class"].startswith("k")]

@@ -28,9 +28,7 @@ def nodes(count, prefix="n"):
 
 def test_reason_column_widens_when_node_lists_are_short():
     long = "claim data is bound to pv-1, which is only reachable in zone a"
-    lines = drawn(
-        ReasonsTable.single_group("why not", [Reason(long, ["n1"]), Reason("cordoned", ["n2", "n3"])])
-    )
+    lines = drawn(ReasonsTable.single_group("why not", [Reason(long, ["n1"]), Reason("cordoned", ["n2", "n3"])]))
 
     assert lines == [
         f"  {'WHY NOT':{len(long)}}  COUNT  NODES",
@@ -50,9 +48,7 @@ def test_reason_that_applies_to_every_node_shows_all(total, shown):
 
 @pytest.mark.parametrize("wide", [False, True])
 def test_more_than_six_reasons_require_wide_output(wide):
-    lines = drawn(
-        ReasonsTable.single_group("why not", [Reason(f"reason {i}", ["n1"]) for i in range(8)]), wide=wide
-    )
+    lines = drawn(ReasonsTable.single_group("why not", [Reason(f"reason {i}", ["n1"]) for i in range(8)]), wide=wide)
 
     assert len(lines) == (9 if wide else 8)
     assert ("2 more reasons, see -o wide" in lines[-1]) is not wide
@@ -85,8 +81,7 @@ def test_long_taint_key_is_not_wrapped_to_fit_more_nodes():
     group = ReasonsForPods("Pod/a", "Pod/a", [Reason(taint, nodes(40)), Reason("cordoned", ["n1"])])
 
     assert (
-        "node-role.kubernetes.io/control-plane:NoSchedule"
-        in " ".join(drawn(ReasonsTable("pending", [group]))).split()
+        "node-role.kubernetes.io/control-plane:NoSchedule" in " ".join(drawn(ReasonsTable("pending", [group]))).split()
     )
 
 

@@ -30,9 +30,7 @@ def _why(nodes):
             ReasonsTable.single_group("why not", [_why([_NODE, f"{_NODE}2"])], 3),
             id="reasons above long names",
         ),
-        pytest.param(
-            ReasonsTable.single_group("why not", [_why(["n1"])], 3), id="reasons beside short names"
-        ),
+        pytest.param(ReasonsTable.single_group("why not", [_why(["n1"])], 3), id="reasons beside short names"),
     ],
 )
 def test_long_names_wrap_only_at_separators(block, width):
@@ -40,8 +38,6 @@ def test_long_names_wrap_only_at_separators(block, width):
     look = DisplayOptions(width=width)
     lines = "".join(table_pieces([document], look)).splitlines()
     ends = {piece for word in _TAINT.split() for piece in split_at_separators(word)}
-    words = [
-        word for line in lines for word in line.split() if any(word in end and word != end for end in ends)
-    ]
+    words = [word for line in lines for word in line.split() if any(word in end and word != end for end in ends)]
     assert [word for word in words if word not in ("no", "node", "is", "not")] == []
     assert max(map(len, lines)) <= width

@@ -34,9 +34,7 @@ class ExistingPodIndex:
     def store(self) -> ObjectStore:
         """Everything except nodes and pods."""
         return ObjectStore(
-            api_object
-            for api_object in self._objects
-            if type(api_object) is not Pod and type(api_object) is not Node
+            api_object for api_object in self._objects if type(api_object) is not Pod and type(api_object) is not Node
         )
 
     @cached_property
@@ -48,17 +46,14 @@ class ExistingPodIndex:
             if any(p.spec.scheduler_name in PLATFORM_BY_SCHEDULER for p in pods)
         }
         return frozenset(
-            sample.scheduler_name
-            for namespace_name in namespaces
-            for sample in self.samples_in(namespace_name)
+            sample.scheduler_name for namespace_name in namespaces for sample in self.samples_in(namespace_name)
         )
 
     def sample_for(self, owners: Sequence[WorkloadKey]) -> WorkloadSample | None:
         """Return the sample of the nearest owner that has pods."""
         controllers = self._controllers_in(owners[0].namespace)
         return next(
-            (self._workload_sample(workload_key) for workload_key in owners if workload_key in controllers),
-            None,
+            (self._workload_sample(workload_key) for workload_key in owners if workload_key in controllers), None
         )
 
     def samples_in(self, namespace: str) -> Iterator[WorkloadSample]:
@@ -92,8 +87,7 @@ class ExistingPodIndex:
         if workload_key not in self._sample_by_workload:
             pod_groups = self._pods_by_controller[workload_key.namespace][workload_key]
             pods = max(
-                (sorted(pods, key=_recency_key, reverse=True) for pods in pod_groups),
-                key=lambda p: _recency_key(p[0]),
+                (sorted(pods, key=_recency_key, reverse=True) for pods in pod_groups), key=lambda p: _recency_key(p[0])
             )
             owners = owner_chain(pods[0], self.store)
             workload = next(filter(None, (_find_workload(owner, self.store) for owner in owners)), None)
@@ -137,24 +131,17 @@ def _pods_of_current_template(workload: Workload, pods: list[Pod]) -> list[Pod]:
         case StatefulSet() if workload.status.update_revision:
             current_revision = workload.status.update_revision
         case DaemonSet() if GENERATION_ANNOTATION in workload.metadata.annotations:
-            revision_label, current_revision = (
-                GENERATION_LABEL,
-                workload.metadata.annotations[GENERATION_ANNOTATION],
-            )
+            revision_label, current_revision = (GENERATION_LABEL, workload.metadata.annotations[GENERATION_ANNOTATION])
         case StatefulSet() | DaemonSet() if (
             update_strategy := workload.spec.update_strategy
         ) and update_strategy.type == "OnDelete":
             return []
-        case StatefulSet() | DaemonSet() | Deployment() if not _image_names(template) <= _image_names(
-            pods[0].spec
-        ):
+        case StatefulSet() | DaemonSet() | Deployment() if not _image_names(template) <= _image_names(pods[0].spec):
             return []
     pods = [pod for pod in pods if pod.metadata.labels.get(revision_label) == current_revision]
     # Admission adds containers but does not remove them.
     is_complete = (
-        pods
-        and template.containers
-        and containers_by_name(template).keys() <= containers_by_name(pods[0].spec).keys()
+        pods and template.containers and containers_by_name(template).keys() <= containers_by_name(pods[0].spec).keys()
     )
     return pods if is_complete else []
 

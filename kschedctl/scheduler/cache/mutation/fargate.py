@@ -18,11 +18,7 @@ from kschedctl.objects.pod_requests import CPU, MEMORY, PODS, container_totals, 
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.well_known import HOSTNAME
 
-_RESOURCE_RANGES: Final = {
-    CPU: ("250m", "16"),
-    MEMORY: ("512Mi", "120Gi"),
-    "ephemeral-storage": ("20Gi", "175Gi"),
-}
+_RESOURCE_RANGES: Final = {CPU: ("250m", "16"), MEMORY: ("512Mi", "120Gi"), "ephemeral-storage": ("20Gi", "175Gi")}
 """The smallest and largest amount that Fargate offers. The steps in between affect only the price."""
 
 
@@ -33,18 +29,11 @@ def is_fargate_node(node: Node) -> bool:
 
 def fargate_node(pod: AdmittedPod, used_names: Container[str]) -> Node:
     """Return the node for a pod. The pod does not fit it if it needs what Fargate lacks, such as a GPU."""
-    node_name = next(
-        node_name for n in count(1) if (node_name := f"fargate-{pod.name}-{n}") not in used_names
-    )
-    total_requests = container_totals(
-        pod.spec, lambda container: parse_quantities(container.resources.requests)
-    )
+    node_name = next(node_name for n in count(1) if (node_name := f"fargate-{pod.name}-{n}") not in used_names)
+    total_requests = container_totals(pod.spec, lambda container: parse_quantities(container.resources.requests))
     node_resources: ResourceList = {
         resource: str(
-            min(
-                max(total_requests.get(resource, ZERO), parse_quantity(min_quantity)),
-                parse_quantity(max_quantity),
-            )
+            min(max(total_requests.get(resource, ZERO), parse_quantity(min_quantity)), parse_quantity(max_quantity))
         )
         for resource, (min_quantity, max_quantity) in _RESOURCE_RANGES.items()
     }

@@ -68,17 +68,12 @@ class MutationLearner:
                 peer_sample = min(
                     peer_samples,
                     key=lambda peer_sample: len(
-                        _request_overrides(peer_sample.pod, injector).keys()
-                        - _request_overrides(pod, injector).keys()
+                        _request_overrides(peer_sample.pod, injector).keys() - _request_overrides(pod, injector).keys()
                     ),
                 )
-                _note_changes(
-                    draft, peer_sample, list(_add_containers(draft, peer_sample, injector.containers))
-                )
+                _note_changes(draft, peer_sample, list(_add_containers(draft, peer_sample, injector.containers)))
 
-    def _common_additions(
-        self, pod: Pod, namespace: ObjectMeta
-    ) -> tuple[WorkloadSample | None, AdmissionAdditions]:
+    def _common_additions(self, pod: Pod, namespace: ObjectMeta) -> tuple[WorkloadSample | None, AdmissionAdditions]:
         """Return what every workload in the namespace with the same injection settings received."""
         injection_settings = _injection_settings(pod, namespace)
         if (cache_key := (pod.namespace, injection_settings)) not in self._common_additions_cache:
@@ -101,9 +96,7 @@ class MutationLearner:
         if (cache_key := (namespace, injector.containers[0])) not in self._injected_peers_cache:
             peer_samples = self._existing_pods.samples_in(namespace)
             self._injected_peers_cache[cache_key] = [
-                peer_sample
-                for peer_sample in peer_samples
-                if cache_key[1] in peer_sample.additions.containers
+                peer_sample for peer_sample in peer_samples if cache_key[1] in peer_sample.additions.containers
             ]
         return self._injected_peers_cache[cache_key]
 
@@ -113,8 +106,7 @@ def missing_injectors(draft: PodDraft, namespace: ObjectMeta) -> list[Injector]:
     return [
         injector
         for injector in INJECTORS
-        if injector.applies(draft.pod, namespace)
-        and injector.containers[0] not in containers_by_name(draft.spec)
+        if injector.applies(draft.pod, namespace) and injector.containers[0] not in containers_by_name(draft.spec)
     ]
 
 
@@ -144,9 +136,7 @@ def _excluded_containers(pod: Pod, namespace: ObjectMeta, sample: WorkloadSample
             yield from injector.containers
 
 
-def _add_containers(
-    draft: PodDraft, sample: WorkloadSample, container_names: Collection[str]
-) -> Iterator[str]:
+def _add_containers(draft: PodDraft, sample: WorkloadSample, container_names: Collection[str]) -> Iterator[str]:
     existing_containers = containers_by_name(draft.spec)
     added_containers = {
         container_name: _container_with_overrides(draft, sample, container_name)
@@ -168,19 +158,11 @@ def _with_containers(spec: PodSpec, sample_spec: PodSpec, added_containers: dict
         containers_by_name(spec),
     )
     split_index = next(
-        (
-            index
-            for index, container_name in enumerate(init_container_names)
-            if container_name in declared_containers
-        ),
+        (index for index, container_name in enumerate(init_container_names) if container_name in declared_containers),
         len(init_container_names),
     )
     leading_init_containers, trailing_init_containers = (
-        [
-            added_containers[container_name]
-            for container_name in name_slice
-            if container_name in added_containers
-        ]
+        [added_containers[container_name] for container_name in name_slice if container_name in added_containers]
         for name_slice in (init_container_names[:split_index], init_container_names[split_index:])
     )
     regular_containers = (
@@ -214,9 +196,7 @@ def _container_with_overrides(draft: PodDraft, sample: WorkloadSample, container
     return container
 
 
-def _set_requests(
-    draft: PodDraft, sample: WorkloadSample, vpa_managed: Collection[tuple[str, str]]
-) -> Iterator[str]:
+def _set_requests(draft: PodDraft, sample: WorkloadSample, vpa_managed: Collection[tuple[str, str]]) -> Iterator[str]:
     """Carry over a changed request if it cannot have come from an in-place resize of some replicas."""
     for changed_request in sample.changed_requests:
         container_name, resource, highest_request = (
@@ -238,9 +218,7 @@ def _set_requests(
             draft.replace_container(with_request(container, resource, highest_request))
             yield f"{resource} {highest_request} for container {container_name}"
         else:
-            actual_range_text = " to ".join(
-                map(str, dict.fromkeys((changed_request.actual[0], highest_request)))
-            )
+            actual_range_text = " to ".join(map(str, dict.fromkeys((changed_request.actual[0], highest_request))))
             draft.warn(
                 f"container {container_name} requests {resource} {actual_range_text} in "
                 f"existing pods but {changed_request.declared} in "

@@ -27,10 +27,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
 from kschedctl.scheduler.cache.mutation.existing_pods import ExistingPodIndex, owner_chain
 from kschedctl.scheduler.cache.mutation.learned_mutations import MutationLearner, missing_injectors
-from kschedctl.scheduler.cache.mutation.platform_admission import (
-    merge_namespace_selector,
-    tolerate_extended_resources,
-)
+from kschedctl.scheduler.cache.mutation.platform_admission import merge_namespace_selector, tolerate_extended_resources
 from kschedctl.scheduler.cache.mutation.pod_draft import PodDraft
 from kschedctl.scheduler.cache.mutation.request_policy import RequestPolicy, detect_request_policy
 from kschedctl.scheduler.cache.mutation.vertical_autoscaler import apply_vpa, recommendations, vpas_by_target
@@ -65,13 +62,7 @@ class PodMutator:
         return self.platform in (EKS, UNDETECTED)
 
     def admit(
-        self,
-        pod: Pod,
-        admission: AdmissionChain,
-        store: ObjectStore,
-        profiles: Collection[str],
-        *,
-        existing: bool,
+        self, pod: Pod, admission: AdmissionChain, store: ObjectStore, profiles: Collection[str], *, existing: bool
     ) -> AdmittedPod | AdmissionRejection:
         """Mutate and admit a pod.
 
@@ -97,10 +88,7 @@ class PodMutator:
         metadata = replace(pod.metadata, name="") if pod.metadata.owner_references else pod.metadata
         mutation_key = store, admission, profiles, existing, metadata, pod.spec
         if self._last_mutation is None or self._last_mutation[0] != mutation_key:
-            self._last_mutation = (
-                mutation_key,
-                self._mutate(pod, admission, store, profiles, existing=existing),
-            )
+            self._last_mutation = (mutation_key, self._mutate(pod, admission, store, profiles, existing=existing))
         draft = self._last_mutation[1]
         if isinstance(draft, AdmissionRejection):
             return draft
@@ -119,22 +107,14 @@ class PodMutator:
         return _find_vpa(owner_chain(pod, store), self._current_vpas(store))
 
     def _mutate(
-        self,
-        pod: Pod,
-        admission: AdmissionChain,
-        store: ObjectStore,
-        profiles: Collection[str],
-        *,
-        existing: bool,
+        self, pod: Pod, admission: AdmissionChain, store: ObjectStore, profiles: Collection[str], *, existing: bool
     ) -> PodDraft | AdmissionRejection:
         owners, platform = owner_chain(pod, store), self.platform
         draft = PodDraft(pod, str(owners[-1]), pod.spec)
         vpa = _find_vpa(owners, self._current_vpas(store))
         if not existing:
             if platform.selector_annotation and (
-                selector_rejection := merge_namespace_selector(
-                    draft, platform, store, self._existing_pods.store
-                )
+                selector_rejection := merge_namespace_selector(draft, platform, store, self._existing_pods.store)
             ):
                 return selector_rejection
             # A pod that the API server returned, even from a dry run, has been through the webhooks.
@@ -149,11 +129,7 @@ class PodMutator:
         return draft
 
     def _run_webhooks(
-        self,
-        draft: PodDraft,
-        owners: Sequence[WorkloadKey],
-        store: ObjectStore,
-        vpa: VerticalPodAutoscaler | None,
+        self, draft: PodDraft, owners: Sequence[WorkloadKey], store: ObjectStore, vpa: VerticalPodAutoscaler | None
     ) -> None:
         namespace = applied_namespace(draft.pod, store, self._existing_pods.store)
         if self._learns_mutations:
@@ -175,9 +151,7 @@ class PodMutator:
                 draft.spec = replace(draft.spec, scheduler_name=GKE_BIN_PACKING)
                 draft.note(f"added schedulerName {GKE_BIN_PACKING}, as on the cluster's other pods")
         uncounted_reason = (
-            "the namespace has no injected pod to learn from"
-            if self._learns_mutations
-            else "learning is turned off"
+            "the namespace has no injected pod to learn from" if self._learns_mutations else "learning is turned off"
         )
         for injector in missing_injectors(draft, namespace):
             draft.warn(
@@ -210,8 +184,6 @@ def _assume_platform(draft: PodDraft) -> None:
     """Evaluate a pod that names a platform's scheduler although the input does not show that platform."""
     scheduler_name = draft.spec.scheduler_name
     if (platform := PLATFORM_BY_SCHEDULER.get(scheduler_name)) is not None:
-        draft.warn(
-            f"assuming that {scheduler_name} runs in this cluster; confirm with --platform {platform.name}"
-        )
+        draft.warn(f"assuming that {scheduler_name} runs in this cluster; confirm with --platform {platform.name}")
         if scheduler_name != FARGATE_SCHEDULER:
             draft.spec = replace(draft.spec, scheduler_name=DEFAULT_SCHEDULER)

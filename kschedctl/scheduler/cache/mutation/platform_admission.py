@@ -48,13 +48,9 @@ def detect_platform(objects: Sequence[TopLevel], version: str = "") -> Platform:
     platform_by_scheduler = UNDETECTED
     for api_object in objects:
         if type(api_object) is Pod:
-            if (
-                api_object.spec.scheduler_name in PLATFORM_BY_SCHEDULER
-            ):  # weaker evidence: a manifest can name any
+            if api_object.spec.scheduler_name in PLATFORM_BY_SCHEDULER:  # weaker evidence: a manifest can name any
                 platform_by_scheduler = PLATFORM_BY_SCHEDULER[api_object.spec.scheduler_name]
-        elif type(api_object) is Node and (
-            labels := platform_by_label.keys() & api_object.metadata.labels.keys()
-        ):
+        elif type(api_object) is Node and (labels := platform_by_label.keys() & api_object.metadata.labels.keys()):
             return platform_by_label[min(labels)]
         elif type(api_object) is OpenShiftScheduler or (
             type(api_object) is Namespace and api_object.name == "openshift-kube-scheduler"
@@ -85,9 +81,7 @@ def tolerate_extended_resources(draft: PodDraft, platform: Platform) -> None:
     ]:
         draft.spec = replace(draft.spec, tolerations=(*tolerations, *added_tolerations))
         toleration_keys = ", ".join(toleration.key for toleration in added_tolerations)
-        draft.note(
-            f"added a toleration for {toleration_keys} (ExtendedResourceToleration on {platform.name})"
-        )
+        draft.note(f"added a toleration for {toleration_keys} (ExtendedResourceToleration on {platform.name})")
 
 
 def merge_namespace_selector(
@@ -111,7 +105,5 @@ def merge_namespace_selector(
         )
     if not namespace_selector.keys() <= pod_selector.keys():
         draft.spec = replace(draft.spec, node_selector=pod_selector | namespace_selector)
-        draft.note(
-            f"added nodeSelector {selector_text} (set for namespace {draft.pod.namespace} on {platform.name})"
-        )
+        draft.note(f"added nodeSelector {selector_text} (set for namespace {draft.pod.namespace} on {platform.name})")
     return None

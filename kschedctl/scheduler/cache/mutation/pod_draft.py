@@ -70,8 +70,7 @@ def with_request(container: Container, resource: str, amount: RawQuantity) -> Co
     if must_be_equal or parse_quantity(limits.get(resource, amount)) < parse_quantity(amount):
         limits = limits | {resource: amount}
     return replace(
-        container,
-        resources=replace(resources, requests=resources.requests | {resource: amount}, limits=limits),
+        container, resources=replace(resources, requests=resources.requests | {resource: amount}, limits=limits)
     )
 
 

@@ -86,9 +86,7 @@ def _has_safeguard_spread(spec: PodSpec) -> bool:
         (constraint.topology_key, constraint.max_skew, constraint.when_unsatisfiable)
         for constraint in spec.topology_spread_constraints
     ]
-    return anti_affinity_terms == [(HOSTNAME, 100)] and spread_constraints == [
-        (HOSTNAME, 1, "ScheduleAnyway")
-    ]
+    return anti_affinity_terms == [(HOSTNAME, 100)] and spread_constraints == [(HOSTNAME, 1, "ScheduleAnyway")]
 
 
 def _sizing_key(spec: PodSpec) -> object:

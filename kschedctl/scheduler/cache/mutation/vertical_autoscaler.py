@@ -31,8 +31,7 @@ def vpas_by_target(store: ObjectStore, loaded_store: ObjectStore) -> dict[Worklo
                 vpa.spec.target_ref,
             )
             active_vpas.setdefault(
-                WorkloadKey(target_ref.kind, vpa.namespace, target_ref.name),
-                replace(vpa, status=live_vpa.status),
+                WorkloadKey(target_ref.kind, vpa.namespace, target_ref.name), replace(vpa, status=live_vpa.status)
             )
     return active_vpas
 
@@ -41,15 +40,11 @@ def recommendations(vpa: VerticalPodAutoscaler) -> Iterator[tuple[str, str, RawQ
     """Yield the container, resource and amount of each request that a VPA sets."""
     for recommendation in vpa.status.recommendation.container_recommendations:
         policy = _container_policy(vpa, recommendation.container_name)
-        controlled_resources = (
-            (CPU, MEMORY) if policy.controlled_resources is None else policy.controlled_resources
-        )
+        controlled_resources = (CPU, MEMORY) if policy.controlled_resources is None else policy.controlled_resources
         for resource, amount in recommendation.target.items():
             if policy.mode != "Off" and resource in controlled_resources:
                 at_least_minimum = max(amount, policy.min_allowed.get(resource, amount), key=parse_quantity)
-                max_allowed = policy.max_allowed.get(
-                    resource, "0"
-                )  # as in maybeCapToMax, zero means no maximum
+                max_allowed = policy.max_allowed.get(resource, "0")  # as in maybeCapToMax, zero means no maximum
                 yield (
                     recommendation.container_name,
                     resource,
@@ -65,10 +60,7 @@ def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequenc
         c.name: c for c in apply_limit_ranges(default_pod_spec(draft.spec), limit_ranges).containers
     }
     limit_items = [
-        limit_item
-        for limits in limit_ranges
-        for limit_item in limits.spec.limits
-        if limit_item.type == "Container"
+        limit_item for limits in limit_ranges for limit_item in limits.spec.limits if limit_item.type == "Container"
     ]
     resized_containers = dict(original_containers)
     for container_name, resource, amount in recommendations(vpa):
@@ -76,9 +68,7 @@ def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequenc
             continue
         # A fix for an existing pod must not depend on that pod being recreated with lower requests.
         current_request = resized_containers[container_name].resources.requests.get(resource, "0")
-        if not draft.pod.metadata.creation_timestamp or parse_quantity(current_request) < parse_quantity(
-            amount
-        ):
+        if not draft.pod.metadata.creation_timestamp or parse_quantity(current_request) < parse_quantity(amount):
             resized_containers[container_name] = _resize_container(
                 resized_containers[container_name],
                 resource,
@@ -94,21 +84,15 @@ def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequenc
     for container in changed_containers:
         draft.replace_container(container)
     if changed_containers:
-        requests_text = ", ".join(
-            f"{c.name} ({format_requests(c.resources.requests)})" for c in changed_containers
-        )
+        requests_text = ", ".join(f"{c.name} ({format_requests(c.resources.requests)})" for c in changed_containers)
         draft.note(f"VerticalPodAutoscaler {vpa.name} sets the requests of {requests_text}")
     elif not vpa.status.recommendation.container_recommendations:
-        draft.note(
-            f"VerticalPodAutoscaler {vpa.name} has no recommendation yet and may change requests later"
-        )
+        draft.note(f"VerticalPodAutoscaler {vpa.name} has no recommendation yet and may change requests later")
     if vpa.spec.startup_boost or any(p.startup_boost for p in vpa.spec.resource_policy.container_policies):
         draft.warn(f"the startupBoost of VerticalPodAutoscaler {vpa.name} is not counted")
 
 
-def pending_increases(
-    pod: Pod, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange]
-) -> Iterator[bool]:
+def pending_increases(pod: Pod, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange]) -> Iterator[bool]:
     """For each request of a running pod that the updater may raise, yield whether the update is already due.
 
     It is due below the lower bound. Within the bounds, the updater needs a difference of 10% and an age of 12 hours.
@@ -128,9 +112,7 @@ def pending_increases(
                 parse_quantity(amount).nano,
             )
             lower_bound = lower_bounds.get(old_container.name, {}).get(resource)
-            is_below_lower_bound = (
-                lower_bound is not None and current_request < parse_quantity(lower_bound).nano
-            )
+            is_below_lower_bound = lower_bound is not None and current_request < parse_quantity(lower_bound).nano
             if current_request < target_request and (
                 is_below_lower_bound or current_request * 11 <= target_request * 10
             ):
@@ -167,14 +149,11 @@ def _resize_container(
             for limit_item in limit_items
             if resource in limit_item.max
         )
-        amount = min(
-            [amount, *(f"{request_cap}{unit_suffix}" for request_cap in request_caps)], key=parse_quantity
-        )
+        amount = min([amount, *(f"{request_cap}{unit_suffix}" for request_cap in request_caps)], key=parse_quantity)
         if _to_resource_units(resource, amount) != request:
             limits[resource] = f"{_to_resource_units(resource, amount) * limit // request}{unit_suffix}"
     return replace(
-        container,
-        resources=replace(resources, requests=resources.requests | {resource: amount}, limits=limits),
+        container, resources=replace(resources, requests=resources.requests | {resource: amount}, limits=limits)
     )
 
 

@@ -84,11 +84,7 @@ class WorkloadSample:
     """
 
     def __init__(
-        self,
-        replicas: Sequence[Pod],
-        template: PodSpec | None,
-        owners: Sequence[WorkloadKey],
-        store: ObjectStore,
+        self, replicas: Sequence[Pod], template: PodSpec | None, owners: Sequence[WorkloadKey], store: ObjectStore
     ) -> None:
         self.replicas, self.pod, self.template, self.owners = replicas, replicas[0], template, owners
         self._store = store
@@ -116,9 +112,7 @@ class WorkloadSample:
         spec, template = self.pod.spec, self.template
         container_names = frozenset(containers_by_name(spec))
         if template is None:
-            return AdmissionAdditions(
-                container_names & INJECTED_CONTAINERS, scheduler_name=self.scheduler_name
-            )
+            return AdmissionAdditions(container_names & INJECTED_CONTAINERS, scheduler_name=self.scheduler_name)
         runtime_class = self._store.find(RuntimeClass, template.runtime_class_name or "")
         runtime_scheduling = (runtime_class.scheduling if runtime_class else None) or RuntimeClassScheduling()
         declared_tolerations = (*template.tolerations, *runtime_scheduling.tolerations)
@@ -149,9 +143,7 @@ class WorkloadSample:
         if self.template is None:
             return frozenset()
         priority_class = self._store.find(PriorityClass, spec.priority_class_name)
-        is_default = (
-            priority_class and priority_class.global_default and not self.template.priority_class_name
-        )
+        is_default = priority_class and priority_class.global_default and not self.template.priority_class_name
         # Fargate sets a class too, but its pods never compete for a node.
         if is_default or spec.scheduler_name == FARGATE_SCHEDULER:
             spec = replace(spec, priority_class_name="")
@@ -180,9 +172,7 @@ class WorkloadSample:
         return [
             change
             for name, container in containers_by_name(self.template).items()
-            for change in _changed_requests(
-                container, [replica[name] for replica in replicas if name in replica]
-            )
+            for change in _changed_requests(container, [replica[name] for replica in replicas if name in replica])
             if change.resource in container_requests(container)
             or change.resource not in container_requests(defaulted_containers[name])
         ]
@@ -208,15 +198,10 @@ def _changed_requests(container: Container, replicas: Sequence[Container]) -> It
             parse_quantity(raw_quantity): raw_quantity
             for raw_quantity in dict.fromkeys(requests.get(resource, "0") for requests in actual_requests)
         }
-        declared_amount = (
-            parse_quantity(declared_requests[resource]) if resource in declared_requests else ZERO
-        )
+        declared_amount = parse_quantity(declared_requests[resource]) if resource in declared_requests else ZERO
         if raw_by_quantity.keys() != {declared_amount}:
             yield ChangedRequest(
-                container.name,
-                resource,
-                declared_amount,
-                tuple(raw_by_quantity[v] for v in sorted(raw_by_quantity)),
+                container.name, resource, declared_amount, tuple(raw_by_quantity[v] for v in sorted(raw_by_quantity))
             )
 
 

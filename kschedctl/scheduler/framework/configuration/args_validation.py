@@ -82,10 +82,7 @@ def validate_fit_args(args: NodeResourcesFitArgs, facts: VersionBehavior) -> lis
 
 def _validate_default_preemption_args(args: DefaultPreemptionArgs, path: str) -> list[str]:
     min_percentage, min_absolute = args.min_candidate_nodes_percentage, args.min_candidate_nodes_absolute
-    percentage_path, absolute_path = (
-        f"{path}.minCandidateNodesPercentage",
-        f"{path}.minCandidateNodesAbsolute",
-    )
+    percentage_path, absolute_path = (f"{path}.minCandidateNodesPercentage", f"{path}.minCandidateNodesAbsolute")
     problems = []
     if not 0 <= min_percentage <= 100:
         problems.append(invalid(percentage_path, min_percentage, _PERCENT_RANGE_ERROR))
@@ -100,9 +97,7 @@ def _validate_default_preemption_args(args: DefaultPreemptionArgs, path: str) ->
 
 def _validate_inter_pod_affinity_args(args: InterPodAffinityArgs, path: str) -> list[str]:
     weight = args.hard_pod_affinity_weight
-    return (
-        [] if 0 <= weight <= 100 else [invalid(f"{path}.hardPodAffinityWeight", weight, _PERCENT_RANGE_ERROR)]
-    )
+    return [] if 0 <= weight <= 100 else [invalid(f"{path}.hardPodAffinityWeight", weight, _PERCENT_RANGE_ERROR)]
 
 
 def _validate_node_affinity_args(args: NodeAffinityArgs, path: str) -> list[str]:
@@ -113,15 +108,11 @@ def _validate_node_affinity_args(args: NodeAffinityArgs, path: str) -> list[str]
     affinity_path = f"{path}.addedAffinity"
     try:
         if affinity.required is not None:
-            parse_node_selector(
-                affinity.required, f"{affinity_path}.requiredDuringSchedulingIgnoredDuringExecution"
-            )
+            parse_node_selector(affinity.required, f"{affinity_path}.requiredDuringSchedulingIgnoredDuringExecution")
     except SelectorError as error:
         problems += error.problems
     try:
-        parse_preferred_terms(
-            affinity.preferred, f"{affinity_path}.preferredDuringSchedulingIgnoredDuringExecution"
-        )
+        parse_preferred_terms(affinity.preferred, f"{affinity_path}.preferredDuringSchedulingIgnoredDuringExecution")
     except SelectorError as error:
         problems += error.problems
     return problems
@@ -171,9 +162,7 @@ def _validate_default_constraint(constraint: TopologySpreadConstraint, path: str
     if not when_unsatisfiable:
         problems.append(_empty_field_error(f"{path}.whenUnsatisfiable"))
     elif when_unsatisfiable not in _WHEN_UNSATISFIABLE_VALUES:
-        problems.append(
-            unsupported(f"{path}.whenUnsatisfiable", when_unsatisfiable, _WHEN_UNSATISFIABLE_VALUES)
-        )
+        problems.append(unsupported(f"{path}.whenUnsatisfiable", when_unsatisfiable, _WHEN_UNSATISFIABLE_VALUES))
     if constraint.label_selector is not None:
         error_detail = "constraint must not define a selector, as they deduced for each pod"
         problems.append(forbidden(f"{path}.labelSelector", error_detail))
@@ -184,9 +173,7 @@ def _empty_field_error(path: str) -> str:
     return required(path, "can not be empty")
 
 
-def _validate_volume_binding_args(
-    args: VolumeBindingArgs, path: str, feature_gates: FeatureGates
-) -> list[str]:
+def _validate_volume_binding_args(args: VolumeBindingArgs, path: str, feature_gates: FeatureGates) -> list[str]:
     problems = []
     if args.bind_timeout_seconds < 0:
         error_detail = "invalid BindTimeoutSeconds, should not be a negative value"
@@ -195,9 +182,7 @@ def _validate_volume_binding_args(
     if feature_gates.enabled("StorageCapacityScoring"):
         problems += _validate_function_shape(args.shape or (), field_path)
     elif args.shape is not None:
-        error_detail = (
-            "unexpected field `shape`, remove it or turn on the feature gate StorageCapacityScoring"
-        )
+        error_detail = "unexpected field `shape`, remove it or turn on the feature gate StorageCapacityScoring"
         shape_points = [
             {"Utilization": shape_point.utilization, "Score": shape_point.score} for shape_point in args.shape
         ]
@@ -205,9 +190,7 @@ def _validate_volume_binding_args(
     return problems
 
 
-def _validate_dynamic_resources_args(
-    args: DynamicResourcesArgs, path: str, feature_gates: FeatureGates
-) -> list[str]:
+def _validate_dynamic_resources_args(args: DynamicResourcesArgs, path: str, feature_gates: FeatureGates) -> list[str]:
     problems = []
     if (timeout := args.filter_timeout) is not None:
         field_path = f"{path}.filterTimeout"
@@ -218,9 +201,7 @@ def _validate_dynamic_resources_args(
     if (timeout := args.binding_timeout) is not None:
         field_path = f"{path}.bindingTimeout"
         if not has_binding_timeout(feature_gates):
-            error_detail = (
-                "DRADeviceBindingConditions or DRAResourceClaimDeviceStatus feature gate is disabled"
-            )
+            error_detail = "DRADeviceBindingConditions or DRAResourceClaimDeviceStatus feature gate is disabled"
             problems.append(forbidden(field_path, error_detail))
         elif timeout < Duration.from_seconds(1):
             problems.append(invalid(field_path, str(timeout), "must be at least 1 second"))
@@ -230,9 +211,7 @@ def _validate_dynamic_resources_args(
 def _validate_resource_weights(resources: Sequence[ResourceSpec], path: str) -> list[str]:
     return [
         invalid(
-            f"{path}[{i}].weight",
-            resource.weight,
-            f"resource weight of {resource.name} not in valid range (0, 100]",
+            f"{path}[{i}].weight", resource.weight, f"resource weight of {resource.name} not in valid range (0, 100]"
         )
         for i, resource in enumerate(resources)
         if not 0 < resource.weight <= 100
@@ -243,11 +222,7 @@ def _validate_strategy_shape(strategy: ScoringStrategy, version_behavior: Versio
     """Validate the scoring curve. Older versions check its shape but do not require it."""
     ratio_curve = strategy.requested_to_capacity_ratio
     if not version_behavior.strategy_needs_its_curve:
-        return (
-            []
-            if ratio_curve is None
-            else _validate_function_shape(ratio_curve.shape, "scoringStrategy.shape")
-        )
+        return [] if ratio_curve is None else _validate_function_shape(ratio_curve.shape, "scoringStrategy.shape")
     field_path = "scoringStrategy.requestedToCapacityRatio"
     needs_curve = strategy.type == REQUESTED_TO_CAPACITY_RATIO
     if ratio_curve is None:
@@ -272,9 +247,7 @@ def _validate_function_shape(shape_points: Sequence[UtilizationShapePoint], path
             break
     for i, shape_point in enumerate(shape_points):
         if not 0 <= shape_point.utilization <= 100:
-            problems.append(
-                invalid(f"{path}[{i}].utilization", shape_point.utilization, _PERCENT_RANGE_ERROR)
-            )
+            problems.append(invalid(f"{path}[{i}].utilization", shape_point.utilization, _PERCENT_RANGE_ERROR))
         if not 0 <= shape_point.score <= 10:
             problems.append(invalid(f"{path}[{i}].score", shape_point.score, "not in valid range [0, 10]"))
     return problems

@@ -16,11 +16,7 @@ from kschedctl.objects.go_semantics import quote
 from kschedctl.scheduler.framework.configuration.base import API_VERSION, GROUP, KIND
 from kschedctl.scheduler.framework.configuration.duration import Duration, parse_duration
 from kschedctl.scheduler.framework.configuration.plugin_args import DynamicResourcesArgs, PluginArgs
-from kschedctl.scheduler.framework.configuration.types import (
-    KubeSchedulerConfiguration,
-    KubeSchedulerProfile,
-    Plugins,
-)
+from kschedctl.scheduler.framework.configuration.types import KubeSchedulerConfiguration, KubeSchedulerProfile, Plugins
 from kschedctl.scheduler.framework.versions import Version, VersionBehavior
 
 S = TypeVar("S", bound=msgspec.Struct)
@@ -96,13 +92,10 @@ def _check_kind(raw_config: object, args_types: ArgsTypes) -> None:
     if not api_version:
         raise ConfigurationError("Object 'apiVersion' is missing", hint=_EXPECTED_KIND_HINT)
     if api_version != API_VERSION or str(kind) not in _registered_kinds(args_types):
-        raise ConfigurationError(
-            _not_registered_message(kind, api_version), hint=_wrong_kind_hint(raw_config)
-        )
+        raise ConfigurationError(_not_registered_message(kind, api_version), hint=_wrong_kind_hint(raw_config))
     if kind != KIND:
         raise ConfigurationError(
-            f"couldn't decode as KubeSchedulerConfiguration, got {GROUP}/v1, Kind={kind}: ",
-            hint=_EXPECTED_KIND_HINT,
+            f"couldn't decode as KubeSchedulerConfiguration, got {GROUP}/v1, Kind={kind}: ", hint=_EXPECTED_KIND_HINT
         )
 
 
@@ -113,9 +106,7 @@ def _wrong_kind_hint(raw_config: Mapping[str, Any]) -> str:
     return _TRANSLATE_HINT if is_legacy(raw_config) else _EXPECTED_KIND_HINT
 
 
-_TRANSLATE_HINT: Final = (
-    f"This is a legacy format. Use kschedctl config translate to convert it to {API_VERSION}."
-)
+_TRANSLATE_HINT: Final = f"This is a legacy format. Use kschedctl config translate to convert it to {API_VERSION}."
 _EXPECTED_KIND_HINT: Final = f"The file must set apiVersion: {API_VERSION} and kind: {KIND}."
 
 
@@ -142,9 +133,7 @@ def _decode_args(
     if args is None:
         return args_type()
     if not isinstance(args, Mapping):
-        raise ConfigurationError(
-            f"{error_prefix}{plugin_prefix}args: expected a mapping, got {_describe_type(args)}"
-        )
+        raise ConfigurationError(f"{error_prefix}{plugin_prefix}args: expected a mapping, got {_describe_type(args)}")
     kind = str(args.get("kind") or f"{plugin_name}Args")
     api_version = args.get("apiVersion") or API_VERSION
     if api_version not in (API_VERSION, GROUP) or str(kind) not in _registered_kinds(args_types):
@@ -155,9 +144,7 @@ def _decode_args(
             f"{plugin_name}Args.{GROUP}, got {kind}.{GROUP}"
         )
     args_fields = {
-        field_name: raw_value
-        for field_name, raw_value in args.items()
-        if field_name not in ("kind", "apiVersion")
+        field_name: raw_value for field_name, raw_value in args.items() if field_name not in ("kind", "apiVersion")
     }
     try:
         decoded_args, unknown_fields = _decode_strictly(args_fields, args_type, version)
@@ -203,11 +190,7 @@ def _strip_unknown_fields(
 ) -> Any:
     """Strip nulls and unknown fields, appending the latter to `unknown_fields` in sorted key order."""
     target_type = _without_optional(target_type)
-    if (
-        isinstance(raw_config, Mapping)
-        and isinstance(target_type, type)
-        and issubclass(target_type, msgspec.Struct)
-    ):
+    if isinstance(raw_config, Mapping) and isinstance(target_type, type) and issubclass(target_type, msgspec.Struct):
         field_types = _field_types(target_type, version)
         known_fields = {}
         for field_name in sorted(raw_config, key=str):
@@ -215,9 +198,7 @@ def _strip_unknown_fields(
             if field_name not in field_types:
                 similar_names = get_close_matches(str(field_name), field_types, n=1, cutoff=_TYPO_SIMILARITY)
                 unknown_fields.append(
-                    _UnknownField(
-                        f"unknown field {quote(field_path)}", similar_names[0] if similar_names else None
-                    )
+                    _UnknownField(f"unknown field {quote(field_path)}", similar_names[0] if similar_names else None)
                 )
             elif raw_config[field_name] is not None:
                 known_fields[field_name] = _strip_unknown_fields(
@@ -285,12 +266,7 @@ def _format_type_error(error_text: str) -> str:
 def _describe_type(raw_value: object) -> str:
     if isinstance(raw_value, bool):
         return "true or false"
-    for kind, description in (
-        (str, "a string"),
-        (int, "an integer"),
-        (float, "a number"),
-        (Mapping, "a mapping"),
-    ):
+    for kind, description in ((str, "a string"), (int, "an integer"), (float, "a number"), (Mapping, "a mapping")):
         if isinstance(raw_value, kind):
             return description
     return "a list"

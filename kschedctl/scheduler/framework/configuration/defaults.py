@@ -49,9 +49,7 @@ def with_defaults(config: KubeSchedulerConfiguration) -> KubeSchedulerConfigurat
         extenders=tuple(_default_extender(extender) for extender in config.extenders),
         leader_election=_default_leader_election(config.leader_election),
         client_connection=_default_client_connection(config.client_connection),
-        enable_contention_profiling=config.enable_profiling
-        if contention_profiling is None
-        else contention_profiling,
+        enable_contention_profiling=config.enable_profiling if contention_profiling is None else contention_profiling,
     )
 
 

@@ -36,9 +36,7 @@ class Duration(int):
         sign, abs_nanoseconds = ("-" if self < 0 else ""), abs(int(self))
         if abs_nanoseconds < 10**9:
             unit = next(
-                unit_name
-                for unit_name in ("s", "ns", "µs", "ms")
-                if _is_printed_in_unit(unit_name, abs_nanoseconds)
+                unit_name for unit_name in ("s", "ns", "µs", "ms") if _is_printed_in_unit(unit_name, abs_nanoseconds)
             )
             return f"{sign}{_format_decimal(abs_nanoseconds, _NANOSECONDS_PER_UNIT[unit])}{unit}"
         minutes, nanoseconds = divmod(abs_nanoseconds, _NANOSECONDS_PER_UNIT["m"])
@@ -69,9 +67,7 @@ def parse_duration(duration_text: str) -> Duration:
         if not number_and_unit[2]:
             raise ValueError(f"time: missing unit in duration {quote(duration_text)}")
         if number_and_unit[2] not in _NANOSECONDS_PER_UNIT:
-            raise ValueError(
-                f"time: unknown unit {quote(number_and_unit[2])} in duration {quote(duration_text)}"
-            )
+            raise ValueError(f"time: unknown unit {quote(number_and_unit[2])} in duration {quote(duration_text)}")
         total_nanoseconds += int(Decimal(number_and_unit[1]) * _NANOSECONDS_PER_UNIT[number_and_unit[2]])
         unparsed_text = unparsed_text[number_and_unit.end() :]
     if total_nanoseconds > INT64_MAX:

@@ -21,16 +21,10 @@ def field_path_from_error(message: str) -> tuple[str | int, ...]:
     unknown_field = re.search(_UNKNOWN_FIELD_PATTERN, message)
     plugin_config = re.search(_PLUGIN_CONFIG_PATTERN, message)
     if plugin_config and not (unknown_field and unknown_field.start() < plugin_config.start()):
-        return (
-            *_split_path(plugin_config[1]),
-            "args",
-            *(_split_path(unknown_field[1]) if unknown_field else ()),
-        )
+        return (*_split_path(plugin_config[1]), "args", *(_split_path(unknown_field[1]) if unknown_field else ()))
     path_match = unknown_field or re.match(_LEADING_PATH_PATTERN, message)
     return _split_path(path_match[1]) if path_match else ()
 
 
 def _split_path(path: str) -> tuple[str | int, ...]:
-    return tuple(
-        int(segment) if segment.isdigit() else segment for segment in re.findall(_SEGMENT_PATTERN, path)
-    )
+    return tuple(int(segment) if segment.isdigit() else segment for segment in re.findall(_SEGMENT_PATTERN, path))

@@ -44,9 +44,7 @@ _FALLBACK_PLUGINS: Final = {ExtensionPoint.QUEUE_SORT: "PrioritySort", Extension
 def unknown_plugin_names(plugins: MergedPlugins, known_names: Collection[str]) -> Iterator[str]:
     """Yield the enabled plugin names that are not in `known_names`, in set order."""
     for plugin_set in (plugins.multi_point, *plugins.points.values()):
-        yield from (
-            plugin_entry.name for plugin_entry in plugin_set.enabled if plugin_entry.name not in known_names
-        )
+        yield from (plugin_entry.name for plugin_entry in plugin_set.enabled if plugin_entry.name not in known_names)
 
 
 def without_unknown_plugins(plugins: MergedPlugins, known_names: Collection[str]) -> MergedPlugins:
@@ -62,15 +60,11 @@ def without_unknown_plugins(plugins: MergedPlugins, known_names: Collection[str]
             plugins_by_point[extension_point] = PluginSet(
                 enabled=(PluginRef(name=plugin_name),), disabled=plugins_by_point[extension_point].disabled
             )
-    return MergedPlugins(
-        points=plugins_by_point, multi_point=_keep_known_plugins(plugins.multi_point, known_names)
-    )
+    return MergedPlugins(points=plugins_by_point, multi_point=_keep_known_plugins(plugins.multi_point, known_names))
 
 
 def _keep_known_plugins(plugin_set: PluginSet, known_names: Collection[str]) -> PluginSet:
-    enabled_plugins = tuple(
-        plugin_entry for plugin_entry in plugin_set.enabled if plugin_entry.name in known_names
-    )
+    enabled_plugins = tuple(plugin_entry for plugin_entry in plugin_set.enabled if plugin_entry.name in known_names)
     return PluginSet(enabled=enabled_plugins, disabled=plugin_set.disabled)
 
 
@@ -183,9 +177,7 @@ def _merge_profile(
     )
 
 
-def _with_ignored_resources(
-    profiles: list[MergedProfile], extenders: Sequence[Extender]
-) -> list[MergedProfile]:
+def _with_ignored_resources(profiles: list[MergedProfile], extenders: Sequence[Extender]) -> list[MergedProfile]:
     """Replace each profile's `ignoredResources` with the extenders' `ignoredByScheduler` resources."""
     ignored_resource_names = tuple(
         managed_resource.name
@@ -227,8 +219,7 @@ def create_profiles(
             created_profiles.append(_create_profile(profile, points_by_plugin, version))
         except ConfigurationError as error:
             error_message = (
-                "initializing profiles: creating profile for scheduler "
-                f"name {scheduler_name}: {error.message}"
+                f"initializing profiles: creating profile for scheduler name {scheduler_name}: {error.message}"
             )
             raise ConfigurationError(error_message, hint=error.hint) from error
         queue_sort, first_queue_sort = (
@@ -245,14 +236,10 @@ def create_profiles(
 
 def _create_profile(profile: MergedProfile, points_by_plugin: PointsByPlugin, version: Version) -> Profile:
     args = {
-        plugin_entry.name: plugin_entry.args
-        for plugin_entry in profile.plugin_config
-        if plugin_entry.args is not None
+        plugin_entry.name: plugin_entry.args for plugin_entry in profile.plugin_config if plugin_entry.args is not None
     }
     other_args = {
-        plugin_entry.name: plugin_entry.raw
-        for plugin_entry in profile.plugin_config
-        if plugin_entry.args is None
+        plugin_entry.name: plugin_entry.raw for plugin_entry in profile.plugin_config if plugin_entry.args is None
     }
     for plugin_name in sorted(args.keys() & profile.plugins.enabled_anywhere):
         if isinstance(fit_args := args[plugin_name], NodeResourcesFitArgs):

@@ -56,7 +56,5 @@ def merge_plugin_set(default_plugins: Sequence[PluginRef], custom_plugins: Plugi
             enabled_plugins.append(
                 default_plugin if override_index is None else custom_plugins.enabled[override_index]
             )
-    enabled_plugins += (
-        plugin for i, plugin in enumerate(custom_plugins.enabled) if i not in replaced_indexes
-    )
+    enabled_plugins += (plugin for i, plugin in enumerate(custom_plugins.enabled) if i not in replaced_indexes)
     return PluginSet(enabled=tuple(enabled_plugins), disabled=disabled_plugins)

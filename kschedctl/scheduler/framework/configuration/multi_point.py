@@ -49,18 +49,13 @@ def expand_multi_point_plugins(
         _check_enabled_plugins(extension_point, plugins.points[extension_point], points_by_plugin)
     multi_point = plugins.multi_point.enabled
     return {
-        extension_point: _expand_point(
-            extension_point, plugins.points[extension_point], multi_point, points_by_plugin
-        )
+        extension_point: _expand_point(extension_point, plugins.points[extension_point], multi_point, points_by_plugin)
         for extension_point in PROCESSING_ORDER
     }
 
 
 def check_plugin_counts(
-    plugins_by_point: Mapping[ExtensionPoint, tuple[str, ...]],
-    scheduler_name: str,
-    *,
-    merges_placements: bool = False,
+    plugins_by_point: Mapping[ExtensionPoint, tuple[str, ...]], scheduler_name: str, *, merges_placements: bool = False
 ) -> None:
     """Require one QueueSort plugin, a Bind plugin and, unless placements are merged, at most one generator.
 
@@ -70,9 +65,7 @@ def check_plugin_counts(
     profile_phrase = f"for profile with scheduler name {quote(scheduler_name)}"
     queue_sort_count = len(plugins_by_point[_P.QUEUE_SORT])
     if queue_sort_count != 1:
-        raise ConfigurationError(
-            f"only one queue sort plugin required {profile_phrase}, but got {queue_sort_count}"
-        )
+        raise ConfigurationError(f"only one queue sort plugin required {profile_phrase}, but got {queue_sort_count}")
     if not plugins_by_point[_P.BIND]:
         raise ConfigurationError(f"at least one bind plugin is needed {profile_phrase}")
     if len(plugins_by_point[_P.PLACEMENT_GENERATE]) > 1 and not merges_placements:
@@ -148,10 +141,7 @@ def _expand_point(
 
 
 def _plugin_weights(
-    extension_point: ExtensionPoint,
-    plugins: MergedPlugins,
-    points_by_plugin: PointsByPlugin,
-    error_prefix: str,
+    extension_point: ExtensionPoint, plugins: MergedPlugins, points_by_plugin: PointsByPlugin, error_prefix: str
 ) -> Mapping[str, int]:
     weight_by_plugin: dict[str, int] = {}
     max_total_score = 0

@@ -42,9 +42,7 @@ _OPENSHIFT_PROFILES: Final[dict[str, dict[str, Any]]] = {
 """LowNodeUtilization equals the upstream defaults."""
 
 
-def find_platform_configuration(
-    platform: Platform, objects: Sequence[TopLevel]
-) -> tuple[str, Document] | None:
+def find_platform_configuration(platform: Platform, objects: Sequence[TopLevel]) -> tuple[str, Document] | None:
     """Return the name of the cluster object that configures the scheduler, and that configuration."""
     if platform not in (OPENSHIFT, AKS):
         return None
@@ -52,9 +50,7 @@ def find_platform_configuration(
     for api_object in objects:
         if type(api_object) is config_object_type and (raw_config := _configuration_from_object(api_object)):
             origin = f"{api_object.kind}/{api_object.name}"
-            (document,) = read_documents(
-                Input.from_bytes(origin, json.dumps(raw_config, default=str).encode())
-            )
+            (document,) = read_documents(Input.from_bytes(origin, json.dumps(raw_config, default=str).encode()))
             return origin, document
     return None
 
@@ -72,9 +68,7 @@ def _configuration_from_object(api_object: TopLevel) -> dict[str, Any]:
         and (raw_config := embedded_configuration(api_object.spec.raw_config))
     ):
         profiles = [
-            {"schedulerName": DEFAULT_SCHEDULER} | raw_profile
-            if isinstance(raw_profile, dict)
-            else raw_profile
+            {"schedulerName": DEFAULT_SCHEDULER} | raw_profile if isinstance(raw_profile, dict) else raw_profile
             for raw_profile in raw_config.get("profiles") or ()
         ]
         scheduler_names = [profile["schedulerName"] for profile in profiles if isinstance(profile, dict)]
@@ -87,9 +81,7 @@ def _configuration_from_object(api_object: TopLevel) -> dict[str, Any]:
     return {}
 
 
-def with_platform_profiles(
-    configuration: SchedulerConfiguration, platform: Platform
-) -> SchedulerConfiguration:
+def with_platform_profiles(configuration: SchedulerConfiguration, platform: Platform) -> SchedulerConfiguration:
     """Serve the platform's scheduler names with copies of the default profile, unless they have their own."""
     profiles = {profile.scheduler_name: profile for profile in configuration.profiles}
     missing_schedulers = [

@@ -15,12 +15,7 @@ from msgspec import Struct
 from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.scheduler.framework.configuration.args_validation import validate_args
 from kschedctl.scheduler.framework.configuration.base import API_VERSION
-from kschedctl.scheduler.framework.configuration.field_errors import (
-    duplicate,
-    invalid,
-    required,
-    validate_label_name,
-)
+from kschedctl.scheduler.framework.configuration.field_errors import duplicate, invalid, required, validate_label_name
 from kschedctl.scheduler.framework.configuration.merge import MergedPlugins
 from kschedctl.scheduler.framework.configuration.plugin_args import PluginArgs
 from kschedctl.scheduler.framework.configuration.types import (
@@ -35,9 +30,7 @@ from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.framework.versions import FeatureGates
 
 _REMOVED_PLUGINS: Final = frozenset({"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"})
-_REMOVED_PLUGIN_ERROR: Final = (
-    f'was invalid in version "v1" (KubeSchedulerConfiguration is version "{API_VERSION}")'
-)
+_REMOVED_PLUGIN_ERROR: Final = f'was invalid in version "v1" (KubeSchedulerConfiguration is version "{API_VERSION}")'
 
 _P = ExtensionPoint
 _CHECKED_FOR_REMOVED: Final = (
@@ -74,9 +67,7 @@ class MergedProfile(Struct, frozen=True):
     percentage_of_placements_to_score: int | None = None
 
 
-def validate(
-    config: KubeSchedulerConfiguration, profiles: Sequence[MergedProfile], gates: FeatureGates
-) -> list[str]:
+def validate(config: KubeSchedulerConfiguration, profiles: Sequence[MergedProfile], gates: FeatureGates) -> list[str]:
     """Return all errors in a defaulted configuration."""
     problems = _validate_client_connection(config.client_connection)
     problems += _validate_leader_election(config.leader_election)
@@ -124,9 +115,7 @@ def _validate_leader_election(leader_election: LeaderElection) -> list[str]:
     ]
     if leader_election.lease_duration < leader_election.renew_deadline:
         error_detail = "must be greater than `RenewDeadline`"
-        problems.append(
-            invalid("leaderElection.leaseDuration", str(leader_election.lease_duration), error_detail)
-        )
+        problems.append(invalid("leaderElection.leaseDuration", str(leader_election.lease_duration), error_detail))
     if leader_election.resource_lock != "leases":
         error_detail = 'resourceLock value must be "leases"'
         problems.append(invalid("leaderElection.resourceLock", leader_election.resource_lock, error_detail))
@@ -139,9 +128,7 @@ def _validate_percentage(percentage: int | None, path: str) -> list[str]:
     return [invalid(path, percentage, "not in valid range [0-100]")]
 
 
-def _validate_placement_percentage(
-    percentage: int | None, path_prefix: str, gates: FeatureGates
-) -> list[str]:
+def _validate_placement_percentage(percentage: int | None, path_prefix: str, gates: FeatureGates) -> list[str]:
     name, gate = "percentageOfPlacementsToScore", "TopologyAwareWorkloadScheduling"
     if percentage is not None and not gates.enabled(gate):
         return [f"{path_prefix}{name}: Forbidden: {name} requires {gate} feature gate to be enabled"]
@@ -156,15 +143,11 @@ def _validate_profile(profile: MergedProfile, path: str, gates: FeatureGates) ->
     for point in _CHECKED_FOR_REMOVED if gates.version.facts.unknown_points else tuple(ExtensionPoint):
         for i, plugin in enumerate(profile.plugins.points[point].enabled):
             if plugin.name in _REMOVED_PLUGINS:
-                problems.append(
-                    invalid(f"{path}.plugins.{point}.enabled[{i}]", plugin.name, _REMOVED_PLUGIN_ERROR)
-                )
+                problems.append(invalid(f"{path}.plugins.{point}.enabled[{i}]", plugin.name, _REMOVED_PLUGIN_ERROR))
     return problems + _validate_plugin_config(profile.plugin_config, path, gates)
 
 
-def _validate_plugin_config(
-    plugin_configs: Sequence[ConfiguredArgs], path: str, gates: FeatureGates
-) -> list[str]:
+def _validate_plugin_config(plugin_configs: Sequence[ConfiguredArgs], path: str, gates: FeatureGates) -> list[str]:
     problems = []
     seen_plugin_names = set()
     for i, configured_args in enumerate(plugin_configs):
@@ -218,9 +201,7 @@ def _validate_extenders(extenders: Sequence[Extender]) -> list[str]:
             field_path = f"extenders[{i}].managedResources[{j}].name"
             problems += _validate_extended_resource_name(resource.name, field_path)
             if resource.name in seen_resource_names:
-                problems.append(
-                    invalid(field_path, resource.name, "duplicate extender managed resource name")
-                )
+                problems.append(invalid(field_path, resource.name, "duplicate extender managed resource name"))
             seen_resource_names.add(resource.name)
     binder_count = sum(bool(extender.bind_verb) for extender in extenders)
     if binder_count > 1:

@@ -6,11 +6,7 @@ one, create `v1_NN.py` here and describe its changes from the previous version.
 
 from kschedctl.scheduler.framework.versions.behavior import GroupCycle, ImageVolumes, VersionBehavior
 from kschedctl.scheduler.framework.versions.default_plugin import DefaultPlugin
-from kschedctl.scheduler.framework.versions.feature_gates import (
-    FeatureGates,
-    feature_gates,
-    parse_feature_gates,
-)
+from kschedctl.scheduler.framework.versions.feature_gates import FeatureGates, feature_gates, parse_feature_gates
 from kschedctl.scheduler.framework.versions.gate_spec import FeatureGate, PreRelease
 from kschedctl.scheduler.framework.versions.supported import (
     DEFAULT,

@@ -84,9 +84,7 @@ def feature_gates(version: Version, overrides: Mapping[str, bool] = MappingProxy
         gate_name for gate_name, gate in version.gates.items() if overrides.get(gate_name, gate.default)
     )
     if dependency_errors := list(_dependency_errors(version, enabled_gates)):
-        error_message = (
-            dependency_errors[0] if len(dependency_errors) == 1 else f"[{', '.join(dependency_errors)}]"
-        )
+        error_message = dependency_errors[0] if len(dependency_errors) == 1 else f"[{', '.join(dependency_errors)}]"
         raise UsageError(error_message, hint="kube-scheduler would refuse to start with these feature gates.")
     return FeatureGates(version, enabled_gates)
 
@@ -99,9 +97,7 @@ def parse_feature_gates(text: str) -> dict[str, bool]:
     """
     overrides = {}
     for gate_setting in filter(None, (setting_part.strip() for setting_part in text.split(","))):
-        gate_name, equals_sign, gate_value = (
-            setting_part.strip() for setting_part in gate_setting.partition("=")
-        )
+        gate_name, equals_sign, gate_value = (setting_part.strip() for setting_part in gate_setting.partition("="))
         if not gate_name or not equals_sign or gate_value.lower() not in ("true", "false"):
             raise UsageError(
                 f"feature gate {gate_setting!r} is not of the form Name=true or Name=false",
@@ -127,9 +123,7 @@ def _dependency_errors(version: Version, enabled_gates: frozenset[str]) -> Itera
 def _check_override(version: Version, gate_name: str, gate_value: bool) -> None:
     gate = version.gates.get(gate_name)
     if gate is None:
-        raise UsageError(
-            _unknown_gate_message(version, gate_name), hint=_suggest_gate(version.gates, gate_name)
-        )
+        raise UsageError(_unknown_gate_message(version, gate_name), hint=_suggest_gate(version.gates, gate_name))
     if gate.locked and gate_value != gate.default:
         locked_state = "on" if gate.default else "off"
         raise UsageError(
@@ -148,9 +142,7 @@ def _suggest_gate(gate_names: Iterable[str], gate_name: str) -> str:
     from difflib import get_close_matches
 
     close_matches = get_close_matches(gate_name, gate_names, n=1, cutoff=0.8)
-    return (
-        f"Did you mean {close_matches[0]}?" if close_matches else f"Known gates: {_join_sorted(gate_names)}."
-    )
+    return f"Did you mean {close_matches[0]}?" if close_matches else f"Known gates: {_join_sorted(gate_names)}."
 
 
 def _join_sorted(gate_names: Iterable[str]) -> str:

@@ -74,18 +74,13 @@ def parse_version(text: str) -> Version:
         )
     requested_minor, emulated_minor = int(version_match[2]), int(version_match[4] or version_match[2])
     if emulated_minor > requested_minor:
-        raise UnsupportedError(
-            f"Kubernetes 1.{requested_minor} cannot emulate 1.{emulated_minor}, which is newer"
-        )
+        raise UnsupportedError(f"Kubernetes 1.{requested_minor} cannot emulate 1.{emulated_minor}, which is newer")
     version, emulated_version = _nearest_supported(requested_minor), _nearest_supported(emulated_minor)
     if _minor_number(version.minor) == requested_minor and version_match[3] is not None:
         version = version.at_patch(int(version_match[3]))
     if emulated_version.minor != version.minor:
         version = version.emulating(emulated_version)
-    if (
-        _minor_number(version.minor) == requested_minor
-        and _minor_number(emulated_version.minor) == emulated_minor
-    ):
+    if _minor_number(version.minor) == requested_minor and _minor_number(emulated_version.minor) == emulated_minor:
         return version
     return replace(
         version,

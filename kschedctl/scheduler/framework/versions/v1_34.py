@@ -260,9 +260,7 @@ VERSION: Final = Version(
     ),
     patches=(
         PatchRelease(
-            last_patch=1,
-            facts={"taint_reason_names_the_taint": True},
-            gates={"SchedulerAsyncAPICalls": ON_BETA},
+            last_patch=1, facts={"taint_reason_names_the_taint": True}, gates={"SchedulerAsyncAPICalls": ON_BETA}
         ),
     ),
 )

@@ -23,10 +23,7 @@ from kschedctl.scheduler.framework.versions.version import PatchRelease
 def _update_default_plugins(previous_plugins: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
     dynamic_resources = DefaultPlugin("DynamicResources", 2, gate="DynamicResourceAllocation")
     return (
-        *(
-            dynamic_resources if plugin.name == dynamic_resources.name else plugin
-            for plugin in previous_plugins
-        ),
+        *(dynamic_resources if plugin.name == dynamic_resources.name else plugin for plugin in previous_plugins),
         DefaultPlugin("NodeDeclaredFeatures", gate="NodeDeclaredFeatures"),
         DefaultPlugin("GangScheduling", gate="GangScheduling"),
     )
@@ -113,9 +110,7 @@ VERSION: Final = V1_34.successor(
         ),
         "InPlacePodVerticalScaling": LOCKED,
         "JobManagedBy": LOCKED,
-        "MatchLabelKeysInPodTopologySpreadSelectorMerge": ON_BETA.depends_on(
-            "MatchLabelKeysInPodTopologySpread"
-        ),
+        "MatchLabelKeysInPodTopologySpreadSelectorMerge": ON_BETA.depends_on("MatchLabelKeysInPodTopologySpread"),
         "MaxUnavailableStatefulSet": OFF_BETA,
         "MutableCSINodeAllocatableCount": ON_BETA,
         "MutablePVNodeAffinity": OFF_ALPHA,
@@ -130,9 +125,7 @@ VERSION: Final = V1_34.successor(
         "PodTopologyLabelsAdmission": ON_BETA,
         "ProcMountType": ON_BETA.depends_on("UserNamespacesSupport"),
         "ResourceHealthStatus": OFF_ALPHA.depends_on("DynamicResourceAllocation"),
-        "RestartAllContainersOnContainerExits": OFF_ALPHA.depends_on(
-            "ContainerRestartRules", "NodeDeclaredFeatures"
-        ),
+        "RestartAllContainersOnContainerExits": OFF_ALPHA.depends_on("ContainerRestartRules", "NodeDeclaredFeatures"),
         "SupplementalGroupsPolicy": LOCKED,
         "TaintTolerationComparisonOperators": OFF_ALPHA,
         "UserNamespacesHostNetworkSupport": OFF_ALPHA.depends_on("UserNamespacesSupport"),
@@ -172,11 +165,7 @@ VERSION: Final = V1_34.successor(
     binding_timeout_is_known=True,
     declared_features=frozenset({"RestartAllContainersOnContainerExits"}),
     binding_frees_nomination=False,
-    api_versions={
-        **V1_34.facts.api_versions,
-        "VolumeAttributesClass": ("v1", "v1beta1"),
-        "Workload": ("v1alpha1",),
-    },
+    api_versions={**V1_34.facts.api_versions, "VolumeAttributesClass": ("v1", "v1beta1"), "Workload": ("v1alpha1",)},
     terminating_victims_are_left_alone=True,
     admission=replace(
         V1_34.facts.admission,

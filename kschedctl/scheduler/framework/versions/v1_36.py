@@ -8,14 +8,7 @@ from kschedctl.scheduler.dra.version_rules import AllocatorImplementation, Count
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint as P
 from kschedctl.scheduler.framework.versions.behavior import GroupCycle, ImageVolumes
 from kschedctl.scheduler.framework.versions.default_plugin import DefaultPlugin
-from kschedctl.scheduler.framework.versions.gate_spec import (
-    LOCKED,
-    LOCKED_OFF,
-    OFF_ALPHA,
-    OFF_BETA,
-    ON_BETA,
-    ON_GA,
-)
+from kschedctl.scheduler.framework.versions.gate_spec import LOCKED, LOCKED_OFF, OFF_ALPHA, OFF_BETA, ON_BETA, ON_GA
 from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
 from kschedctl.scheduler.framework.versions.version import PatchRelease
 
@@ -57,9 +50,7 @@ _DEVICE_RULES: Final = replace(
 ).with_allocator_rules(counter_scope=CounterScope.POOL)
 _DEVICES_UNTIL_PATCH_7: Final = _DEVICE_RULES.with_allocator_rules(admin_access_holds_devices=True)
 _DEVICES_UNTIL_PATCH_4: Final = _DEVICES_UNTIL_PATCH_7.with_allocator_rules(limit_names_the_request=False)
-_DEVICES_UNTIL_PATCH_3: Final = _DEVICES_UNTIL_PATCH_4.with_allocator_rules(
-    counter_scope=CounterScope.POOL_NAME
-)
+_DEVICES_UNTIL_PATCH_3: Final = _DEVICES_UNTIL_PATCH_4.with_allocator_rules(counter_scope=CounterScope.POOL_NAME)
 _DEVICES_UNTIL_PATCH_2: Final = _DEVICES_UNTIL_PATCH_3.with_allocator_rules(refusals_leave_no_trace=False)
 _DEVICES_UNTIL_PATCH_1: Final = replace(
     _DEVICES_UNTIL_PATCH_2.with_allocator_rules(shared_devices_hold_counters=False),
@@ -78,9 +69,7 @@ VERSION: Final = V1_35.successor(
         "CSIServiceAccountTokenSecrets": LOCKED,
         "DRAAdminAccess": LOCKED.depends_on("DynamicResourceAllocation"),
         "DRAConsumableCapacity": ON_BETA.depends_on("DynamicResourceAllocation"),
-        "DRADeviceBindingConditions": ON_BETA.depends_on(
-            "DynamicResourceAllocation", "DRAResourceClaimDeviceStatus"
-        ),
+        "DRADeviceBindingConditions": ON_BETA.depends_on("DynamicResourceAllocation", "DRAResourceClaimDeviceStatus"),
         "DRADeviceTaintRules": OFF_BETA.depends_on("DRADeviceTaints"),
         "DRADeviceTaints": ON_BETA.depends_on("DynamicResourceAllocation"),
         "DRAExtendedResource": ON_BETA.depends_on("DynamicResourceAllocation"),
@@ -108,9 +97,7 @@ VERSION: Final = V1_35.successor(
         "ProcMountType": LOCKED.depends_on("UserNamespacesSupport"),
         "ResourceHealthStatus": ON_BETA.depends_on("DynamicResourceAllocation"),
         "ResourceHealthStatusMessage": ON_BETA.depends_on("ResourceHealthStatus"),
-        "RestartAllContainersOnContainerExits": ON_BETA.depends_on(
-            "ContainerRestartRules", "NodeDeclaredFeatures"
-        ),
+        "RestartAllContainersOnContainerExits": ON_BETA.depends_on("ContainerRestartRules", "NodeDeclaredFeatures"),
         "SELinuxChangePolicy": LOCKED,
         "SELinuxMountReadWriteOncePod": LOCKED,
         "StaleControllerConsistencyDaemonSet": ON_BETA,
@@ -118,9 +105,7 @@ VERSION: Final = V1_35.successor(
         "StaleControllerConsistencyStatefulSet": ON_BETA,
         "StrictIPCIDRValidation": ON_BETA,
         "TopologyAwareWorkloadScheduling": OFF_ALPHA.depends_on("GenericWorkload"),
-        "UserNamespacesHostNetworkSupport": OFF_ALPHA.depends_on(
-            "UserNamespacesSupport", "NodeDeclaredFeatures"
-        ),
+        "UserNamespacesHostNetworkSupport": OFF_ALPHA.depends_on("UserNamespacesSupport", "NodeDeclaredFeatures"),
         "UserNamespacesSupport": LOCKED,
         "VolumeAttributesClass": LOCKED,
         "WorkloadAwarePreemption": OFF_ALPHA.depends_on("GangScheduling"),

@@ -44,16 +44,9 @@ _ALLOCATOR_CHANGES: Final[dict[str, Any]] = {
 _INCUBATING_ALLOCATOR: Final = replace(
     _INCUBATING_1_36, distinct_values=DistinctValues.EVERY_DEVICE, **_ALLOCATOR_CHANGES
 )
-_EXPERIMENTAL_ALLOCATOR: Final = replace(
-    _INCUBATING_ALLOCATOR, lists_are_sets=True, looks_at_node_operations=True
-)
+_EXPERIMENTAL_ALLOCATOR: Final = replace(_INCUBATING_ALLOCATOR, lists_are_sets=True, looks_at_node_operations=True)
 _ALPHA_DRA_GATES: Final = frozenset(
-    {
-        "DRADerivedAttributes",
-        "DRADeviceCompatibilityGroups",
-        "DRAListTypeAttributes",
-        "DRAOptionalNodeOperations",
-    }
+    {"DRADerivedAttributes", "DRADeviceCompatibilityGroups", "DRAListTypeAttributes", "DRAOptionalNodeOperations"}
 )
 _BETA_DRA_GATES: Final = frozenset(
     {"DRAConsumableCapacity", "DRADeviceBindingConditions", "DRAFractionalCapacityRange"}
@@ -62,8 +55,7 @@ _DEVICE_RULES: Final = replace(
     V1_36.facts.devices,
     allocators=(
         AllocatorImplementation(
-            unsupported_gates=_ALPHA_DRA_GATES | _BETA_DRA_GATES,
-            rules=replace(_STABLE_1_36, **_ALLOCATOR_CHANGES),
+            unsupported_gates=_ALPHA_DRA_GATES | _BETA_DRA_GATES, rules=replace(_STABLE_1_36, **_ALLOCATOR_CHANGES)
         ),
         AllocatorImplementation(unsupported_gates=_ALPHA_DRA_GATES, rules=_INCUBATING_ALLOCATOR),
         AllocatorImplementation(unsupported_gates=frozenset(), rules=_EXPERIMENTAL_ALLOCATOR),
@@ -81,16 +73,12 @@ VERSION: Final = V1_36.successor(
         "ClusterTrustBundleProjection": ON_GA.depends_on("ClusterTrustBundle"),
         "CompositePodGroup": OFF_ALPHA.depends_on("GenericWorkload", "TopologyAwareWorkloadScheduling"),
         "DRADerivedAttributes": OFF_ALPHA.depends_on("DynamicResourceAllocation"),
-        "DRADeviceCompatibilityGroups": OFF_ALPHA.depends_on(
-            "DynamicResourceAllocation", "DRAPartitionableDevices"
-        ),
+        "DRADeviceCompatibilityGroups": OFF_ALPHA.depends_on("DynamicResourceAllocation", "DRAPartitionableDevices"),
         "DRADeviceTaintRules": ON_GA.depends_on("DRADeviceTaints"),
         "DRADeviceTaints": ON_GA.depends_on("DynamicResourceAllocation"),
         "DRAExtendedResource": LOCKED.depends_on("DynamicResourceAllocation"),
         "DRAFractionalCapacityRange": OFF_BETA.depends_on("DRAConsumableCapacity"),
-        "DRAOptionalNodeOperations": OFF_ALPHA.depends_on(
-            "DynamicResourceAllocation", "NodeDeclaredFeatures"
-        ),
+        "DRAOptionalNodeOperations": OFF_ALPHA.depends_on("DynamicResourceAllocation", "NodeDeclaredFeatures"),
         "DRAPartitionableDevicesType": OFF_ALPHA.depends_on(
             "DynamicResourceAllocation", "DRAPartitionableDevices", "DRAResourcePoolStatus"
         ),

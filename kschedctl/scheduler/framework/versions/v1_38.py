@@ -16,8 +16,7 @@ _PREEMPTION_PLUGIN: Final = DefaultPlugin("DefaultPreemption", reserve_gate="Gen
 
 def _update_default_plugins(previous_plugins: tuple[DefaultPlugin, ...]) -> tuple[DefaultPlugin, ...]:
     return tuple(
-        _PREEMPTION_PLUGIN if plugin.name == _PREEMPTION_PLUGIN.name else plugin
-        for plugin in previous_plugins
+        _PREEMPTION_PLUGIN if plugin.name == _PREEMPTION_PLUGIN.name else plugin for plugin in previous_plugins
     )
 
 
@@ -61,9 +60,7 @@ VERSION: Final = V1_37.successor(
         "DRAOptionalNodeOperations": ON_BETA.depends_on("NodeDeclaredFeatures"),
         "DRAPartitionableDevices": LOCKED,
         "DRAPreemption": NOT_SIMULATED,
-        "DRASharedConsumableCapacity": NOT_SIMULATED.depends_on(
-            "DRAPartitionableDevices", "DRAConsumableCapacity"
-        ),
+        "DRASharedConsumableCapacity": NOT_SIMULATED.depends_on("DRAPartitionableDevices", "DRAConsumableCapacity"),
         "DynamicContainers": NOT_SIMULATED.depends_on(
             "InPlacePodLevelResourcesVerticalScaling", "NodeDeclaredFeatures"
         ),
@@ -73,9 +70,7 @@ VERSION: Final = V1_37.successor(
         "GRPCContainerProbeTLS": ON_BETA,
         "H2CContainerProbe": ON_BETA.depends_on("NodeDeclaredFeatures"),
         "HPAGeneration": LOCKED,
-        "InPlacePodLevelResourcesVerticalScaling": LOCKED.depends_on(
-            "PodLevelResources", "NodeDeclaredFeatures"
-        ),
+        "InPlacePodLevelResourcesVerticalScaling": LOCKED.depends_on("PodLevelResources", "NodeDeclaredFeatures"),
         "InPlacePodVerticalScalingMemoryBackedVolumes": ON_BETA.depends_on("NodeDeclaredFeatures"),
         "InPlacePodVerticalScalingSchedulerPreemption": ON_BETA,
         "NetworkIsolatedPods": NOT_SIMULATED.depends_on("NodeDeclaredFeatures"),
@@ -116,9 +111,7 @@ VERSION: Final = V1_37.successor(
     api_versions={
         **V1_37.facts.api_versions,
         "CompositePodGroup": ("v1beta1", "v1alpha3"),
-        **dict.fromkeys(
-            ("DeviceClass", "ResourceClaim", "ResourceClaimTemplate", "ResourceSlice"), ("v1", "v1beta2")
-        ),
+        **dict.fromkeys(("DeviceClass", "ResourceClaim", "ResourceClaimTemplate", "ResourceSlice"), ("v1", "v1beta2")),
     },
     declared_features=V1_37.facts.declared_features | {"PodCertificateMLDSA"},
     known_features=(V1_37.facts.known_features or frozenset()) - {"DRANodeAllocatableResources"}

@@ -47,8 +47,7 @@ def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterat
         if domain.count > 0:
             is_mutual = term.topology_key in blocked_by_existing and _is_mutual(state, term, domain.counter)
             detail_subject = (
-                f"{'Mutual pod' if is_mutual else 'Pod'} anti-affinity to "
-                f"{term_text(term)} per {term.topology_key}"
+                f"{'Mutual pod' if is_mutual else 'Pod'} anti-affinity to {term_text(term)} per {term.topology_key}"
             )
             if exclusive_label := _exclusive_placement_label(term):
                 detail_subject = (
@@ -56,10 +55,7 @@ def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterat
                     f'needs its own "{term.topology_key}"'
                 )
                 is_mutual = term.topology_key in blocked_by_existing and set(
-                    map(
-                        _exclusive_placement_label,
-                        state.existing_terms.anti_affinity_terms(term.topology_key),
-                    )
+                    map(_exclusive_placement_label, state.existing_terms.anti_affinity_terms(term.topology_key))
                 ) == {exclusive_label}
             yield Detail(
                 PLUGIN_NAME,
@@ -130,9 +126,7 @@ class _RowDomain:
         pod_on_node = next(
             (pod for pod in self.cluster.usage.pods[self.node] if pod_class[pod] in class_weights), None
         )
-        return (
-            self.counter.example_pod(self.domain_code, self.cluster) if pod_on_node is None else pod_on_node
-        )
+        return self.counter.example_pod(self.domain_code, self.cluster) if pod_on_node is None else pod_on_node
 
     def cause(self, code: CauseCode) -> Cause:
         """Return a cause that names that pod."""
@@ -159,9 +153,7 @@ def _unmet_affinity_details(state: AffinityFilterState, domains: Sequence[_RowDo
     is_first_replica = state.self_match and not any(domain.counter.counts.any() for domain in domains)
     for term, domain in zip(state.terms.required, domains, strict=True):
         if domain.domain_code < 0:
-            detail_text = (
-                f"Missing node label {term.topology_key}, required by pod affinity to {term_text(term)}"
-            )
+            detail_text = f"Missing node label {term.topology_key}, required by pod affinity to {term_text(term)}"
             yield Detail(
                 PLUGIN_NAME,
                 REASON_AFFINITY,
@@ -192,9 +184,7 @@ def _describe_existing_anti_affinity(state: AffinityFilterState, domain: _RowDom
         if term_type is TermType.REQUIRED_ANTI
     )
     owner_text = (
-        f"{pod_class.controller.kind}/{pod_class.controller.name}"
-        if pod_class.controller
-        else "no controller"
+        f"{pod_class.controller.kind}/{pod_class.controller.name}" if pod_class.controller else "no controller"
     )
     return f"{domain.describe_matches()} ({owner_text}) has anti-affinity to {term_text(term)} per {term.topology_key}"
 
@@ -226,9 +216,7 @@ def filter_backgrounds(state: AffinityFilterState, cluster: ClusterState) -> Ite
         if term_counter.topology_key in reported_keys or not term_counter.counts.any():
             continue
         title = f"Running pods with anti-affinity to this pod per {term_counter.topology_key}"
-        yield _domain_table(
-            BackgroundPhase.FILTER, title, "repels", term_counter, cluster, [], state.existing_terms
-        )
+        yield _domain_table(BackgroundPhase.FILTER, title, "repels", term_counter, cluster, [], state.existing_terms)
 
 
 def _matching_pod_notes(term_counter: TermCounter, cluster: ClusterState) -> Iterator[str]:
@@ -252,15 +240,12 @@ def _self_affinity_notes(state: AffinityFilterState) -> Iterator[str]:
         yield "This pod does not match its own affinity, so a matching pod must run first."
 
 
-def _other_namespace_notes(
-    term: AffinityTerm, term_counter: TermCounter, cluster: ClusterState
-) -> Iterator[str]:
+def _other_namespace_notes(term: AffinityTerm, term_counter: TermCounter, cluster: ClusterState) -> Iterator[str]:
     """Point out matching pods in namespaces that the term does not cover."""
     if term_counter.counts.any():
         return
     if other_namespaces := sorted(
-        _namespaces_with_matches(term, cluster)
-        - TermNamespaces.for_cluster(cluster).selected_namespaces(term)
+        _namespaces_with_matches(term, cluster) - TermNamespaces.for_cluster(cluster).selected_namespaces(term)
     ):
         yield f"Pods with these labels run in {format_names(other_namespaces)}, outside the term's namespaces."
 
@@ -271,21 +256,17 @@ def _namespaces_with_matches(term: AffinityTerm, cluster: ClusterState) -> set[s
     is_matching = pod_table.classes.groups.matching(term.selector)
     label_groups = pod_table.classes.group[pod_table.pod_class[pod_table.node >= 0]]
     return {
-        pod_table.classes.groups.namespace(group)
-        for group in set(label_groups[is_matching[label_groups]].tolist())
+        pod_table.classes.groups.namespace(group) for group in set(label_groups[is_matching[label_groups]].tolist())
     }
 
 
-def namespace_selector_notes(
-    term: AffinityTerm, cluster: ClusterState, keeps_selector: bool
-) -> Iterator[str]:
+def namespace_selector_notes(term: AffinityTerm, cluster: ClusterState, keeps_selector: bool) -> Iterator[str]:
     """Point out namespaces whose pods count although the namespace selector excludes them."""
     selector = term.namespace_selector
     if not keeps_selector or selector.matches_everything or not selector.matches({}):
         return
     if excluded_namespaces := sorted(
-        _namespaces_with_matches(term, cluster)
-        - TermNamespaces.for_cluster(cluster).selected_namespaces(term)
+        _namespaces_with_matches(term, cluster) - TermNamespaces.for_cluster(cluster).selected_namespaces(term)
     ):
         yield (
             f"The namespace selector {selector_text(selector)} excludes "
@@ -323,14 +304,10 @@ def _domain_table(
     columns = ("domain", "pods", "effect", "example", *(("term",) if existing_terms is not None else ()))
     if not table_rows:
         notes = ["No matching pod runs on a node with the topology label.", *notes]
-    return Background(
-        PLUGIN_NAME, phase, title, columns if table_rows else (), tuple(table_rows), tuple(notes)
-    )
+    return Background(PLUGIN_NAME, phase, title, columns if table_rows else (), tuple(table_rows), tuple(notes))
 
 
-def _format_matching_terms(
-    existing_terms: MatchingExistingTerms, owner_pod: PodRecord, topology_key: str
-) -> str:
+def _format_matching_terms(existing_terms: MatchingExistingTerms, owner_pod: PodRecord, topology_key: str) -> str:
     """Format a running pod's terms that match the candidate for a topology key."""
     return "; ".join(
         f"{term_type.value} {term_text(term)}"
@@ -357,8 +334,7 @@ def score_backgrounds(
     for sign, term, term_counter in preferred_terms:
         preference_verb, effect_word = ("Prefers", "attracts") if sign > 0 else ("Avoids", "repels")
         title = (
-            f"{preference_verb} {term_text(term)} per {term.topology_key}, "
-            f"score {sign * term.weight:+d} for each pod"
+            f"{preference_verb} {term_text(term)} per {term.topology_key}, score {sign * term.weight:+d} for each pod"
         )
         notes = [*namespace_selector_notes(term, cluster, keeps_selector)]
         yield _domain_table(BackgroundPhase.SCORE, title, effect_word, term_counter, cluster, notes)
@@ -375,9 +351,7 @@ def score_backgrounds(
             existing_terms,
         )
         pods_column = domain_table.columns.index("pods") if domain_table.columns else 0
-        columns = tuple(
-            "points" if name == "pods" else name for name in domain_table.columns if name != "effect"
-        )
+        columns = tuple("points" if name == "pods" else name for name in domain_table.columns if name != "effect")
         rows = tuple(row[: pods_column + 1] + row[pods_column + 2 :] for row in domain_table.rows)
         yield Background(
             domain_table.plugin, domain_table.phase, domain_table.title, columns, rows, domain_table.notes

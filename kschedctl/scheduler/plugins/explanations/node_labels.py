@@ -32,9 +32,7 @@ class LabelMismatch(Struct, frozen=True):
     cause: Cause = Cause(CauseCode.NODE_AFFINITY)
 
 
-def _mismatch(
-    cause: Cause, requirement: str, actual_label_text: str, value_remark: str = ""
-) -> LabelMismatch:
+def _mismatch(cause: Cause, requirement: str, actual_label_text: str, value_remark: str = "") -> LabelMismatch:
     constraint_source = "nodeSelector" if cause.code == CauseCode.NODE_SELECTOR else "Node affinity"
     mismatch_subject = f"{constraint_source} requires {requirement}"
     return LabelMismatch(
@@ -56,16 +54,11 @@ def label_mismatches(spec: PodSpec, labels: dict[str, str], node_name: str) -> l
         for label_key, label_value in (spec.node_selector or {}).items()
         if labels.get(label_key) != label_value
     ]
-    required_selector = (
-        spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
-    )
+    required_selector = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
     if required_selector is None:
         return selector_mismatches
     if not any(term.match_expressions or term.match_fields for term in required_selector.node_selector_terms):
-        return [
-            *selector_mismatches,
-            LabelMismatch(_NO_TERMS_MESSAGE, _NO_TERMS_MESSAGE),
-        ]
+        return [*selector_mismatches, LabelMismatch(_NO_TERMS_MESSAGE, _NO_TERMS_MESSAGE)]
     mismatches_by_term: list[list[LabelMismatch]] = []
     for term in required_selector.node_selector_terms:
         term_mismatches = _term_mismatches(term, labels, node_name)
@@ -79,22 +72,15 @@ def label_mismatches(spec: PodSpec, labels: dict[str, str], node_name: str) -> l
     )
 
 
-def _no_term_matches(
-    required_selector: NodeSelector, mismatches_by_term: list[list[LabelMismatch]]
-) -> LabelMismatch:
+def _no_term_matches(required_selector: NodeSelector, mismatches_by_term: list[list[LabelMismatch]]) -> LabelMismatch:
     """Describe a node that matches none of several alternative terms."""
-    mismatch_subject = (
-        f"Node affinity requires {format_node_selector_terms(required_selector.node_selector_terms)}"
-    )
+    mismatch_subject = f"Node affinity requires {format_node_selector_terms(required_selector.node_selector_terms)}"
     return LabelMismatch(mismatch_subject, mismatch_subject + _actual_values(mismatches_by_term))
 
 
 def _actual_values(mismatches_by_term: list[list[LabelMismatch]]) -> str:
     actual_label_texts = dict.fromkeys(
-        mismatch.actual
-        for term_mismatches in mismatches_by_term
-        for mismatch in term_mismatches
-        if mismatch.actual
+        mismatch.actual for term_mismatches in mismatches_by_term for mismatch in term_mismatches if mismatch.actual
     )
     return f"; node has {', '.join(actual_label_texts)}" if actual_label_texts else ""
 
@@ -125,9 +111,7 @@ def added_affinity_mismatch(
     return mismatch_subject, mismatch_subject + _actual_values(mismatches_by_term)
 
 
-def _term_mismatches(
-    term: NodeSelectorTerm, labels: dict[str, str], node_name: str
-) -> list[LabelMismatch] | None:
+def _term_mismatches(term: NodeSelectorTerm, labels: dict[str, str], node_name: str) -> list[LabelMismatch] | None:
     """List a term's unmet requirements, or return None if it matches."""
     unmet_requirements = [
         _mismatch(
@@ -160,9 +144,7 @@ def _accepts(requirement: NodeSelectorRequirement, label_value: str | None) -> b
 
 def _format_condition(requirement: NodeSelectorRequirement) -> str:
     condition = (
-        f"{requirement.operator} [{', '.join(requirement.values)}]"
-        if requirement.values
-        else requirement.operator
+        f"{requirement.operator} [{', '.join(requirement.values)}]" if requirement.values else requirement.operator
     )
     if requirement.operator in COMPARISON_OPERATORS and any(
         parse_int(label_value) is None for label_value in requirement.values
@@ -173,17 +155,9 @@ def _format_condition(requirement: NodeSelectorRequirement) -> str:
 
 def _non_integer_remark(requirement: NodeSelectorRequirement, label_value: str | None) -> str:
     """Return a remark if Gt or Lt fails only because the node's value is not an integer."""
-    if (
-        requirement.operator not in COMPARISON_OPERATORS
-        or label_value is None
-        or parse_int(label_value) is not None
-    ):
+    if requirement.operator not in COMPARISON_OPERATORS or label_value is None or parse_int(label_value) is not None:
         return ""
-    return (
-        ""
-        if any(parse_int(operand_text) is None for operand_text in requirement.values)
-        else " (not an integer)"
-    )
+    return "" if any(parse_int(operand_text) is None for operand_text in requirement.values) else " (not an integer)"
 
 
 def _format_label(label_key: str, label_value: str | None) -> str:

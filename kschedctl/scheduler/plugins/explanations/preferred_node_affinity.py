@@ -10,11 +10,7 @@ from kschedctl.scheduler.cache.state import ClusterState
 
 
 def preferred_affinity_score_gap(
-    pod: PodRecord,
-    added_terms: Sequence[tuple[int, NodeTerm]],
-    row: int,
-    other_row: int,
-    cluster: ClusterState,
+    pod: PodRecord, added_terms: Sequence[tuple[int, NodeTerm]], row: int, other_row: int, cluster: ClusterState
 ) -> str:
     """List the preferred terms that only one of two nodes matches, including those `added_terms` by the profile."""
     affinity = pod.pod.spec.affinity

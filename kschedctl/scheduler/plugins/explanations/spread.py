@@ -57,25 +57,19 @@ def spread_details(state: Sequence[HardConstraintCounts], rows: Rows, row: int) 
             yield _skew_detail(hard_counts, domain_code, matching_pod_count, skew)
 
 
-def _skew_detail(
-    hard_counts: HardConstraintCounts, domain_code: int, matching_pod_count: int, skew: int
-) -> Detail:
+def _skew_detail(hard_counts: HardConstraintCounts, domain_code: int, matching_pod_count: int, skew: int) -> Detail:
     constraint = hard_counts.constraint
     min_count = matching_pod_count + hard_counts.self_match - skew
     domain_text = (
         f"{constraint.column.values[domain_code]} has {_format_matching_pods(matching_pod_count, constraint)}"
     )
-    skew_phrase = (
-        "skew would be" if hard_counts.self_match else "this pod is not counted, but skew is already"
-    )
+    skew_phrase = "skew would be" if hard_counts.self_match else "this pod is not counted, but skew is already"
     detail_subject = f"Topology spread over {constraint.topology_key} exceeds maxSkew {constraint.max_skew}"
     return Detail(
         plugin=PLUGIN_NAME,
         reason=REASON_SKEW,
         cause=Cause(
-            CauseCode.SPREAD_MIN_DOMAINS
-            if _is_blocked_by_min_domains(hard_counts)
-            else CauseCode.SPREAD_SKEW,
+            CauseCode.SPREAD_MIN_DOMAINS if _is_blocked_by_min_domains(hard_counts) else CauseCode.SPREAD_SKEW,
             constraint.topology_key,
         ),
         subject=detail_subject,
@@ -101,8 +95,7 @@ def _describe_minimum(hard_counts: HardConstraintCounts, min_count: int) -> str:
     if (min_domains_shortfall := _min_domains_shortfall(hard_counts)) is not None:
         return f"compared with 0 in a missing domain ({min_domains_shortfall})"
     return (
-        f"compared with {min_count} in "
-        f"{_format_domains_with_count(hard_counts, min_count) or 'the emptiest domain'}"
+        f"compared with {min_count} in {_format_domains_with_count(hard_counts, min_count) or 'the emptiest domain'}"
     )
 
 
@@ -122,25 +115,15 @@ def _minimum_note(hard_counts: HardConstraintCounts, unusable_nodes: Mask) -> st
 
 def _min_domains_shortfall(hard_counts: HardConstraintCounts) -> str | None:
     """Explain a minimum of 0 that is forced by minDomains."""
-    domain_count, min_domains = (
-        int(hard_counts.eligible_domains.sum()),
-        max(hard_counts.constraint.min_domains, 1),
-    )
-    return (
-        f"minDomains is {min_domains}, but nodes exist in {domain_count}"
-        if domain_count < min_domains
-        else None
-    )
+    domain_count, min_domains = (int(hard_counts.eligible_domains.sum()), max(hard_counts.constraint.min_domains, 1))
+    return f"minDomains is {min_domains}, but nodes exist in {domain_count}" if domain_count < min_domains else None
 
 
 def _format_domains_with_count(hard_counts: HardConstraintCounts, pod_count: int) -> str:
     """Name a few of the domains that have `pod_count` pods."""
     domain_codes = np.flatnonzero(hard_counts.eligible_domains & (hard_counts.counts == pod_count))
     return join_with_remainder(
-        [
-            hard_counts.constraint.column.values[domain_code]
-            for domain_code in domain_codes[:_MAX_NAMED_DOMAINS]
-        ],
+        [hard_counts.constraint.column.values[domain_code] for domain_code in domain_codes[:_MAX_NAMED_DOMAINS]],
         len(domain_codes),
     )
 
@@ -235,9 +218,7 @@ def _excluded_node_notes(
             )
         )
     if "nodeTaints" in constraint.honored_policies:
-        exclusion_causes.append(
-            ("taints that the pod does not tolerate, nodeTaintsPolicy Honor", ~tolerated_nodes)
-        )
+        exclusion_causes.append(("taints that the pod does not tolerate, nodeTaintsPolicy Honor", ~tolerated_nodes))
     for cause, node_mask in exclusion_causes:
         if (unreported_nodes & node_mask).any():
             yield f"Not counted for skew: {_format_node_names(unreported_nodes & node_mask, cluster)} ({cause})."
@@ -269,9 +250,7 @@ def _format_node_names(node_mask: Mask, cluster: ClusterState) -> str:
     return format_names(sorted(cluster.nodes.names[row] for row in np.flatnonzero(node_mask)))
 
 
-def soft_constraint_tables(
-    state: SpreadScoreState, pod: PodRecord, cluster: ClusterState
-) -> Iterator[Background]:
+def soft_constraint_tables(state: SpreadScoreState, pod: PodRecord, cluster: ClusterState) -> Iterator[Background]:
     """Tabulate what each domain adds to the raw score for ScheduleAnyway constraints. Lower is better."""
     ignored_nodes_text = _format_node_names(state.ignored_nodes, cluster) if state.ignored_nodes.any() else ""
     for soft_counts in state.counts:
@@ -312,21 +291,14 @@ def spread_score_gap(state: SpreadScoreState, row: int, other_row: int, cluster:
     gap_phrases: list[str] = []
     for soft_counts in state.counts:
         domain_codes = soft_counts.constraint.column.codes
-        unlabeled_nodes = [
-            node_names[node_row] for node_row in (row, other_row) if domain_codes[node_row] < 0
-        ]
+        unlabeled_nodes = [node_names[node_row] for node_row in (row, other_row) if domain_codes[node_row] < 0]
         if unlabeled_nodes:
-            gap_phrases.append(
-                f"{' and '.join(unlabeled_nodes)} without label {soft_counts.constraint.topology_key}"
-            )
+            gap_phrases.append(f"{' and '.join(unlabeled_nodes)} without label {soft_counts.constraint.topology_key}")
         elif soft_counts.counts[row] != soft_counts.counts[other_row]:
             row_text, other_text = (
-                _describe_domain_count(soft_counts, node_row, node_names[node_row])
-                for node_row in (row, other_row)
+                _describe_domain_count(soft_counts, node_row, node_names[node_row]) for node_row in (row, other_row)
             )
-            gap_phrases.append(
-                f"{row_text} matching {selector_text(soft_counts.constraint.selector)}, {other_text}"
-            )
+            gap_phrases.append(f"{row_text} matching {selector_text(soft_counts.constraint.selector)}, {other_text}")
     return "; ".join(gap_phrases)
 
 

@@ -15,10 +15,7 @@ _OPERATOR_WORDS = {"Lt": "below ", "Gt": "above "}
 def untolerated_text(taint: Taint, tolerations: Sequence[Toleration]) -> str:
     """Name the taint, and any toleration that has its key but a different value or effect."""
     taint_text = f"Untolerated taint {taint}"
-    if taint.key in (
-        NOT_READY_TAINT,
-        UNREACHABLE_TAINT,
-    ):  # every pod tolerates NoExecute, and should not do more
+    if taint.key in (NOT_READY_TAINT, UNREACHABLE_TAINT):  # every pod tolerates NoExecute, and should not do more
         return taint_text
     near_misses = dict.fromkeys(
         _describe_difference(toleration, taint) for toleration in tolerations if toleration.key == taint.key

@@ -20,17 +20,11 @@ def utilization_score_gap(
         [],
     )
     for resource, has_resource, allocatable_amounts, used_amounts in zip(
-        scored_amounts.resources,
-        scored_amounts.has_resource,
-        scored_amounts.total,
-        scored_amounts.used,
-        strict=True,
+        scored_amounts.resources, scored_amounts.has_resource, scored_amounts.total, scored_amounts.used, strict=True
     ):
         row_percent, other_percent = (
             round(used_percent) for used_percent in (100 * used_amounts / allocatable_amounts).tolist()
         )
         if has_resource.all() and row_percent != other_percent:
-            gap_phrases.append(
-                f"{cluster.resources.names[resource.column]} {row_percent}% vs {other_percent}%"
-            )
+            gap_phrases.append(f"{cluster.resources.names[resource.column]} {row_percent}% vs {other_percent}%")
     return f"requested: {'; '.join(gap_phrases)}" if gap_phrases else ""

@@ -28,9 +28,7 @@ class AffinityHints:
         own_label_change = Interest(Resource.TARGET_POD, Action.UPDATE_POD_LABEL)
         return (*interests, own_label_change) if self._version_behavior.repelled_pods_wake else interests
 
-    def _is_schedulable_after_pod_change(
-        self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState
-    ) -> bool:
+    def _is_schedulable_after_pod_change(self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
         terms, old_pod, new_pod = pod.pod_class.terms, event.old, event.new
         if not (self._version_behavior.nominations_wake_by_topology or (new_pod or old_pod).pod.node_name):
             return False
@@ -49,9 +47,9 @@ class AffinityHints:
             affinity, old_pod, namespace_labels
         ):
             return True
-        if self._matches_anti_affinity(
-            anti_affinity, old_pod, namespace_labels
-        ) and not self._matches_anti_affinity(anti_affinity, new_pod, namespace_labels):
+        if self._matches_anti_affinity(anti_affinity, old_pod, namespace_labels) and not self._matches_anti_affinity(
+            anti_affinity, new_pod, namespace_labels
+        ):
             return True
         if new_pod is not None or not self._version_behavior.repelled_pods_wake:
             return False
@@ -75,8 +73,7 @@ class AffinityHints:
         terms_with_selector = (
             affinity_term
             for affinity_term in terms
-            if affinity_term.namespace_selector.requirements
-            and namespace_name not in affinity_term.namespaces
+            if affinity_term.namespace_selector.requirements and namespace_name not in affinity_term.namespaces
         )
         return (
             None

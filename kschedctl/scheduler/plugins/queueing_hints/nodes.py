@@ -8,13 +8,7 @@ from kschedctl.objects.selectors import NodeTerm, lenient_node_terms
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.framework.cluster_event import (
-    Action,
-    ClusterEvent,
-    Interest,
-    QueueingHintFn,
-    Resource,
-)
+from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, QueueingHintFn, Resource
 
 
 def taint_interests(*, comparison_operators: bool) -> tuple[Interest, ...]:
@@ -26,9 +20,7 @@ def taint_interests(*, comparison_operators: bool) -> tuple[Interest, ...]:
     def tolerates_hard_taints(pod: PodRecord, node: Node) -> bool:
         tolerations = pod.pod.spec.tolerations
         hard_taints = (taint for taint in node.spec.taints if taint.is_hard)
-        return all(
-            is_tolerated(tolerations, taint, allow_comparison=comparison_operators) for taint in hard_taints
-        )
+        return all(is_tolerated(tolerations, taint, allow_comparison=comparison_operators) for taint in hard_taints)
 
     def becomes_tolerated(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
         return (event.old is None or not tolerates_hard_taints(pod, event.old)) and tolerates_hard_taints(
@@ -78,9 +70,7 @@ def affinity_interests(enforced_terms: tuple[NodeTerm, ...] | None) -> tuple[Int
 def matches_required_node_affinity(spec: PodSpec, node: Node) -> bool:
     """Return whether a node matches a pod's node selector and required node affinity; bad terms match nothing."""
     labels = node.metadata.labels
-    if any(
-        labels.get(label_key) != label_value for label_key, label_value in (spec.node_selector or {}).items()
-    ):
+    if any(labels.get(label_key) != label_value for label_key, label_value in (spec.node_selector or {}).items()):
         return False
     affinity = spec.affinity.node_affinity if spec.affinity else None
     if affinity is None or affinity.required is None:
@@ -95,7 +85,4 @@ def _matches_any_term(terms: tuple[NodeTerm, ...], node: Node) -> bool:
 def feature_interests(on_pod_update: QueueingHintFn) -> tuple[Interest, ...]:
     """Return NodeDeclaredFeatures' hints: a node's features or the pod's requirements change."""
     node_actions = Action.ADD | Action.UPDATE_NODE_DECLARED_FEATURE
-    return (
-        Interest(Resource.NODE, node_actions),
-        Interest(Resource.TARGET_POD, Action.UPDATE, on_pod_update),
-    )
+    return (Interest(Resource.NODE, node_actions), Interest(Resource.TARGET_POD, Action.UPDATE, on_pod_update))

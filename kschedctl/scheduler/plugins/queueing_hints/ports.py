@@ -13,9 +13,7 @@ NODE_PORTS_INTERESTS: tuple[Interest, ...]
 def _is_schedulable_after_pod_deleted(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether the deleted pod held a host port that this pod needs."""
     freed_ports = event.old.pod_class.ports
-    return any(
-        ports_conflict(requested_port, port) for requested_port in pod.pod_class.ports for port in freed_ports
-    )
+    return any(ports_conflict(requested_port, port) for requested_port in pod.pod_class.ports for port in freed_ports)
 
 
 NODE_PORTS_INTERESTS = (

@@ -42,9 +42,7 @@ OPTIONAL_OPERATIONS_INTEREST = Interest(
 """A node starts to declare DRAOptionalNodeOperations."""
 
 
-def _is_schedulable_after_claim_change(
-    event: ClusterEvent, pod_claims: tuple[ResourceClaim, ...] | None
-) -> bool:
+def _is_schedulable_after_claim_change(event: ClusterEvent, pod_claims: tuple[ResourceClaim, ...] | None) -> bool:
     """Return whether devices were freed, or one of the pod's claims was added or changed status.
 
     `pod_claims` holds the pod's claims. It is None if any is missing, in which case only deletions count.
@@ -55,11 +53,7 @@ def _is_schedulable_after_claim_change(
         return old_claim is not None and old_claim.status.allocation is not None
     if pod_claims is None:
         return False
-    if (
-        old_claim is not None
-        and old_claim.status.allocation is not None
-        and new_claim.status.allocation is None
-    ):
+    if old_claim is not None and old_claim.status.allocation is not None and new_claim.status.allocation is None:
         return True
     if (new_claim.namespace, new_claim.name) not in {(claim.namespace, claim.name) for claim in pod_claims}:
         return False
@@ -77,7 +71,5 @@ def _resolve_pod_claims(
         (resource_claim.namespace, resource_claim.name): resource_claim
         for resource_claim in ClusterDevices.for_cluster(cluster).claims()
     }
-    resolved_claims = resolve_pod_claims(
-        pod.pod, lambda namespace, name: claims.get((namespace, name)), device_rules
-    )
+    resolved_claims = resolve_pod_claims(pod.pod, lambda namespace, name: claims.get((namespace, name)), device_rules)
     return None if isinstance(resolved_claims, DeviceClaimProblem) else resolved_claims

@@ -24,12 +24,7 @@ class ResourceHints:
     """
 
     def __init__(
-        self,
-        devices: DeviceBackedResources,
-        *,
-        resizes: bool,
-        device_classes: bool,
-        shrinking_nodes: bool = False,
+        self, devices: DeviceBackedResources, *, resizes: bool, device_classes: bool, shrinking_nodes: bool = False
     ) -> None:
         self._requeue_on_node_shrink = shrinking_nodes
         self._device_resources = devices
@@ -41,31 +36,21 @@ class ResourceHints:
         interests = [
             Interest(Resource.ASSIGNED_POD, Action.DELETE),
             Interest(
-                Resource.NODE,
-                Action.ADD | Action.UPDATE_NODE_ALLOCATABLE,
-                self._is_schedulable_after_node_change,
+                Resource.NODE, Action.ADD | Action.UPDATE_NODE_ALLOCATABLE, self._is_schedulable_after_node_change
             ),
         ]
         if self._in_place_resize_enabled:
             interests.append(
-                Interest(
-                    Resource.ASSIGNED_POD, Action.UPDATE_POD_SCALE_DOWN, _is_schedulable_after_pod_scale_down
-                )
+                Interest(Resource.ASSIGNED_POD, Action.UPDATE_POD_SCALE_DOWN, _is_schedulable_after_pod_scale_down)
             )
             interests.append(Interest(Resource.TARGET_POD, Action.UPDATE_POD_SCALE_DOWN))
         if self._dra_extended_resources_enabled:
             interests.append(
-                Interest(
-                    Resource.DEVICE_CLASS,
-                    Action.ADD | Action.UPDATE,
-                    _is_schedulable_after_device_class_event,
-                )
+                Interest(Resource.DEVICE_CLASS, Action.ADD | Action.UPDATE, _is_schedulable_after_device_class_event)
             )
         return tuple(interests)
 
-    def _is_schedulable_after_node_change(
-        self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState
-    ) -> bool:
+    def _is_schedulable_after_node_change(self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
         """Return whether the pod would fit the node if it were empty. An updated node must also have grown."""
         requests = _positive_requests(pod, cluster)
         allocatable = node_allocatable(event.new, cluster.resources)
@@ -75,10 +60,7 @@ class ResourceHints:
                 and event.old is not None
                 and pod.pod.nominated_node_name == event.new.name
                 and not pod.pod.spec.pod_group
-                and any(
-                    requests.get(name, 0) > allocatable.get(name, 0)
-                    for name in (CPU, MEMORY, EPHEMERAL_STORAGE)
-                )
+                and any(requests.get(name, 0) > allocatable.get(name, 0) for name in (CPU, MEMORY, EPHEMERAL_STORAGE))
                 and self._fits_empty_node(requests, node_allocatable(event.old, cluster.resources), cluster)
             )
         if event.old is None or self._resources_from_devices(requests, allocatable, cluster):
@@ -99,9 +81,7 @@ class ResourceHints:
     ) -> set[str]:
         dra_backed_resources = self._device_resources.delegated_to_dra(requests, cluster)
         return {
-            name
-            for name in dra_backed_resources
-            if not self._device_resources.is_provided_by_node(name, allocatable)
+            name for name in dra_backed_resources if not self._device_resources.is_provided_by_node(name, allocatable)
         }
 
 
@@ -115,14 +95,10 @@ def _positive_requests(pod: PodRecord, cluster: ClusterState) -> dict[str, int]:
 def _is_schedulable_after_pod_scale_down(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether another pod lowered its request for a resource that this pod needs."""
     old_requests, new_requests = event.old.pod_class.requests, event.new.pod_class.requests
-    return any(
-        old_requests.get(name, 0) > new_requests.get(name, 0) for name in _positive_requests(pod, cluster)
-    )
+    return any(old_requests.get(name, 0) > new_requests.get(name, 0) for name in _positive_requests(pod, cluster))
 
 
-def _is_schedulable_after_device_class_event(
-    pod: PodRecord, event: ClusterEvent, cluster: ClusterState
-) -> bool:
+def _is_schedulable_after_device_class_event(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether a DeviceClass started to back a resource that the pod requests."""
     from kschedctl.scheduler.dra.device_classes import IMPLICIT_PREFIX  # imported lazily
 

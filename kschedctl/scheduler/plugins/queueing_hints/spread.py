@@ -11,9 +11,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Interest, Resource
 
-ConstraintGetter = Callable[
-    [PodRecord, ClusterState], tuple[Sequence[TopologySpreadConstraint], tuple[Selector, ...]]
-]
+ConstraintGetter = Callable[[PodRecord, ClusterState], tuple[Sequence[TopologySpreadConstraint], tuple[Selector, ...]]]
 """A function that returns a pod's hard constraints and their selectors. It may raise SelectorError."""
 
 
@@ -35,16 +33,12 @@ class SpreadHints:
         target_pod_actions = Action.UPDATE_POD_LABEL | Action.UPDATE_POD_TOLERATION
         node_actions = Action.ADD | Action.DELETE | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_TAINT
         return (
-            Interest(
-                Resource.ASSIGNED_POD, pod_actions, self._is_schedulable_after_pod_change, _counted_labels
-            ),
+            Interest(Resource.ASSIGNED_POD, pod_actions, self._is_schedulable_after_pod_change, _counted_labels),
             Interest(Resource.TARGET_POD, target_pod_actions, self._is_schedulable_after_target_pod_change),
             Interest(Resource.NODE, node_actions, self._is_schedulable_after_node_change),
         )
 
-    def _is_schedulable_after_pod_change(
-        self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState
-    ) -> bool:
+    def _is_schedulable_after_pod_change(self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
         """Return whether a pod in the same namespace started or stopped matching a constraint."""
         changed_pod: PodRecord = event.new or event.old
         is_same_pod = changed_pod.pod.uid == pod.pod.uid  # the pod's own nomination was cleared
@@ -74,9 +68,7 @@ class SpreadHints:
             return True
         return _selector_match_changed(selectors, old_pod.labels, new_pod.labels)
 
-    def _is_schedulable_after_node_change(
-        self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState
-    ) -> bool:
+    def _is_schedulable_after_node_change(self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
         """Return whether a node with all topology keys was added, was deleted, or changed domain."""
         try:
             constraints, _ = self._get_constraints(pod, cluster)
@@ -84,10 +76,7 @@ class SpreadHints:
             return True
         topology_keys = [constraint.topology_key for constraint in constraints]
         old_node, new_node = event.old, event.new
-        had_keys, has_keys = (
-            _has_topology_keys(old_node, topology_keys),
-            _has_topology_keys(new_node, topology_keys),
-        )
+        had_keys, has_keys = (_has_topology_keys(old_node, topology_keys), _has_topology_keys(new_node, topology_keys))
         if old_node is None or new_node is None:
             return had_keys or has_keys
         if had_keys != has_keys:
@@ -102,9 +91,7 @@ class SpreadHints:
 def _counted_labels(pod: PodRecord) -> list[tuple[str, str]] | None:
     """Return one required label for each of the pod's own constraints, or None if that is not possible."""
     selectors = [constraint.label_selector for constraint in pod.pod.spec.topology_spread_constraints]
-    labels = [
-        max(selector.match_labels.items()) for selector in selectors if selector and selector.match_labels
-    ]
+    labels = [max(selector.match_labels.items()) for selector in selectors if selector and selector.match_labels]
     return labels if 0 < len(labels) == len(selectors) else None
 
 

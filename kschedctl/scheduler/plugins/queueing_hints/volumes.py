@@ -26,9 +26,7 @@ def _pod_uses_pvc(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) ->
 
 def _pod_references_pvc(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether the pod references the PVC directly."""
-    return any(
-        claim_use.key == claim_key(event.new) for claim_use in claim_uses(pod.pod) if not claim_use.ephemeral
-    )
+    return any(claim_use.key == claim_key(event.new) for claim_use in claim_uses(pod.pod) if not claim_use.ephemeral)
 
 
 def _deleted_pod_shared_volume(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
@@ -37,14 +35,10 @@ def _deleted_pod_shared_volume(pod: PodRecord, event: ClusterEvent, cluster: Clu
     if deleted_pod.namespace != pod.namespace:
         return False
     freed_disks = legacy_disks(deleted_pod.pod.spec)
-    if any(
-        disk.conflicts_with(freed_disk) for disk in legacy_disks(pod.pod.spec) for freed_disk in freed_disks
-    ):
+    if any(disk.conflicts_with(freed_disk) for disk in legacy_disks(pod.pod.spec) for freed_disk in freed_disks):
         return True
     claims = {claim_use.key for claim_use in claim_uses(pod.pod) if not claim_use.ephemeral}
-    return any(
-        claim_use.key in claims for claim_use in claim_uses(deleted_pod.pod) if not claim_use.ephemeral
-    )
+    return any(claim_use.key in claims for claim_use in claim_uses(deleted_pod.pod) if not claim_use.ephemeral)
 
 
 VOLUME_RESTRICTIONS_INTERESTS = (
@@ -63,15 +57,12 @@ def _is_schedulable_after_csi_node_change(pod: PodRecord, event: ClusterEvent, c
     ) != new_csi_node.metadata.annotations.get(annotation_key, "")
 
 
-def _is_schedulable_after_csi_driver_change(
-    pod: PodRecord, event: ClusterEvent, cluster: ClusterState
-) -> bool:
+def _is_schedulable_after_csi_driver_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether the driver of one of the pod's inline volumes stopped publishing capacity."""
     if not event.old.spec.storage_capacity or event.new.spec.storage_capacity:
         return False
     return any(
-        pod_volume.csi is not None and pod_volume.csi.driver == event.new.name
-        for pod_volume in pod.pod.spec.volumes
+        pod_volume.csi is not None and pod_volume.csi.driver == event.new.name for pod_volume in pod.pod.spec.volumes
     )
 
 
@@ -85,9 +76,7 @@ def _is_schedulable_after_csi_storage_capacity_change(
     return new_volume_limit is not None and (old_volume_limit is None or new_volume_limit > old_volume_limit)
 
 
-def _is_schedulable_after_storage_class_change(
-    pod: PodRecord, event: ClusterEvent, cluster: ClusterState
-) -> bool:
+def _is_schedulable_after_storage_class_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     return event.old is None or event.old.allowed_topologies != event.new.allowed_topologies
 
 
@@ -98,22 +87,16 @@ VOLUME_BINDING_INTERESTS = (
     _NODE_INTEREST,
     Interest(Resource.CSI_NODE, _ADD_OR_UPDATE, _is_schedulable_after_csi_node_change),
     Interest(Resource.CSI_DRIVER, Action.UPDATE, _is_schedulable_after_csi_driver_change),
-    Interest(
-        Resource.CSI_STORAGE_CAPACITY, _ADD_OR_UPDATE, _is_schedulable_after_csi_storage_capacity_change
-    ),
+    Interest(Resource.CSI_STORAGE_CAPACITY, _ADD_OR_UPDATE, _is_schedulable_after_csi_storage_capacity_change),
 )
 """The queueing hints for VolumeBinding."""
 
 
-def _is_schedulable_after_storage_class_added(
-    pod: PodRecord, event: ClusterEvent, cluster: ClusterState
-) -> bool:
+def _is_schedulable_after_storage_class_added(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     return bool(event.new.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER)
 
 
-def _is_schedulable_after_persistent_volume_change(
-    pod: PodRecord, event: ClusterEvent, cluster: ClusterState
-) -> bool:
+def _is_schedulable_after_persistent_volume_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     return event.old is None or _volume_zones(event.old) != _volume_zones(event.new)
 
 
@@ -146,14 +129,10 @@ def _is_schedulable_after_volume_attachment_deleted(
     """Return whether the pod has a PVC, or an inline volume of the deleted attachment's driver."""
     volumes = pod.pod.spec.volumes
     drivers = {plugin.driver for volume in volumes if (plugin := in_tree_plugin(volume)) is not None}
-    return event.old.spec.attacher in drivers or any(
-        pod_volume.persistent_volume_claim for pod_volume in volumes
-    )
+    return event.old.spec.attacher in drivers or any(pod_volume.persistent_volume_claim for pod_volume in volumes)
 
 
-def _is_schedulable_after_csi_node_updated(
-    pod: PodRecord, event: ClusterEvent, cluster: ClusterState
-) -> bool:
+def _is_schedulable_after_csi_node_updated(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     old_attach_limits, new_attach_limits = _attach_limits(event.old), _attach_limits(event.new)
     return any(limit > old_attach_limits.get(driver, 0) for driver, limit in new_attach_limits.items())
 

@@ -98,9 +98,7 @@ class NodeScaleDown(Struct, frozen=True):
     assumptions: Sequence[str] = ()
 
 
-def merge_blockers_by_reason(
-    pod_blocker_pairs: Iterable[tuple[Pod, ScaleDownBlocker]],
-) -> list[ScaleDownBlocker]:
+def merge_blockers_by_reason(pod_blocker_pairs: Iterable[tuple[Pod, ScaleDownBlocker]]) -> list[ScaleDownBlocker]:
     """Merge the pods that have the same blocker."""
     pod_names_by_blocker: dict[ScaleDownBlocker, list[str]] = {}
     for pod, blocker in pod_blocker_pairs:

@@ -22,8 +22,7 @@ def check_scale_down(
 ) -> list[NodeScaleDown]:
     """Check the first few nodes, each on its own, after some changes. Return nothing if there is no autoscaler."""
     if not (
-        session.has_autoscaler
-        or any(NODE_POOL in node.metadata.labels for node in session.cluster.nodes.objects)
+        session.has_autoscaler or any(NODE_POOL in node.metadata.labels for node in session.cluster.nodes.objects)
     ):
         return []
     from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules  # most clusters do not need it

@@ -12,12 +12,7 @@ from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_unready, nod
 from kschedctl.autoscaling.cluster_autoscaler.pending_pods import is_expendable
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.apps import DaemonSet, Job, ReplicaSet, ReplicationController, StatefulSet
-from kschedctl.objects.cluster_autoscaler import (
-    DAEMON_SET_POD,
-    SAFE_LOCAL_VOLUMES,
-    SAFE_TO_EVICT,
-    SCALE_DOWN_DISABLED,
-)
+from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -58,13 +53,9 @@ class ClusterAutoscalerRules:
             node.name: node_group for node_group, nodes in self._nodes_by_group.items() for node in nodes
         }
         self._minimum_cluster_limits = [
-            cluster_limit
-            for cluster_limit in cluster_limits(self.flags, api_state.all(Node))
-            if cluster_limit.minimum
+            cluster_limit for cluster_limit in cluster_limits(self.flags, api_state.all(Node)) if cluster_limit.minimum
         ]
-        self._loaded_controller_kinds = {
-            name for name, kind in _CONTROLLERS.items() if api_state.original.all(kind)
-        }
+        self._loaded_controller_kinds = {name for name, kind in _CONTROLLERS.items() if api_state.original.all(kind)}
         self._device_nodes = {device_slice.spec.node_name for device_slice in api_state.all(ResourceSlice)}
 
     def node_pool_name(self, node: Node) -> str | None:
@@ -96,9 +87,7 @@ class ClusterAutoscalerRules:
         if not self.flags.scale_down_enabled:
             yield ScaleDownBlocker(BlockerCode.DISABLED, str(self.name), "--scale-down-enabled", "false")
         elif is_unready(node) and not self.flags.scale_down_unready_enabled:
-            yield ScaleDownBlocker(
-                BlockerCode.DISABLED, str(self.name), "--scale-down-unready-enabled", "false"
-            )
+            yield ScaleDownBlocker(BlockerCode.DISABLED, str(self.name), "--scale-down-unready-enabled", "false")
         if node.metadata.annotations.get(SCALE_DOWN_DISABLED) == "true":
             yield ScaleDownBlocker(BlockerCode.NODE_ANNOTATION, field=SCALE_DOWN_DISABLED, value="true")
         yield from self.minimum_blockers(node, ())
@@ -115,11 +104,7 @@ class ClusterAutoscalerRules:
             if group_size <= node_group.min_size:
                 minimum_text = plural(node_group.min_size, "node")
                 yield ScaleDownBlocker(
-                    BlockerCode.MINIMUM_SIZE,
-                    f"node group {node_group.name}",
-                    "minSize",
-                    str(group_size),
-                    minimum_text,
+                    BlockerCode.MINIMUM_SIZE, f"node group {node_group.name}", "minSize", str(group_size), minimum_text
                 )
         for cluster_limit in self._minimum_cluster_limits:
             removed_nodes = (
@@ -146,17 +131,12 @@ class ClusterAutoscalerRules:
         return has_devices and not node_allocatable(node).get(_GPU)
 
     def _utilization_blockers(self, node: Node) -> Iterator[ScaleDownBlocker]:
-        flag_name, threshold = (
-            "--scale-down-utilization-threshold",
-            self.flags.scale_down_utilization_threshold,
-        )
+        flag_name, threshold = ("--scale-down-utilization-threshold", self.flags.scale_down_utilization_threshold)
         resources = ["cpu", "memory"]
         if node_allocatable(node).get(_GPU):
             flag_name, resources = "--scale-down-gpu-utilization-threshold", [_GPU]
             threshold = self.flags.scale_down_gpu_utilization_threshold
-        utilization_share, resource = max(
-            (self._utilization(node, resource), resource) for resource in resources
-        )
+        utilization_share, resource = max((self._utilization(node, resource), resource) for resource in resources)
         if utilization_share > threshold or (
             utilization_share == threshold and not self._version_facts.removes_at_threshold
         ):
@@ -178,9 +158,9 @@ class ClusterAutoscalerRules:
                 if is_expendable(pod_record.pod, autoscaler_flags)
                 else pod_record.pod_class.requests.get(resource, 0)
             )
-            if (
-                autoscaler_flags.ignore_daemonsets_utilization and counts_as_daemon_set_pod(pod_record.pod)
-            ) or (autoscaler_flags.ignore_mirror_pods_utilization and is_static_pod(pod_record.pod)):
+            if (autoscaler_flags.ignore_daemonsets_utilization and counts_as_daemon_set_pod(pod_record.pod)) or (
+                autoscaler_flags.ignore_mirror_pods_utilization and is_static_pod(pod_record.pod)
+            ):
                 allocatable -= request_amount
             elif not pod_record.pod.is_terminating:
                 requested += request_amount
@@ -214,9 +194,7 @@ class ClusterAutoscalerRules:
         )
         match self._api_state.find(_CONTROLLERS[owner_reference.kind], owner_reference.name, pod.namespace):
             case None if self._api_state.original.find(Pod, pod.name, pod.namespace):
-                yield ScaleDownBlocker(
-                    BlockerCode.MISSING_CONTROLLER, controller_name, "metadata.ownerReferences"
-                )
+                yield ScaleDownBlocker(BlockerCode.MISSING_CONTROLLER, controller_name, "metadata.ownerReferences")
             case (ReplicaSet() | ReplicationController()) as owner if (
                 replica_count := owner.spec.replicas
             ) is not None and replica_count < min_replica_count:
@@ -243,14 +221,10 @@ class ClusterAutoscalerRules:
             yield ScaleDownBlocker(BlockerCode.POD_ANNOTATION, field=SAFE_TO_EVICT, value="false")
         safe_volumes = annotations.get(SAFE_LOCAL_VOLUMES, "").split(",")
         local_volumes = [
-            volume.name
-            for volume in pod.spec.volumes
-            if volume.is_local_storage and volume.name not in safe_volumes
+            volume.name for volume in pod.spec.volumes if volume.is_local_storage and volume.name not in safe_volumes
         ]
         if local_volumes and self.flags.skip_nodes_with_local_storage:
-            yield ScaleDownBlocker(
-                BlockerCode.LOCAL_STORAGE, field="spec.volumes", value=",".join(local_volumes)
-            )
+            yield ScaleDownBlocker(BlockerCode.LOCAL_STORAGE, field="spec.volumes", value=",".join(local_volumes))
         if len(pdbs) != 1 or pdbs[0].disruptions_allowed < 1:
             yield from pdb_blockers(pdbs)
 
@@ -263,9 +237,7 @@ class ClusterAutoscalerRules:
             or creation_time == NO_START_TIME
             or self._snapshot_time <= creation_time + parse_duration(timeout)
         ):
-            yield ScaleDownBlocker(
-                BlockerCode.SYSTEM_POD, field="--skip-nodes-with-system-pods", condition=condition
-            )
+            yield ScaleDownBlocker(BlockerCode.SYSTEM_POD, field="--skip-nodes-with-system-pods", condition=condition)
 
     @cached_property
     def _snapshot_time(self) -> int:

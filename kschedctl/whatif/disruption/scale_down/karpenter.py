@@ -74,9 +74,7 @@ class KarpenterRules:
                 BlockerCode.DISABLED, node_pool_title, "spec.replicas", str(node_pool.spec.replicas)
             )
         elif disruption.consolidate_after == "Never":
-            yield ScaleDownBlocker(
-                BlockerCode.DISABLED, node_pool_title, "spec.disruption.consolidateAfter", "Never"
-            )
+            yield ScaleDownBlocker(BlockerCode.DISABLED, node_pool_title, "spec.disruption.consolidateAfter", "Never")
         elif disruption.consolidation_policy == "WhenEmpty" and not is_empty:
             yield ScaleDownBlocker(
                 BlockerCode.DISABLED, node_pool_title, "spec.disruption.consolidationPolicy", "WhenEmpty"
@@ -101,9 +99,7 @@ class KarpenterRules:
             ):
                 continue
             condition_phrases = (
-                [f"with {plural(disrupted_node_count, 'node')} deleting or not ready"]
-                if allowed_disruptions
-                else []
+                [f"with {plural(disrupted_node_count, 'node')} deleting or not ready"] if allowed_disruptions else []
             )
             condition_phrases += (
                 [f'for {disruption_budget.duration} from "{disruption_budget.schedule}" UTC']
@@ -142,9 +138,7 @@ class KarpenterRules:
             yield ScaleDownBlocker(
                 BlockerCode.POD_ANNOTATION, "", DO_NOT_DISRUPT, annotation_value, condition=condition
             )
-        if is_static_pod(pod) or any(
-            tolerates(toleration, DISRUPTED_TAINT) for toleration in pod.spec.tolerations
-        ):
+        if is_static_pod(pod) or any(tolerates(toleration, DISRUPTED_TAINT) for toleration in pod.spec.tolerations):
             return
         if len(pdbs := self._pdbs.of(pod)) == 1:
             always_allows = pdbs[0].source.spec.unhealthy_pod_eviction_policy == "AlwaysAllow"
@@ -156,10 +150,7 @@ class KarpenterRules:
 def _is_disrupted(node: Node) -> bool:
     return (
         node.metadata.deletion_timestamp is not None
-        or any(
-            taint.key in (DISRUPTED_TAINT.key, NOT_READY_TAINT, UNREACHABLE_TAINT)
-            for taint in node.spec.taints
-        )
+        or any(taint.key in (DISRUPTED_TAINT.key, NOT_READY_TAINT, UNREACHABLE_TAINT) for taint in node.spec.taints)
         or any(
             node_condition.type == "Ready" and node_condition.status != "True"
             for node_condition in node.status.conditions

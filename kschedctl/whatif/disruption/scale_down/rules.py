@@ -24,10 +24,7 @@ from kschedctl.whatif.disruption.scale_down.blockers import (
     merge_blockers_by_reason,
     pdb_blockers,
 )
-from kschedctl.whatif.disruption.scale_down.cluster_autoscaler import (
-    ClusterAutoscalerRules,
-    counts_as_daemon_set_pod,
-)
+from kschedctl.whatif.disruption.scale_down.cluster_autoscaler import ClusterAutoscalerRules, counts_as_daemon_set_pod
 from kschedctl.whatif.disruption.scale_down.karpenter import KarpenterRules
 from kschedctl.workloads.controllers import is_static_pod
 
@@ -41,11 +38,7 @@ class ScaleDownRules:
 
     def __init__(self, api_state: ApiState) -> None:
         assert api_state.session is not None
-        self._api_state, self._pdbs, cluster = (
-            api_state,
-            DisruptionBudgets(api_state),
-            api_state.session.cluster,
-        )
+        self._api_state, self._pdbs, cluster = (api_state, DisruptionBudgets(api_state), api_state.session.cluster)
         self._karpenter = KarpenterRules(api_state, self._pdbs, cluster.looked_at)
         self._cluster_autoscaler = (
             ClusterAutoscalerRules(api_state, self._pdbs, cluster)
@@ -56,10 +49,7 @@ class ScaleDownRules:
     def explain(self, node: Node) -> NodeScaleDown | None:
         """Return all blockers of a node, or None if the cluster has no autoscaler."""
         if (autoscaler_rules := self._rules_for(node)) is not None:
-            blockers = [
-                *self._blockers(autoscaler_rules, node),
-                *self._capacity_blockers(autoscaler_rules, node),
-            ]
+            blockers = [*self._blockers(autoscaler_rules, node), *self._capacity_blockers(autoscaler_rules, node)]
             pool = autoscaler_rules.node_pool_name(node) or ""
             return NodeScaleDown(
                 node.name, autoscaler_rules.name, pool, blockers, list(autoscaler_rules.assumptions(node))
@@ -70,9 +60,7 @@ class ScaleDownRules:
             autoscaler_name, pool = AutoscalerName.KARPENTER, "NodePool"
         else:
             return None
-        return NodeScaleDown(
-            node.name, autoscaler_name, "", [ScaleDownBlocker(BlockerCode.NOT_MANAGED, pool)]
-        )
+        return NodeScaleDown(node.name, autoscaler_name, "", [ScaleDownBlocker(BlockerCode.NOT_MANAGED, pool)])
 
     def permanent_blockers(self, node: Node) -> list[ScaleDownBlocker]:
         """Return the lasting blockers that a planned removal respects, in the order of `BlockerCode`.
@@ -86,9 +74,7 @@ class ScaleDownRules:
             if node.metadata.annotations.get(annotation_key) == "true"
         ]
         blockers += merge_blockers_by_reason(
-            (pod, blocker)
-            for pod in self._api_state.pods_on([node.name])
-            for blocker in self._drain_blockers(pod)
+            (pod, blocker) for pod in self._api_state.pods_on([node.name]) for blocker in self._drain_blockers(pod)
         )
         if (autoscaler_rules := self._rules_for(node)) is not None:
             blockers += [
@@ -131,9 +117,7 @@ class ScaleDownRules:
         elif pod_drain_action is DrainAction.EVICT:
             for annotation_key, annotation_value in ((SAFE_TO_EVICT, "false"), (DO_NOT_DISRUPT, "true")):
                 if pod.metadata.annotations.get(annotation_key) == annotation_value:
-                    yield ScaleDownBlocker(
-                        BlockerCode.POD_ANNOTATION, field=annotation_key, value=annotation_value
-                    )
+                    yield ScaleDownBlocker(BlockerCode.POD_ANNOTATION, field=annotation_key, value=annotation_value)
             yield from pdb_blockers(self._pdbs.refusing(pod))
 
     def _capacity_blockers(self, autoscaler_rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
@@ -153,20 +137,11 @@ class ScaleDownRules:
                 if not (counts_as_daemon_set_pod(pod.pod) or is_static_pod(pod.pod) or pod.pod.is_terminating)
             ]
             pods_to_move.sort(
-                key=lambda pod: (
-                    *(-amount for amount in pod.pod_class.demand.non_zero_requests),
-                    pod.full_name,
-                )
+                key=lambda pod: (*(-amount for amount in pod.pod_class.demand.non_zero_requests), pod.full_name)
             )
             unplaceable_pods = sorted(
-                pod.full_name
-                for pod in pods_to_move
-                if not rescheduling_trial.place_anywhere(as_unbound(pod))
+                pod.full_name for pod in pods_to_move if not rescheduling_trial.place_anywhere(as_unbound(pod))
             )
         if unplaceable_pods:
-            condition = (
-                "unless a cheaper node can replace this one" if autoscaler_rules is self._karpenter else ""
-            )
-            yield ScaleDownBlocker(
-                BlockerCode.NO_OTHER_NODE, condition=condition, pods=tuple(unplaceable_pods)
-            )
+            condition = "unless a cheaper node can replace this one" if autoscaler_rules is self._karpenter else ""
+            yield ScaleDownBlocker(BlockerCode.NO_OTHER_NODE, condition=condition, pods=tuple(unplaceable_pods))

@@ -15,11 +15,7 @@ _MAX_INTERVALS: Final = 5
 
 
 def ticks(
-    lower_bound: float,
-    upper_bound: float,
-    label: Callable[[float], str] = "{:.10g}".format,
-    *,
-    unit: float = 1,
+    lower_bound: float, upper_bound: float, label: Callable[[float], str] = "{:.10g}".format, *, unit: float = 1
 ) -> Ticks:
     """Choose round values between `lower_bound` and `upper_bound` that are multiples of `unit`."""
     value_range = (upper_bound - lower_bound) or unit
@@ -28,9 +24,7 @@ def ticks(
     tick_step = unit * next(factor * magnitude for factor in (1, 2, 5, 10) if factor * magnitude >= raw_step)
     tick_values = (
         index * tick_step
-        for index in range(
-            math.ceil(lower_bound / tick_step), math.floor(round(upper_bound / tick_step, 9)) + 1
-        )
+        for index in range(math.ceil(lower_bound / tick_step), math.floor(round(upper_bound / tick_step, 9)) + 1)
     )
     return [((value - lower_bound) / value_range, label(value)) for value in tick_values]
 

@@ -25,11 +25,7 @@ def stacked_bars(chart: StackedBars) -> Markup:
     row_elements: list[str] = []
     for label, series_values in chart.bars:
         segments = list(zip(chart.series_labels, colors, series_values, strict=True))
-        row_elements += [
-            element("span", label),
-            _bar(segments, axis_max),
-            element("span", str(sum(series_values))),
-        ]
+        row_elements += [element("span", label), _bar(segments, axis_max), element("span", str(sum(series_values)))]
     row_elements += [element("span"), x_axis(ticks(0, axis_max))]
     used_series_indexes = [
         index
@@ -83,9 +79,7 @@ def bars(chart: BarChart) -> Markup:
     def to_x(value: float) -> float:
         return 1000 * (value - minimum) / value_range
 
-    reference_line_elements = (
-        [] if chart.reference_line is None else [_threshold_line(to_x(chart.reference_line))]
-    )
+    reference_line_elements = [] if chart.reference_line is None else [_threshold_line(to_x(chart.reference_line))]
     row_elements: list[str] = []
     for bar in chart.bars:
         start, end = sorted((to_x(0), to_x(bar.value)))

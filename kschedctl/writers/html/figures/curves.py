@@ -18,14 +18,10 @@ _COLORS: Final = (5, 2, 6, 4, 9, 0)
 
 def curves(chart: CurveChart) -> Markup:
     """Render the series on shared axes."""
-    y_max = (
-        chart.y_max or max((y_value for curve in chart.curves for _, y_value in curve.points), default=0) or 1
-    )
+    y_max = chart.y_max or max((y_value for curve in chart.curves for _, y_value in curve.points), default=0) or 1
     curve_paths = [
         element(
-            "path",
-            class_=f"curve k{_COLORS[index % len(_COLORS)]}",
-            d=_svg_path_data(curve, chart.x_max or 1, y_max),
+            "path", class_=f"curve k{_COLORS[index % len(_COLORS)]}", d=_svg_path_data(curve, chart.x_max or 1, y_max)
         )
         for index, curve in enumerate(chart.curves)
         if curve.points
@@ -70,9 +66,7 @@ def _svg_path_data(curve: Curve, x_max: float, y_max: float) -> str:
         (f"{_WIDTH * x_value / x_max:.1f}", f"{_HEIGHT * (1 - y_value / y_max):.1f}")
         for x_value, y_value in curve.points
     ]
-    return "".join(
-        [f"M{first_point[0]} {first_point[1]}", *(f"H{x}V{y}" for x, y in later_points), f"H{_WIDTH}"]
-    )
+    return "".join([f"M{first_point[0]} {first_point[1]}", *(f"H{x}V{y}" for x, y in later_points), f"H{_WIDTH}"])
 
 
 def _format_value(y_value: float, chart: CurveChart) -> str:

@@ -37,6 +37,4 @@ def legend_line(legend_entries: Sequence[tuple[str, int, str]]) -> Markup:
 def legend(label: str, color: int, note: str = "") -> Markup:
     """Render one legend entry with an optional note."""
     swatch = element("span", class_=f"swatch k{color}")
-    return element(
-        "p", swatch, label, *([element("span", f" {note}", class_="dim")] if note else []), class_="legend"
-    )
+    return element("p", swatch, label, *([element("span", f" {note}", class_="dim")] if note else []), class_="legend")

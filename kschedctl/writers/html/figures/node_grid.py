@@ -29,10 +29,7 @@ def node_grid(grid: NodeGrid, *, with_node_ids: bool, node_suffix: str = "") -> 
         group_elements.append(_squares(group, color, css_class, node_suffix, with_node_ids=with_node_ids))
     figure_elements = [element("figcaption", sentence_case(grid.title))]
     if grid.colorings or grid.shadings or grid.partitions:
-        figure_elements += [
-            _controls(),
-            json_script("looks", msgspec.json.encode(_view_options(grid, node_names))),
-        ]
+        figure_elements += [_controls(), json_script("looks", msgspec.json.encode(_view_options(grid, node_names)))]
     figure_elements += [
         element("div", *group_elements, class_="cells"),
         element("p", hint, class_="told", aria_live="polite"),
@@ -45,9 +42,7 @@ def _group_colors(groups: Sequence[NodeGroup]) -> list[int]:
     return [_GRAY if group.is_neutral else next(colors) for group in groups]
 
 
-def _squares(
-    group: NodeGroup, color: int, css_class: str, node_suffix: str, *, with_node_ids: bool
-) -> Markup:
+def _squares(group: NodeGroup, color: int, css_class: str, node_suffix: str, *, with_node_ids: bool) -> Markup:
     squares = [
         element(
             "i",
@@ -79,9 +74,7 @@ def _controls() -> Markup:
 
 def _view_options(grid: NodeGrid, node_names: list[str]) -> dict[str, Any]:
     """Build the color and grouping options for figures.js. Values are in the order of the squares."""
-    group_by_node = {
-        node_name: index for index, group in enumerate(grid.groups) for node_name, _ in group.nodes
-    }
+    group_by_node = {node_name: index for index, group in enumerate(grid.groups) for node_name, _ in group.nodes}
     color_schemes = [
         (grid.grouped_by, [group.label for group in grid.groups], _group_colors(grid.groups), group_by_node)
     ]
@@ -117,15 +110,10 @@ def _view_options(grid: NodeGrid, node_names: list[str]) -> dict[str, Any]:
         group_names = sorted(set(view_option.group_by_node.values()))
         index_by_value = {group_name: index for index, group_name in enumerate(group_names)}
         value_by_node = {
-            node_name: index_by_value[group_name]
-            for node_name, group_name in view_option.group_by_node.items()
+            node_name: index_by_value[group_name] for node_name, group_name in view_option.group_by_node.items()
         }
         grouping_options.append(
-            {
-                "label": view_option.label,
-                "names": group_names,
-                "of": _in_square_order(value_by_node, node_names),
-            }
+            {"label": view_option.label, "names": group_names, "of": _in_square_order(value_by_node, node_names)}
         )
     return {"colours": color_options, "groups": grouping_options}
 

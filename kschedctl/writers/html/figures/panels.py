@@ -10,10 +10,7 @@ def panels(chart: PanelChart) -> Markup:
     """Render the cards side by side."""
     panel_elements = [_panel(panel) for panel in chart.panels]
     return element(
-        "figure",
-        element("figcaption", chart.title),
-        element("div", *panel_elements, class_="panels"),
-        class_="all",
+        "figure", element("figcaption", chart.title), element("div", *panel_elements, class_="panels"), class_="all"
     )
 
 
@@ -23,9 +20,5 @@ def _panel(panel: Panel) -> Markup:
         panel_paragraphs.append(element("p", panel.told, class_="dim"))
     for label, names in panel.entries:
         name_chips = [element("span", name, class_="chip") for name in names]
-        panel_paragraphs.append(
-            element("p", element("span", label, class_="where"), *name_chips, class_="entry")
-        )
-    return element(
-        "div", *panel_paragraphs, class_=f"panel {panel.tone.value}{' chosen' if panel.chosen else ''}"
-    )
+        panel_paragraphs.append(element("p", element("span", label, class_="where"), *name_chips, class_="entry"))
+    return element("div", *panel_paragraphs, class_=f"panel {panel.tone.value}{' chosen' if panel.chosen else ''}")

@@ -26,8 +26,7 @@ def render_timeline(chart: TimelineChart) -> Markup:
     colors = _state_colors([tone for _, tone in chart.states])
     used_states = {span.state for lane in chart.lanes for span in lane.spans}
     lane_rows = [
-        _render_lane(lane, chart, colors, duration, is_first=index == 0)
-        for index, lane in enumerate(chart.lanes)
+        _render_lane(lane, chart, colors, duration, is_first=index == 0) for index, lane in enumerate(chart.lanes)
     ]
     time_axis = element("div", element("span"), x_axis(ticks(0, duration), "seconds"))
     notes = [element("p", chart.note, class_="dim")] if chart.note else []
@@ -35,11 +34,7 @@ def render_timeline(chart: TimelineChart) -> Markup:
         "figure",
         element("figcaption", chart.title),
         legend_line(
-            [
-                (label, colors[index], "")
-                for index, (label, _) in enumerate(chart.states)
-                if index in used_states
-            ]
+            [(label, colors[index], "") for index, (label, _) in enumerate(chart.states) if index in used_states]
         ),
         element("p", _HINT, class_="told", aria_live="polite"),
         element("div", *lane_rows, time_axis, class_="lanes"),
@@ -71,17 +66,11 @@ def _render_lane(
         )
     lane_rects += [
         element(
-            "rect",
-            class_="mark-line",
-            x=f"{min(_WIDTH * seconds / duration, _WIDTH - 3):.1f}",
-            width=3,
-            height=10,
+            "rect", class_="mark-line", x=f"{min(_WIDTH * seconds / duration, _WIDTH - 3):.1f}", width=3, height=10
         )
         for seconds in dict.fromkeys(seconds for seconds, _ in lane.told)
     ]
-    lane_svg = element(
-        "svg", *lane_rects, viewBox=f"0 0 {_WIDTH} 10", preserveAspectRatio="none", aria_hidden="true"
-    )
+    lane_svg = element("svg", *lane_rects, viewBox=f"0 0 {_WIDTH} 10", preserveAspectRatio="none", aria_hidden="true")
     events_text = "; ".join(f"{seconds:g} s {text}" for seconds, text in lane.told)
     return element(
         "div",

@@ -23,12 +23,8 @@ def _branches(branches: Sequence[TreeBranch]) -> Markup:
 
 def _branch(branch: TreeBranch) -> Markup:
     note_elements = [element("span", f" {branch.told}", class_="dim")] if branch.told else []
-    branch_label = element(
-        "span", element("b", branch.label), *note_elements, class_=f"branch {branch.tone.value}"
-    )
+    branch_label = element("span", element("b", branch.label), *note_elements, class_=f"branch {branch.tone.value}")
     if not branch.children:
         return branch_label
     open_attribute = "" if len(branch.children) <= _MAX_OPEN_CHILDREN else None
-    return element(
-        "details", element("summary", branch_label), _branches(branch.children), open=open_attribute
-    )
+    return element("details", element("summary", branch_label), _branches(branch.children), open=open_attribute)

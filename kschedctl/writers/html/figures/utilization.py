@@ -30,11 +30,7 @@ def utilization_chart(chart: UtilizationStrips) -> Markup:
     )
     legends = [legend] if any(strip.before for strip in chart.strips) else []
     return element(
-        "figure",
-        element("figcaption", chart.title),
-        *legends,
-        element("div", *strip_figures),
-        class_="strips",
+        "figure", element("figcaption", chart.title), *legends, element("div", *strip_figures), class_="strips"
     )
 
 

@@ -36,9 +36,7 @@ def hpa(minimum, maximum, target=WEB, **fields):
 
 def scaled_object(annotations=None, **spec):
     metadata = {"annotations": {f"autoscaling.keda.sh/{k}": v for k, v in (annotations or {}).items()}}
-    return manifest(
-        "keda.sh/v1alpha1", "ScaledObject", "web", metadata, scaleTargetRef={"name": "web"}, **spec
-    )
+    return manifest("keda.sh/v1alpha1", "ScaledObject", "web", metadata, scaleTargetRef={"name": "web"}, **spec)
 
 
 def vpa(cpu=None, mode="Recreate", **policy):
@@ -73,8 +71,7 @@ def running(on="ab", name="web", annotations=None, template=None, **mutated):
     owner = deployment(len(on), name, annotations, pod=template or {})
     spec, labels = owner["spec"]["template"]["spec"] | mutated, {"app": name, "pod-template-hash": "abc"}
     pods = [
-        replica(f"{name}-abc-{i}", host, f"{name}-abc", labels=labels, **deepcopy(spec))
-        for i, host in enumerate(on)
+        replica(f"{name}-abc-{i}", host, f"{name}-abc", labels=labels, **deepcopy(spec)) for i, host in enumerate(on)
     ]
     for pod in pods:
         pod["metadata"]["annotations"] = annotations or {}

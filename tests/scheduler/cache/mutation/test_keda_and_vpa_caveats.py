@@ -59,14 +59,10 @@ def with_lower_bound(cpu):
 )
 @pytest.mark.parametrize("verb", ["explain", "capacity", "simulate -f"])
 def test_pending_vpa_increase_of_running_pods_is_a_caveat(ask, verb, autoscaler, expected):
-    _, report = ask(
-        f"{verb} m.json -c c.json", c=[*nodes(), *running(), autoscaler], m=[deployment(9, "api")]
-    )
+    _, report = ask(f"{verb} m.json -c c.json", c=[*nodes(), *running(), autoscaler], m=[deployment(9, "api")])
     assert counting(report, "vpa-update-pending") == expected
 
 
 def test_rollout_applies_the_vpa_recommendation_without_a_caveat(ask):
-    _, report = ask(
-        "simulate -f m.json -c c.json", c=[*nodes(), *running(), vpa("3")], m=[deployment(2, **OTHER)]
-    )
+    _, report = ask("simulate -f m.json -c c.json", c=[*nodes(), *running(), vpa("3")], m=[deployment(2, **OTHER)])
     assert (report["placed"], counting(report, "vpa-update-pending")) == (2, [])

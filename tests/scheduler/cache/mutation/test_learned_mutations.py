@@ -144,9 +144,7 @@ def test_no_learn_mutations_ignores_sidecars_and_vpa(ask):
 
 @pytest.mark.parametrize(("mode", "fit"), [("Recreate", 6), ("Off", 12)])
 def test_reapplied_vpa_manifest_keeps_its_live_recommendation(ask, mode, fit):
-    assert (
-        ask(RELEASE, c=[*nodes(), *RAISED, vpa("2")], m=[deployment(12), vpa(mode=mode)])[1]["placed"] == fit
-    )
+    assert ask(RELEASE, c=[*nodes(), *RAISED, vpa("2")], m=[deployment(12), vpa(mode=mode)])[1]["placed"] == fit
 
 
 def test_drain_replacement_pod_gets_the_vpa_recommendation(ask):
@@ -182,9 +180,7 @@ def test_request_overridden_by_a_webhook_is_not_lowered_as_a_fix(ask, actual, of
     assert ("requests/cpu" in fixes(ask, [node("a"), *web], web[0])) == offered
 
 
-@pytest.mark.parametrize(
-    ("objects", "fit"), [(running(containers=CUSTOM), 9), (RAISED, 3)], ids=["sidecar", "raised"]
-)
+@pytest.mark.parametrize(("objects", "fit"), [(running(containers=CUSTOM), 9), (RAISED, 3)], ids=["sidecar", "raised"])
 def test_gate_and_scale_count_injected_sidecars_and_raised_requests(ask, objects, fit):
     for replicas, code in [(fit, 0), (fit + 1, 1), (12, 1)]:
         files = {

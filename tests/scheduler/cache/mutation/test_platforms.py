@@ -86,9 +86,7 @@ def test_unknown_platform_is_an_error(ask):
     [
         (
             AKS,
-            namespace(
-                annotations={"scheduler.alpha.kubernetes.io/node-selector": "kubernetes.io/hostname=c"}
-            ),
+            namespace(annotations={"scheduler.alpha.kubernetes.io/node-selector": "kubernetes.io/hostname=c"}),
         ),
         (OPENSHIFT, namespace(annotations={"openshift.io/node-selector": "kubernetes.io/hostname=c"})),
         ({}, openshift_scheduler(defaultNodeSelector="kubernetes.io/hostname=c")),

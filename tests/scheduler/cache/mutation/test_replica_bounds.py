@@ -39,9 +39,7 @@ def test_simulate_fails_if_hpa_or_keda_min_replicas_do_not_fit(ask, autoscaler, 
         ("", 1, [scaled_object(maxReplicaCount=3), hpa(5, 9, metadata=KEDA_OWNED)], "max", 3),
     ],
 )
-def test_replica_count_follows_autoscaler_bounds_and_replicas_flag(
-    ask, before, replicas, autoscalers, mode, expected
-):
+def test_replica_count_follows_autoscaler_bounds_and_replicas_flag(ask, before, replicas, autoscalers, mode, expected):
     cluster = [*nodes(), *(running(before) if before else ())]
     _, report = ask(
         f"{SIMULATE} --rollout recreate --replicas {mode}", c=cluster, m=[deployment(replicas), *autoscalers]
@@ -49,9 +47,7 @@ def test_replica_count_follows_autoscaler_bounds_and_replicas_flag(
     assert sum(counts(report)) == expected
 
 
-@pytest.mark.parametrize(
-    ("version", "kind"), [("apps/v1", "StatefulSet"), ("argoproj.io/v1alpha1", "Rollout")]
-)
+@pytest.mark.parametrize(("version", "kind"), [("apps/v1", "StatefulSet"), ("argoproj.io/v1alpha1", "Rollout")])
 def test_hpa_bounds_apply_to_stateful_sets_and_argo_rollouts(ask, version, kind):
     target = manifest(version, kind, **workload(kind, "web")["spec"])
     assert counts(ask(SIMULATE, c=nodes(), m=[target, hpa(4, 5, {"kind": kind, "name": "web"})])[1]) == (4, 0)

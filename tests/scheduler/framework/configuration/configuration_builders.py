@@ -37,9 +37,7 @@ def with_args(name: str, **args: Any) -> Data:
     return {"pluginConfig": [{"name": name, "args": args}]}
 
 
-def load(
-    data: Data | None, version: str = "1.36", gates: Mapping[str, bool] | None = None
-) -> SchedulerConfiguration:
+def load(data: Data | None, version: str = "1.36", gates: Mapping[str, bool] | None = None) -> SchedulerConfiguration:
     parsed = get_version(version)
     return load_configuration(data, parsed, feature_gates(parsed, gates or {}), IN_TREE)
 

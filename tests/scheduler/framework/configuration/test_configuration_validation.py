@@ -75,9 +75,7 @@ def test_invalid_top_level_fields_give_the_upstream_errors(top: Data, message: s
 @pytest.mark.parametrize(
     "top",
     [
-        pytest.param(
-            {"leaderElection": {"leaderElect": False, "resourceLock": "x"}}, id="no election, no rules"
-        ),
+        pytest.param({"leaderElection": {"leaderElect": False, "resourceLock": "x"}}, id="no election, no rules"),
         pytest.param({"leaderElection": {"leaseDuration": "0s"}}, id="0 is replaced by the default"),
         pytest.param({"clientConnection": {"burst": 0}}, id="so it is for burst"),
         pytest.param({"profiles": []}, id="no profile: the default one"),
@@ -96,9 +94,7 @@ def test_valid_top_level_edge_values_are_accepted(top: Data) -> None:
             [named("a"), {}], "profiles[1].schedulerName: Required value", id="no name beside another profile"
         ),
         pytest.param([named("")], "profiles[0].schedulerName: Required value", id="an empty name"),
-        pytest.param(
-            [named("a"), named("a")], "profiles[1].schedulerName: Duplicate value: {}", id="a name twice"
-        ),
+        pytest.param([named("a"), named("a")], "profiles[1].schedulerName: Duplicate value: {}", id="a name twice"),
         pytest.param(
             [{}, {}],
             "[profiles[0].schedulerName: Required value, profiles[1].schedulerName: Required value, "
@@ -185,8 +181,7 @@ def managed(*names: str) -> list[Data]:
         ),
         pytest.param(
             [{"bindVerb": "b"}, {"bindVerb": "b"}],
-            'extenders: Invalid value: "found 2 extenders implementing bind": '
-            "only one extender can implement bind",
+            'extenders: Invalid value: "found 2 extenders implementing bind": only one extender can implement bind',
             id="two that bind",
         ),
         pytest.param(
@@ -223,8 +218,7 @@ def managed(*names: str) -> list[Data]:
         ),
         pytest.param(
             [{"managedResources": managed("a.b/c")}, {"managedResources": managed("a.b/d", "a.b/c")}],
-            'extenders[1].managedResources[1].name: Invalid value: "a.b/c": '
-            "duplicate extender managed resource name",
+            'extenders[1].managedResources[1].name: Invalid value: "a.b/c": duplicate extender managed resource name',
             id="a resource of another extender",
         ),
     ],

@@ -70,8 +70,7 @@ def test_weights_are_shown_only_for_score_plugins() -> None:
 
 def test_plugin_args_are_shown_with_defaults_and_kind() -> None:
     shown = {
-        entry["name"]: entry["args"]
-        for entry in effective_configuration(load(None))["profiles"][0]["pluginConfig"]
+        entry["name"]: entry["args"] for entry in effective_configuration(load(None))["profiles"][0]["pluginConfig"]
     }
     assert shown["NodeResourcesFit"] == {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
@@ -89,8 +88,6 @@ def test_plugin_args_are_shown_with_defaults_and_kind() -> None:
 
 def test_tls_key_and_certificate_data_are_redacted() -> None:
     tls = {"certData": "Y2VydA==", "keyData": "a2V5", "caFile": "/ca.pem"}
-    shown = effective_configuration(load(configuration(extenders=[{"tlsConfig": tls}])))["extenders"][0][
-        "tlsConfig"
-    ]
+    shown = effective_configuration(load(configuration(extenders=[{"tlsConfig": tls}])))["extenders"][0]["tlsConfig"]
     assert (shown["certData"], shown["keyData"], shown["caFile"]) == ("(redacted)", "(redacted)", "/ca.pem")
     assert shown["caData"] == ""

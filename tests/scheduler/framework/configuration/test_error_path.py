@@ -29,9 +29,7 @@ ENTRY = "strict decoding error: decoding .profiles[1].pluginConfig[2]: strict de
             ("profiles", 0, "pluginConfig", 0, "args"),
             id="arguments of another kind",
         ),
-        pytest.param(
-            "parallelism: Invalid value: 0: should be greater", ("parallelism",), id="validation, one"
-        ),
+        pytest.param("parallelism: Invalid value: 0: should be greater", ("parallelism",), id="validation, one"),
         pytest.param(
             "[profiles[0].schedulerName: Required value, parallelism: Invalid value: 0]",
             ("profiles", 0, "schedulerName"),
@@ -41,7 +39,5 @@ ENTRY = "strict decoding error: decoding .profiles[1].pluginConfig[2]: strict de
         pytest.param("initializing profiles: no queue sort plugin", (), id="words before a colon"),
     ],
 )
-def test_first_field_path_is_extracted_from_the_error_message(
-    message: str, path: tuple[str | int, ...]
-) -> None:
+def test_first_field_path_is_extracted_from_the_error_message(message: str, path: tuple[str | int, ...]) -> None:
     assert field_path_from_error(message) == path

@@ -52,9 +52,7 @@ def test_explicit_score_config_overrides_legacy_default_weights(enabled, off, we
             5,
             id="most in the place of least",
         ),
-        pytest.param(
-            with_scores("NodeResourcesMostAllocated=5", off="*"), "MostAllocated", 5, id="most alone"
-        ),
+        pytest.param(with_scores("NodeResourcesMostAllocated=5", off="*"), "MostAllocated", 5, id="most alone"),
         pytest.param(
             with_scores(
                 "RequestedToCapacityRatio=3",
@@ -125,9 +123,7 @@ def test_node_label_plugin_becomes_added_affinity():
         "pluginConfig": [{"name": "NodeLabel", "args": {"presentLabels": ["rack"], "absentLabels": ["old"]}}],
     }
     (term,) = (
-        profile_of(beta("v1beta2", profile))
-        .args_by_type(NodeAffinityArgs)
-        .added_affinity.required.node_selector_terms
+        profile_of(beta("v1beta2", profile)).args_by_type(NodeAffinityArgs).added_affinity.required.node_selector_terms
     )
     assert [(e.key, e.operator) for e in term.match_expressions] == [
         ("rack", "Exists"),

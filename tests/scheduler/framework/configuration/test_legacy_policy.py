@@ -118,9 +118,7 @@ def test_requested_to_capacity_ratio_keeps_its_shape_and_resources():
 
 def test_second_resource_scoring_strategy_is_reported_as_lost():
     result = translated(policy(priorities=weighing(LeastRequestedPriority=1, MostRequestedPriority=1)))
-    assert result.lost == (
-        "priorities[1] MostRequestedPriority: NodeResourcesFit allows one strategy per profile",
-    )
+    assert result.lost == ("priorities[1] MostRequestedPriority: NodeResourcesFit allows one strategy per profile",)
 
 
 def test_symmetric_weight_translates_to_hard_pod_affinity_weight():
@@ -182,12 +180,8 @@ def test_policy_entry_without_a_v1_equivalent_is_reported_as_lost(fields, lost):
 @pytest.mark.parametrize(
     ("fields", "message"),
     [
-        pytest.param(
-            {"predicates": named("Fits")}, 'predicates[0].name: unknown predicate "Fits"', id="predicate"
-        ),
-        pytest.param(
-            {"priorities": weighing(Best=1)}, 'priorities[0].name: unknown priority "Best"', id="priority"
-        ),
+        pytest.param({"predicates": named("Fits")}, 'predicates[0].name: unknown predicate "Fits"', id="predicate"),
+        pytest.param({"priorities": weighing(Best=1)}, 'priorities[0].name: unknown priority "Best"', id="priority"),
         pytest.param(
             {"priorities": weighing(ImageLocalityPriority=0)},
             'priorities[0].weight: "ImageLocalityPriority" should have a positive weight',

@@ -31,18 +31,14 @@ def merged(defaults: str, enabled: str = "", disabled: str = "") -> str:
         pytest.param("A=3 B=2", "", "", "A=3 B=2", id="nothing said: the defaults"),
         pytest.param("A=3 B=2", "C=5", "", "A=3 B=2 C=5", id="a new one is appended"),
         pytest.param("A=3 B=2", "", "A", "B=2", id="a disabled one is gone"),
-        pytest.param(
-            "A=3 B=2", "B=9 A=8", "", "A=8 B=9", id="a listed default keeps its place, not its weight"
-        ),
+        pytest.param("A=3 B=2", "B=9 A=8", "", "A=8 B=9", id="a listed default keeps its place, not its weight"),
         pytest.param("A=3 B=2", "A", "", "A=0 B=2", id="listed without a weight, it has none"),
         pytest.param("A=3 B=2", "A=7", "A", "B=2 A=7", id="disabled and enabled: at the end"),
         pytest.param("A=3 B=2", "C=1 B=4", "*", "C=1 B=4", id="all disabled: only what is enabled"),
         pytest.param("A=3", "A=5 A=6", "", "A=6 A=5", id="of two the last replaces, the first stays"),
     ],
 )
-def test_user_plugins_are_merged_with_the_defaults(
-    defaults: str, enabled: str, disabled: str, result: str
-) -> None:
+def test_user_plugins_are_merged_with_the_defaults(defaults: str, enabled: str, disabled: str, result: str) -> None:
     assert merged(defaults, enabled, disabled) == result
 
 
@@ -71,8 +67,7 @@ def score_list(**points: Any) -> str:
 
 
 REST = (
-    "VolumeBinding PodTopologySpread InterPodAffinity DynamicResources NodeResourcesBalancedAllocation"
-    " ImageLocality"
+    "VolumeBinding PodTopologySpread InterPodAffinity DynamicResources NodeResourcesBalancedAllocation ImageLocality"
 )
 
 
@@ -143,9 +138,7 @@ def test_plugin_disabled_in_multipoint_can_be_enabled_for_score_only() -> None:
 @pytest.mark.parametrize(
     ("points", "message"),
     [
-        pytest.param(
-            {"score": plugin_set("foo")}, 'ScorePlugin "foo" does not exist', id="unknown at a point"
-        ),
+        pytest.param({"score": plugin_set("foo")}, 'ScorePlugin "foo" does not exist', id="unknown at a point"),
         pytest.param(
             {"multiPoint": plugin_set("foo")},
             'PreFilterPlugin "foo" does not exist',
@@ -199,10 +192,7 @@ def test_invalid_plugin_set_fails_with_the_upstream_error(points: Data, message:
 
 def test_node_declared_features_plugin_does_not_exist_in_1_34() -> None:
     points = plugins(filter=plugin_set("NodeDeclaredFeatures"))
-    assert (
-        error_message(configuration(points), "1.34")
-        == START + 'FilterPlugin "NodeDeclaredFeatures" does not exist'
-    )
+    assert error_message(configuration(points), "1.34") == START + 'FilterPlugin "NodeDeclaredFeatures" does not exist'
     assert error_message(configuration(points), "1.36") == ""
 
 

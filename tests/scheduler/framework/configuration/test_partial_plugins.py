@@ -11,16 +11,12 @@ from kschedctl.scheduler.plugins.registry import IN_TREE
         pytest.param({}, [], id="the default profile is whole"),
         pytest.param(
             {"preFilter": plugin_set(off="NodePorts")},
-            [
-                "NodePorts is enabled at filter but not at preFilter: a pod that reaches it fails with an error"
-            ],
+            ["NodePorts is enabled at filter but not at preFilter: a pod that reaches it fails with an error"],
             id="filter without its preparation",
         ),
         pytest.param(
             {"multiPoint": plugin_set(off="TaintToleration"), "score": plugin_set("TaintToleration")},
-            [
-                "TaintToleration is enabled at score but not at preScore: a pod that reaches it fails with an error"
-            ],
+            ["TaintToleration is enabled at score but not at preScore: a pod that reaches it fails with an error"],
             id="score without its preparation",
         ),
         pytest.param(

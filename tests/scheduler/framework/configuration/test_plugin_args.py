@@ -47,15 +47,11 @@ def plugin_of(args: PluginArgs) -> str:
     "expected",
     [
         DefaultPreemptionArgs(min_candidate_nodes_percentage=10, min_candidate_nodes_absolute=100),
-        DynamicResourcesArgs(
-            filter_timeout=Duration.from_seconds(10), binding_timeout=Duration.from_seconds(600)
-        ),
+        DynamicResourcesArgs(filter_timeout=Duration.from_seconds(10), binding_timeout=Duration.from_seconds(600)),
         InterPodAffinityArgs(hard_pod_affinity_weight=1, ignore_preferred_terms_of_existing_pods=False),
         NodeAffinityArgs(added_affinity=None),
         NodeResourcesBalancedAllocationArgs(resources=CPU_AND_MEMORY),
-        NodeResourcesFitArgs(
-            scoring_strategy=ScoringStrategy(type="LeastAllocated", resources=CPU_AND_MEMORY)
-        ),
+        NodeResourcesFitArgs(scoring_strategy=ScoringStrategy(type="LeastAllocated", resources=CPU_AND_MEMORY)),
         PodTopologySpreadArgs(defaulting_type="System", default_constraints=()),
         VolumeBindingArgs(bind_timeout_seconds=600, shape=None),
     ],
@@ -71,10 +67,7 @@ def test_plugin_args_default_to_the_upstream_values(expected: PluginArgs) -> Non
 def test_dynamic_resources_has_no_binding_timeout_in_1_34() -> None:
     expected = DynamicResourcesArgs(filter_timeout=Duration.from_seconds(10))
     assert load(None, "1.34").profiles[0].args("DynamicResources") == expected
-    assert (
-        load(None, "1.34", {"DRADeviceBindingConditions": True}).profiles[0].args("DynamicResources")
-        == expected
-    )
+    assert load(None, "1.34", {"DRADeviceBindingConditions": True}).profiles[0].args("DynamicResources") == expected
 
 
 def test_disabled_dra_gates_remove_the_default_timeouts() -> None:
@@ -125,18 +118,14 @@ def test_storage_capacity_scoring_has_a_default_shape(args: Data) -> None:
         ),
     ],
 )
-def test_scoring_strategy_defaults_its_resources_and_weights(
-    strategy: Data, expected: ScoringStrategy
-) -> None:
+def test_scoring_strategy_defaults_its_resources_and_weights(strategy: Data, expected: ScoringStrategy) -> None:
     result = profile("NodeResourcesFit", scoringStrategy=strategy).args_by_type(NodeResourcesFitArgs)
     assert result.scoring_strategy == expected
 
 
 def test_balanced_allocation_resource_weight_defaults_to_1() -> None:
     result = profile("NodeResourcesBalancedAllocation", resources=[{"name": "a/b"}])
-    assert result.args_by_type(NodeResourcesBalancedAllocationArgs).resources == (
-        ResourceSpec(name="a/b", weight=1),
-    )
+    assert result.args_by_type(NodeResourcesBalancedAllocationArgs).resources == (ResourceSpec(name="a/b", weight=1),)
 
 
 def constraint(**changes: Any) -> Data:
@@ -279,9 +268,7 @@ OPERATORS = '"In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt"'
         pytest.param(
             "VolumeBinding",
             {"bindTimeoutSeconds": -1},
-            [
-                "bindTimeoutSeconds: Invalid value: -1: invalid BindTimeoutSeconds, should not be a negative value"
-            ],
+            ["bindTimeoutSeconds: Invalid value: -1: invalid BindTimeoutSeconds, should not be a negative value"],
             id="volumes: timeout",
         ),
         pytest.param(
@@ -495,8 +482,7 @@ def test_invalid_node_resources_fit_args_fail_plugin_initialization(args: Data, 
         ),
         pytest.param(
             ratio([]),
-            "scoringStrategy.requestedToCapacityRatio.shape: Required value: "
-            "at least one point must be specified",
+            "scoringStrategy.requestedToCapacityRatio.shape: Required value: at least one point must be specified",
             id="empty",
         ),
     ],
@@ -514,9 +500,7 @@ def test_ratio_strategy_without_a_shape_is_rejected_in_1_34() -> None:
 
 
 def test_args_of_disabled_node_resources_fit_are_not_validated() -> None:
-    data = with_args("NodeResourcesFit", scoringStrategy={}) | plugins(
-        multiPoint=plugin_set(off="NodeResourcesFit")
-    )
+    data = with_args("NodeResourcesFit", scoringStrategy={}) | plugins(multiPoint=plugin_set(off="NodeResourcesFit"))
     assert error_message(configuration(data)) == ""
 
 

@@ -68,14 +68,10 @@ INVALID = [
     pytest.param(configuration(plugins(postBind=plugin_set("DefaultBinder"))), id="point without plugins"),
     pytest.param(configuration(with_args("EBSLimits")), id="removed plugin"),
     pytest.param(configuration(with_args("NodeAffinity", foo=1)), id="unknown argument"),
-    pytest.param(
-        configuration(with_args("NodeAffinity", kind="InterPodAffinityArgs")), id="kind of arguments"
-    ),
+    pytest.param(configuration(with_args("NodeAffinity", kind="InterPodAffinityArgs")), id="kind of arguments"),
     pytest.param(configuration(with_args("InterPodAffinity", hardPodAffinityWeight=101)), id="hard weight"),
     pytest.param(
-        configuration(
-            with_args("DefaultPreemption", minCandidateNodesPercentage=0, minCandidateNodesAbsolute=0)
-        ),
+        configuration(with_args("DefaultPreemption", minCandidateNodesPercentage=0, minCandidateNodesAbsolute=0)),
         id="no candidates",
     ),
     pytest.param(configuration(with_args("NodeResourcesFit", scoringStrategy={})), id="no type"),
@@ -104,9 +100,7 @@ INVALID = [
         configuration(
             with_args(
                 "PodTopologySpread",
-                defaultConstraints=[
-                    {"maxSkew": 1, "topologyKey": "a", "whenUnsatisfiable": "ScheduleAnyway"}
-                ],
+                defaultConstraints=[{"maxSkew": 1, "topologyKey": "a", "whenUnsatisfiable": "ScheduleAnyway"}],
             )
         ),
         id="constraints of the system",
@@ -114,9 +108,7 @@ INVALID = [
     pytest.param(configuration(with_args("DynamicResources", filterTimeout="5")), id="no duration"),
     pytest.param(configuration(extenders=[{"prioritizeVerb": "p"}]), id="no weight"),
     pytest.param(configuration(extenders=[{"bindVerb": "b"}, {"bindVerb": "b"}]), id="two binders"),
-    pytest.param(
-        configuration(extenders=[{"managedResources": [{"name": "cpu"}]}]), id="no extended resource"
-    ),
+    pytest.param(configuration(extenders=[{"managedResources": [{"name": "cpu"}]}]), id="no extended resource"),
     pytest.param(configuration(leaderElection={"resourceLock": "configmaps"}), id="lock"),
 ]
 

@@ -39,9 +39,7 @@ def test_a_plugin_without_score_has_no_weight() -> None:
     "points",
     [
         pytest.param({"multiPoint": plugin_set("ImageLocality=-1")}, id="negative, and the last"),
-        pytest.param(
-            {"score": plugin_set("NodeResourcesFit=5", "ImageLocality=-1")}, id="negative after enough"
-        ),
+        pytest.param({"score": plugin_set("NodeResourcesFit=5", "ImageLocality=-1")}, id="negative after enough"),
         pytest.param({"score": plugin_set("ImageLocality=2147483647")}, id="the highest"),
         pytest.param({"score": plugin_set("NodeResourcesFit=1", "ImageLocality=-1")}, id="a sum of zero"),
     ],
@@ -54,9 +52,7 @@ def test_extreme_weights_are_accepted_if_the_sum_is_never_negative(points: Data)
     "points",
     [
         pytest.param({"score": plugin_set("ImageLocality=-1")}, id="negative, and the first"),
-        pytest.param(
-            {"score": plugin_set("NodeResourcesFit=1", "ImageLocality=-2")}, id="a negative running sum"
-        ),
+        pytest.param({"score": plugin_set("NodeResourcesFit=1", "ImageLocality=-2")}, id="a negative running sum"),
         pytest.param({"multiPoint": plugin_set("TaintToleration=-1")}, id="a default made negative"),
     ],
 )

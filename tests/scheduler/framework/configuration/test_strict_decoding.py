@@ -68,20 +68,14 @@ def test_unknown_fields_are_rejected(data: Data, message: str) -> None:
 @pytest.mark.parametrize(
     ("data", "message"),
     [
-        pytest.param(
-            configuration(parallelism="4"), "parallelism: expected an integer, got a string", id="text"
-        ),
-        pytest.param(
-            configuration(parallelism=1.5), "parallelism: expected an integer, got a number", id="fraction"
-        ),
+        pytest.param(configuration(parallelism="4"), "parallelism: expected an integer, got a string", id="text"),
+        pytest.param(configuration(parallelism=1.5), "parallelism: expected an integer, got a number", id="fraction"),
         pytest.param(
             configuration(parallelism=2**40),
             "parallelism: expected an integer <= 2147483647",
             id="beyond 32 bits",
         ),
-        pytest.param(
-            configuration(profiles={}), "profiles: expected a list, got a mapping", id="mapping for a list"
-        ),
+        pytest.param(configuration(profiles={}), "profiles: expected a list, got a mapping", id="mapping for a list"),
         pytest.param(
             configuration({"plugins": {"score": []}}),
             "profiles[0].plugins.score: expected a mapping, got a list",
@@ -130,17 +124,13 @@ def test_wrong_types_are_rejected_with_the_field_path(data: Data, message: str) 
     [
         pytest.param([], "a KubeSchedulerConfiguration must be a mapping", id="a list"),
         pytest.param({}, "Object 'Kind' is missing", id="empty"),
-        pytest.param(
-            {"kind": "KubeSchedulerConfiguration"}, "Object 'apiVersion' is missing", id="no version"
-        ),
+        pytest.param({"kind": "KubeSchedulerConfiguration"}, "Object 'apiVersion' is missing", id="no version"),
         pytest.param(
             configuration() | {"apiVersion": f"{GROUP}/v1alpha1"},
             f'no kind "KubeSchedulerConfiguration" is registered for version "{GROUP}/v1alpha1"',
             id="an alpha version",
         ),
-        pytest.param(
-            {"apiVersion": "v1", "kind": "Pod"}, 'no kind "Pod" is registered for version "v1"', id="a pod"
-        ),
+        pytest.param({"apiVersion": "v1", "kind": "Pod"}, 'no kind "Pod" is registered for version "v1"', id="a pod"),
         pytest.param(
             configuration() | {"kind": "NodeAffinityArgs"},
             f"couldn't decode as KubeSchedulerConfiguration, got {GROUP}/v1, Kind=NodeAffinityArgs: ",
@@ -214,9 +204,7 @@ def test_args_kind_and_api_version_must_match_the_plugin(args: Data, message: st
     ("profile", "path"),
     [
         pytest.param({"plugins": {"placementScore": {}}}, "profiles[0].plugins.placementScore", id="point"),
-        pytest.param(
-            {"plugins": {"placementGenerate": {}}}, "profiles[0].plugins.placementGenerate", id="other"
-        ),
+        pytest.param({"plugins": {"placementGenerate": {}}}, "profiles[0].plugins.placementGenerate", id="other"),
     ],
 )
 def test_placement_extension_points_are_unknown_fields_in_1_34(profile: Data, path: str) -> None:

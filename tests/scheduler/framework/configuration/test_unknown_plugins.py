@@ -34,9 +34,7 @@ def test_unknown_plugin_error_explains_how_to_load_or_ignore_it():
             ("ImageLocality",),
             id="a point",
         ),
-        pytest.param(
-            plugins(queueSort=plugin_set("Mine", off="*")), P.QUEUE_SORT, ("PrioritySort",), id="queue sort"
-        ),
+        pytest.param(plugins(queueSort=plugin_set("Mine", off="*")), P.QUEUE_SORT, ("PrioritySort",), id="queue sort"),
         pytest.param(
             plugins(multiPoint=plugin_set("Mine"), queueSort=plugin_set(off="*")),
             P.QUEUE_SORT,

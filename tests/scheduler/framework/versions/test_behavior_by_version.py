@@ -125,9 +125,7 @@ def test_not_in_namespace_selector_bug_is_fixed_in_1_35_10_and_1_36_6(version, f
         "namespaceSelector": selector,
     }
     candidate = pod("p")
-    candidate["spec"]["affinity"] = {
-        "podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
-    }
+    candidate["spec"]["affinity"] = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     there = pod("db", "n1", namespace="far", labels={"app": "db"})
     decision = decide(session(node("n1"), namespace, there, version=version), candidate)
     assert bool(feasible(decision)) is fits

@@ -56,9 +56,7 @@ def test_no_code_outside_the_versions_package_compares_versions(path: Path) -> N
 @pytest.mark.parametrize(
     "code",
     [
-        pytest.param(
-            "from kschedctl.scheduler.framework.versions.v1_36 import VERSION", id="the file of a version"
-        ),
+        pytest.param("from kschedctl.scheduler.framework.versions.v1_36 import VERSION", id="the file of a version"),
         pytest.param("import kschedctl.scheduler.framework.versions.v1_36", id="the same as a module"),
         pytest.param("if version is V1_36: pass", id="identity"),
         pytest.param("newest = context.version == versions.NEWEST", id="the newest"),

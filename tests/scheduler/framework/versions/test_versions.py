@@ -45,9 +45,7 @@ from kschedctl.scheduler.plugins.registry import IN_TREE
         ),
     ],
 )
-def test_version_is_parsed_from_provider_and_kubectl_formats(
-    text: str, minor: str, patch: int | None
-) -> None:
+def test_version_is_parsed_from_provider_and_kubectl_formats(text: str, minor: str, patch: int | None) -> None:
     result = parse_version(text)
     assert (result.minor, result.patch, result.asked) == (minor, patch, "")
 
@@ -64,9 +62,7 @@ def test_unsupported_version_falls_back_to_the_nearest_supported_one(text: str, 
     [
         pytest.param("v1.37.2 emulating 1.36", "1.37.2 emulating 1.36", "", id="an older one"),
         pytest.param("1.37 emulating 1.37", "1.37", "", id="itself"),
-        pytest.param(
-            "1.36 emulating 1.33", "1.36 emulating 1.34", "1.36 emulating 1.33", id="an unknown one"
-        ),
+        pytest.param("1.36 emulating 1.33", "1.36 emulating 1.34", "1.36 emulating 1.33", id="an unknown one"),
         pytest.param("1.39.1 emulating 1.38", "1.38", "1.39 emulating 1.38", id="in an unknown one"),
     ],
 )
@@ -107,9 +103,7 @@ def test_emulating_a_newer_version_is_rejected() -> None:
         ("1.36", "1.37", False),
     ],
 )
-def test_version_matches_clusters_with_the_same_minor_and_emulation(
-    decides: str, runs: str, same: bool
-) -> None:
+def test_version_matches_clusters_with_the_same_minor_and_emulation(decides: str, runs: str, same: bool) -> None:
     assert parse_version(decides).matches_cluster_version(parse_version(runs)) is same
 
 

@@ -43,20 +43,14 @@ def translate_beta(beta_config: Mapping[str, Any]) -> Translation:
     config: JsonObject = {**beta_config, "apiVersion": API_VERSION}
     for address_field in _REMOVED_ADDRESS_FIELDS:
         if config.pop(address_field, None):
-            messages.notes.append(
-                f"{address_field} was removed: use the --bind-address and --secure-port flags"
-            )
+            messages.notes.append(f"{address_field} was removed: use the --bind-address and --secure-port flags")
     leader_election = _expect_mapping(config.get("leaderElection"), "leaderElection")
     if leader_election.get("resourceLock") in _REMOVED_RESOURCE_LOCKS:
-        messages.notes.append(
-            f"leaderElection.resourceLock: leases replaces {leader_election['resourceLock']}"
-        )
+        messages.notes.append(f"leaderElection.resourceLock: leases replaces {leader_election['resourceLock']}")
         config["leaderElection"] = {**leader_election, "resourceLock": "leases"}
     source_profiles = _expect_list(config.get("profiles"), "profiles") or [{}]
     profiles = [
-        _ProfileTranslator(
-            _expect_mapping(profile, f"profiles[{i}]"), version, f"profiles[{i}]", messages
-        ).translate()
+        _ProfileTranslator(_expect_mapping(profile, f"profiles[{i}]"), version, f"profiles[{i}]", messages).translate()
         for i, profile in enumerate(source_profiles)
     ]
     if any(profiles):
@@ -88,14 +82,10 @@ class _ProfileTranslator:
             for extension_point, plugin_set in plugins.items()
         }
         self._args_by_plugin = {
-            str(plugin_entry.get("name")): _expect_mapping(
-                plugin_entry.get("args"), f"{field_path}.pluginConfig"
-            )
+            str(plugin_entry.get("name")): _expect_mapping(plugin_entry.get("args"), f"{field_path}.pluginConfig")
             for plugin_entry in (
                 _expect_mapping(raw_entry, f"{field_path}.pluginConfig")
-                for raw_entry in _expect_list(
-                    source_profile.get("pluginConfig"), f"{field_path}.pluginConfig"
-                )
+                for raw_entry in _expect_list(source_profile.get("pluginConfig"), f"{field_path}.pluginConfig")
             )
         }
 
@@ -123,9 +113,7 @@ class _ProfileTranslator:
             if field_name not in ("plugins", "pluginConfig")
         }
         plugin_sets = {
-            extension_point: {
-                list_key: plugin_ref for list_key, plugin_ref in plugin_set.items() if plugin_ref
-            }
+            extension_point: {list_key: plugin_ref for list_key, plugin_ref in plugin_set.items() if plugin_ref}
             for extension_point, plugin_set in self._plugin_sets.items()
         }
         if plugin_sets := {
@@ -184,22 +172,16 @@ class _ProfileTranslator:
             **self._args_by_plugin.get("NodeAffinity", {}),
             "addedAffinity": affinity,
         }
-        self._messages.notes.append(
-            f"{self._field_path}: NodeLabel was converted to NodeAffinity's addedAffinity"
-        )
+        self._messages.notes.append(f"{self._field_path}: NodeLabel was converted to NodeAffinity's addedAffinity")
 
     def _convert_resource_score_plugins(self) -> None:
         """Replace whichever of the three resource scoring plugins is enabled with a NodeResourcesFit strategy."""
         score_plugin_set = self._plugin_sets.get("score", {})
         enabled_plugins = [
-            plugin_name
-            for plugin_name in self._plugin_names("score", "enabled")
-            if plugin_name in _STRATEGIES
+            plugin_name for plugin_name in self._plugin_names("score", "enabled") if plugin_name in _STRATEGIES
         ]
         disabled_plugins = [
-            plugin_name
-            for plugin_name in self._plugin_names("score", "disabled")
-            if plugin_name in _STRATEGIES
+            plugin_name for plugin_name in self._plugin_names("score", "disabled") if plugin_name in _STRATEGIES
         ]
         default_plugin = "NodeResourcesLeastAllocated"
         if self._beta_version == BETA_VERSIONS[0] and not {default_plugin, ALL_PLUGINS} & {
@@ -277,9 +259,7 @@ class _ProfileTranslator:
 def _without_type_meta(args: JsonObject) -> JsonObject:
     """Remove `apiVersion` and `kind` from plugin arguments, so that they inherit the file's version."""
     return {
-        field_name: field_value
-        for field_name, field_value in args.items()
-        if field_name not in ("apiVersion", "kind")
+        field_name: field_value for field_name, field_value in args.items() if field_name not in ("apiVersion", "kind")
     }
 
 

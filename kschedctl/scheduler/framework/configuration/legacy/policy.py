@@ -79,9 +79,7 @@ def build_profile(
             add_plugin_entry("multiPoint", "disabled", {"name": plugin_name})
             continue
         if plugin_name in score_weights and score_weights[plugin_name] != (plugin.weight or 1):
-            add_plugin_entry(
-                "multiPoint", "enabled", {"name": plugin_name, "weight": score_weights[plugin_name]}
-            )
+            add_plugin_entry("multiPoint", "enabled", {"name": plugin_name, "weight": score_weights[plugin_name]})
         disabled_points = _FILTER_POINTS * (
             plugin_name in _POLICY_FILTER_PLUGINS - set(filter_plugins)
         ) + _SCORE_POINTS * (plugin_name in _POLICY_SCORE_PLUGINS - score_weights.keys())
@@ -120,15 +118,11 @@ def translate_policy(
     translator.translate_other_fields()
     configuration: JsonObject = {"apiVersion": API_VERSION, "kind": KIND}
     configuration["profiles"] = [
-        build_profile(
-            translator.filters, translator.scores, translator.args, default_plugins, points_by_plugin
-        )
+        build_profile(translator.filters, translator.scores, translator.args, default_plugins, points_by_plugin)
     ]
     if policy.extenders:
         configuration["extenders"] = [_translate_extender(extender) for extender in policy.extenders]
-    return Translation(
-        configuration, tuple(translator.messages.dropped_settings), tuple(translator.messages.notes)
-    )
+    return Translation(configuration, tuple(translator.messages.dropped_settings), tuple(translator.messages.notes))
 
 
 class _PolicyTranslator:
@@ -206,9 +200,7 @@ class _PolicyTranslator:
         priority_names = {priority.name for priority in priorities}
         for index, priority in enumerate(priorities):
             if priority.weight <= 0:
-                error_message = (
-                    f"priorities[{index}].weight: {quote(priority.name)} should have a positive weight"
-                )
+                error_message = f"priorities[{index}].weight: {quote(priority.name)} should have a positive weight"
                 raise ConfigurationError(error_message)
             self._translate_priority(priority, f"priorities[{index}] {priority.name}")
         if _SPREAD_PLUGIN in self.scores and not priority_names & SELECTOR_SPREAD_PRIORITIES:
@@ -216,8 +208,7 @@ class _PolicyTranslator:
         if priority_names & SELECTOR_SPREAD_PRIORITIES:
             has_even_pods_spread = "EvenPodsSpreadPriority" in priority_names
             self._note_spreading(
-                sorted(priority_names & SELECTOR_SPREAD_PRIORITIES)[0],
-                keeps_own_weight=not has_even_pods_spread,
+                sorted(priority_names & SELECTOR_SPREAD_PRIORITIES)[0], keeps_own_weight=not has_even_pods_spread
             )
 
     def _note_spreading(self, priority_name: str, *, keeps_own_weight: bool) -> None:
@@ -255,29 +246,21 @@ class _PolicyTranslator:
         self, priority: Priority, ratio_arguments: RatioArguments | None, field_path: str
     ) -> None:
         if FIT_PLUGIN in self.scores:
-            self.messages.dropped_settings.append(
-                f"{field_path}: NodeResourcesFit allows one strategy per profile"
-            )
+            self.messages.dropped_settings.append(f"{field_path}: NodeResourcesFit allows one strategy per profile")
             return
         self.scores[FIT_PLUGIN] = priority.weight
-        strategy = (
-            "RequestedToCapacityRatio" if ratio_arguments is not None else STRATEGY_BY_PRIORITY[priority.name]
-        )
+        strategy = "RequestedToCapacityRatio" if ratio_arguments is not None else STRATEGY_BY_PRIORITY[priority.name]
         scoring_strategy: JsonObject = {"type": strategy}
         if ratio_arguments is not None:
             scoring_strategy["resources"] = [
                 {"name": ratio_resource.name, "weight": ratio_resource.weight or 1}
                 for ratio_resource in ratio_arguments.resources
             ]
-            shape = [
-                {"utilization": point.utilization, "score": point.score} for point in ratio_arguments.shape
-            ]
+            shape = [{"utilization": point.utilization, "score": point.score} for point in ratio_arguments.shape]
             scoring_strategy["requestedToCapacityRatio"] = {"shape": shape}
         if strategy != "LeastAllocated":
             self.args[FIT_PLUGIN] = {"scoringStrategy": scoring_strategy}
-            self.messages.notes.append(
-                f"{field_path} was converted to the {strategy} strategy of NodeResourcesFit"
-            )
+            self.messages.notes.append(f"{field_path} was converted to the {strategy} strategy of NodeResourcesFit")
 
     def translate_other_fields(self) -> None:
         """Translate the remaining Policy fields."""

@@ -34,9 +34,7 @@ def policy_text(data: Mapping[str, Any]) -> str | None:
     return embedded_policy if isinstance(embedded_policy, str) else None
 
 
-def translate(
-    data: Mapping[str, Any], version: Version, gates: FeatureGates, registry: Registry
-) -> Translation:
+def translate(data: Mapping[str, Any], version: Version, gates: FeatureGates, registry: Registry) -> Translation:
     """Translate a Policy or a v1beta1 to v1beta3 KubeSchedulerConfiguration to v1 for `version`.
 
     Raises:

@@ -48,9 +48,7 @@ REMOVED_PLUGINS: Final[Mapping[str, str]] = {
     "ServiceAffinity": "use pod affinity or topology spread constraints",
 }
 """Removed plugins and what replaces them."""
-IN_TREE_VOLUME_LIMIT_PLUGINS: Final = frozenset(
-    {"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"}
-)
+IN_TREE_VOLUME_LIMIT_PLUGINS: Final = frozenset({"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"})
 """The removed plugins that NodeVolumeLimits fully replaces."""
 
 
