@@ -65,7 +65,8 @@ def forbidden(server: str, kind: Kind, message: str) -> ClusterError:
     api_group = kind.group or '""'
     return ClusterError(
         f"{server}: cannot list {kind.plural} (403): {message}",
-        hint=f"you need a ClusterRole with apiGroups [{api_group}], resources [{kind.plural}], verbs [list]; {RBAC_HINT}. "
+        hint=f"you need a ClusterRole with apiGroups [{api_group}], resources [{kind.plural}], verbs [list]; "
+        f"{RBAC_HINT}. "
         "With access to only one namespace, use -n NAMESPACE --kubeconfig FILE --cluster NODES_FILE",
     )
 

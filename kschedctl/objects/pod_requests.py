@@ -402,7 +402,7 @@ def _with_default_requests(
     default_requests: Mapping[str, Quantity],
     only_containers: set[str] | None = None,
 ) -> Callable[[Container], Resources]:
-    """Add the `default_requests` defaults to each container, or `only_containers` to the containers with these names."""
+    """Add `default_requests` to each container, or only to those named in `only_containers`."""
     return lambda c: (
         {**default_requests, **requests(c)} if only_containers is None or c.name in only_containers else requests(c)
     )

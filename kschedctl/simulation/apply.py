@@ -121,8 +121,8 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
     if (
         is_unchanged
         and can_compare_templates
-        and template_changed(old_workload.spec.template, workload.spec.template) is None
-    ):  # type: ignore[union-attr]
+        and template_changed(old_workload.spec.template, workload.spec.template) is None  # type: ignore[union-attr]
+    ):
         api_state.maybe_changed_workloads.append(workload_key(workload))
     deferred_keys = (
         workload_key(obj) for release_step in api_state.release_steps for obj in release_step if not is_hook(obj)

@@ -20,7 +20,7 @@ from kschedctl.sources.yaml_builder import event_key
 
 
 def yaml_line_map(yaml_bytes: bytes, first_line: int = 1, document_number: int = 0) -> LineMap:
-    """Return the line numbers of document `document_number` in a YAML stream that has already parsed without errors."""
+    """Return the line numbers of one document in a YAML stream that has already parsed without errors."""
     event_stream = events(yaml_bytes)
     for _ in range(document_number + 1):
         next(yaml_event for yaml_event in event_stream if isinstance(yaml_event, DocumentStartEvent))

@@ -77,6 +77,6 @@ def test_negative_or_huge_arrival_time_is_rejected(tmp_path, field, value):
     with pytest.raises((InputError, InputErrors)) as caught:
         load_arrivals(str(path))
     # The JSON parser rejects 1e999 before any field is read. The path holds the test's name, so leave it out.
-    expected = "Number out of range" if value == "1e999" else f"arrivals[0].{field}"
+    expected = "Number out of range" if value == "1e999" else f"arrivals[0]: {field}:"
     assert expected in str(caught.value).replace(str(path), "")
     assert len(str(caught.value)) < 300

@@ -90,7 +90,7 @@ def _count_pods_by_job(pods: Iterable[Pod | AdmittedPod]) -> _JobCounts:
 
 
 def _worst_losses(pods_per_domain: Iterable[Iterable[AdmittedPod]], simultaneous_failures: int) -> _JobCounts:
-    """Return the most pods that each Job loses with any `simultaneous_failures` nodes or zones, given the pods in each."""
+    """Return the most pods that each Job loses if that many nodes or zones fail at once."""
     domain_losses_by_job: dict[tuple[str, str], list[int]] = {}
     for pods in pods_per_domain:
         for job, lost_pod_count in _count_pods_by_job(pods).items():

@@ -136,7 +136,11 @@ def _not_allocatable_notes(decision: Decision) -> Iterator[str]:
                 yield (
                     f"{node.name} has {capacity_text} {resource_name} capacity, but only "
                     f"{format_resource_amount(resource_name, node_allocatable)} is allocatable: "
-                    f"{'its device plugin may be down' if is_extended_resource(resource_name) else 'the rest is reserved'}"
+                    + (
+                        "its device plugin may be down"
+                        if is_extended_resource(resource_name)
+                        else "the rest is reserved"
+                    )
                 )
                 break
 

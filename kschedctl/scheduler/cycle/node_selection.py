@@ -343,7 +343,7 @@ class _Cycle(Struct, frozen=True):
                 cluster,
                 status_codes,
                 nominated_node,
-                limits=candidate_limits,
+                candidate_limits=candidate_limits,
                 extenders=extenders,
             )
 

@@ -176,7 +176,7 @@ class UpgradeSimulation(DrainSimulation):
     def _complete_step(
         self, take_nodes_down: Callable[[ApiState], None], finish_replacement: Callable[[ApiState], None]
     ) -> bool:
-        """Call `finish_replacement` and return True if the drain completed and every pod has a node after `take_nodes_down`."""
+        """If the drain completed and all pods have a node after `take_nodes_down`, finish and return True."""
         upgrade_step, returning_pods = self.steps[-1], self.returning_pods
         strategy = upgrade_step.pool.strategy  # in place, a returning pod would be down for as long as its node
         if (

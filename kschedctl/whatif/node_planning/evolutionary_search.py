@@ -80,7 +80,7 @@ class EvolutionarySearch:
         return min(population_size, _MAX_MIXES) if population_size >= _MIN_MIXES and self._candidate_columns else 0
 
     def propose(self, best_mix: Ints) -> list[Ints]:
-        """Advance some generations, and return mixes that cost less than `best_mix`, the largest expected saving first."""
+        """Advance some generations, and return mixes cheaper than `best_mix`, the largest expected saving first."""
         max_cost = self._cost(_mix_to_columns(best_mix)) - _EPSILON
         population_size = self.generation_size(best_mix)
         for _ in range(_GENERATIONS):

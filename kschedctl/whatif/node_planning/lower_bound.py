@@ -155,7 +155,7 @@ def cost_lower_bound(problem: PackingProblem) -> CostBound | None:
 
 
 def normalized_amounts(problem: PackingProblem) -> tuple[Floats, Floats, Floats]:
-    """Return `class_requests`, `node_capacity` and `free_capacity` as fractions of the largest amount of each resource."""
+    """Return the three arguments as fractions of the largest amount of each resource."""
     resource_scale = np.maximum(
         np.maximum(problem.room.max(axis=0, initial=0), problem.request.max(axis=0, initial=0)), 1
     )
