@@ -151,6 +151,13 @@ class Session:
             self._other_scheduler = _new_scheduler(self.scheduler.configuration, options, self.scheduler.transport)
         return self._other_scheduler
 
+    def disable_preemption(self) -> None:
+        """Schedule all later pods without preemption."""
+        if self.scheduler.options.preemption:
+            options = replace(self.scheduler.options, preemption=False)
+            self.scheduler = _new_scheduler(self.scheduler.configuration, options, self.scheduler.transport)
+            self._other_scheduler = None
+
     def with_scheduler(self, scheduler: Scheduler) -> Session:
         """Return a view of the same cache with another scheduler."""
         session_copy = copy(self)

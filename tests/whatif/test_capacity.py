@@ -25,7 +25,7 @@ from kschedctl.simulation.bulk import fill_cluster, node_copies
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.capacity.fill_cluster import CapacityCounter, CapacityResult, FillRequest
 from kschedctl.whatif.capacity.headroom import parse_headroom
-from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.changes.changes import AddNode, DrainNodes, RemoveNode
 from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.workloads import Workload
 
@@ -486,3 +486,14 @@ def test_huge_nodes_reach_the_limit_quickly(names):
     assert result.fill_result.sets == 3_000
     assert sum(taken for (taken,) in result.fill_result.by_node.values()) == 3_000
     assert set(result.fill_result.by_node) == set(names)
+
+
+@pytest.mark.parametrize("change", [DrainNodes("n1"), RemoveNode("n1")], ids=["drain", "remove-node"])
+def test_pods_that_a_change_displaces_preempt_before_the_count(change):
+    cluster = [
+        node("n1", cpu="2"),
+        node("n2", cpu="3"),
+        replica("important", "n1", cpu="2", priority=1000),
+        pod("batch", "n2", cpu="3", priority=0),
+    ]
+    assert counts(capacity(cluster, ask(pod("probe", cpu="1")), changes=[change])) == {"n2": [1]}

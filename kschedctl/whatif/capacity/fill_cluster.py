@@ -111,7 +111,7 @@ class MissingNodes(Struct, frozen=True):
 
 
 class CapacityCounter:
-    """Fills fresh copies of a cluster, with preemption disabled.
+    """Fills fresh copies of a cluster. The counted pods never preempt.
 
     Args:
         base_session: The cluster. It is not modified.
@@ -126,7 +126,7 @@ class CapacityCounter:
         make_inspector: Callable[[Session], DecisionInspector] | None = None,
     ) -> None:
         self._base_session = base_session
-        self._options = replace(options, preemption=False)
+        self._options = options
         self._make_inspector = make_inspector
 
     def count_capacity(
@@ -200,6 +200,8 @@ class CapacityCounter:
         simulator.settle()
         if on_settled is not None:
             on_settled(SimulationResult(simulator, SimulationSpec(changes=fill_request.changes), self._base_session))
+        # Pods that a change displaces preempt as in any simulation, but only free capacity is counted.
+        session.disable_preemption()
         for new_node in api_state.scale_up.nodes if fill_request.headroom else ():
             api_state.put(without_headroom(new_node.node, fill_request.headroom))
         source_pods = [create_extra_replicas(api_state, replica_source, 1) for replica_source in fill_request.wanted]
