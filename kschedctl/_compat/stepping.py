@@ -26,7 +26,7 @@ class Roll:
         self._rollout = _new_rollout(self._world, workload, [task.pod for task in new])
         # The caller chooses the old pods, and reads the outcome from its own tasks.
         keys = {pod.name: (workload.namespace, pod.name) for pod in old}
-        vars(self._rollout).update(_old=keys, _create=self._create, _delete=self._delete)
+        vars(self._rollout).update(_old_pod_keys=keys, _create_pods=self._create, _delete_pods=self._delete)
 
     def step(self) -> bool:
         """Create and delete the pods that are due, and return whether there were any."""

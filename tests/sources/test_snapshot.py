@@ -166,7 +166,7 @@ BROKEN = {
     "no such template": (lambda d: d["pods"][1].update(template=7), "pods[1].template: pod template"),
     "negative template": (lambda d: d["pods"][1].update(template=-1), "pods[1].template: pod template"),
     "row without a name": (lambda d: d["pods"][0].pop("name"), "name"),
-    "row with a bad type": (lambda d: d["pods"][0].update(node_name=3), "pods[0].name: expected a string"),
+    "row with a bad type": (lambda d: d["pods"][0].update(name=3), "pods[0].name: expected a string"),
     "bad header": (lambda d: d.update(takenAt=7), "takenAt: expected a string, got the number 7"),
     "template with a bad field": (
         lambda d: d["podTemplates"][0]["spec"].update(priority="high"),
