@@ -24,6 +24,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.modes import ReplicaMode, RolloutMode
+from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.pvc_binding import assumed_volume_objects, sync_unbound_claim
 from kschedctl.simulation.replacement import rebuild_from_template, replacement_for, running_pod
 from kschedctl.simulation.session import Session
@@ -94,6 +95,7 @@ class ApiState(Store):
         loaded: The objects before any change.
         session: The scheduler and its cache. None until the simulation starts.
         autoscaling: Whether and how node autoscalers act. The simulator sets it from the session.
+        order: Decides the races and random choices of controllers.
         scale_up: The nodes that autoscalers added, and why other pods got none.
         watch: The writes that the scheduler has not seen yet.
         tracked_pods: The pods to schedule, as an ordered set.
@@ -121,6 +123,7 @@ class ApiState(Store):
         super().__init__(objects, lazy_pods)
         self.session: Session | None = None
         self.autoscaling = AutoscalingSettings(LoadedCluster(()))
+        self.order = EventOrder()
         self.uncreated_pods: dict[Key, bool] = {}
         self.max_equivalent_pods: int | None = None
         self.loaded = self.snapshot()
