@@ -702,6 +702,9 @@ MOVED: Final = {
     "writers.saved": "writers.saved_reports",
     "writers.saved:read_saved": "writers.saved_reports:read_saved_reports",
     # Moved in 0.3.0.
+    "objects.platforms": "products.platforms",
+    "objects.sidecar_injectors": "products.sidecar_injectors",
+    "sources.podless_kinds": "products.podless_kinds",
     "operations.heads": "_compat.caveats",
     "operations.heads:adds_nodes": "findings.subjects",
     "operations.simulate:caveats_of_run": "_compat.caveats",

@@ -26,9 +26,9 @@ from kschedctl.findings.registry import check_caveat_id, run_checks
 from kschedctl.findings.subjects import ClusterInput, Subject
 from kschedctl.findings.unread_kinds import Gaps, gaps_of
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.platforms import UNDETECTED
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.scheduler import WrittenScheduler, kubelet_version, running_version
+from kschedctl.products.platforms import UNDETECTED
 from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary
 from kschedctl.reports.summaries import caveat_of, cluster_summary, scheduler_summary, with_caveats
 from kschedctl.scheduler.cache.mutation.mutator import PodMutator

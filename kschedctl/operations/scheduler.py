@@ -13,7 +13,7 @@ from kschedctl.admission.inferred_gates import INFERABLE_GATES
 from kschedctl.errors import ConfigurationError, UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.platforms import Platform
+from kschedctl.products.platforms import Platform
 from kschedctl.scheduler.cache.mutation.platform_admission import get_platform
 from kschedctl.scheduler.framework.configuration import (
     SchedulerConfiguration,

@@ -21,10 +21,10 @@ from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.platforms import FARGATE_SCHEDULER
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import ResizeRules
 from kschedctl.objects.well_known import REGION, ZONE
+from kschedctl.products.platforms import FARGATE_SCHEDULER
 from kschedctl.scheduler.cache.build import build_cluster
 from kschedctl.scheduler.cache.mutation.mutator import PodMutator
 from kschedctl.scheduler.cache.object_store import ObjectStore

@@ -8,9 +8,9 @@ from typing import Final
 
 from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP_ANNOTATION
-from kschedctl.objects.platforms import AUTOPILOT_ANNOTATION
-from kschedctl.objects.sidecar_injectors import INJECTION_ANNOTATIONS
 from kschedctl.objects.workload_autoscalers import KEDA_PAUSED, KEDA_PAUSED_REPLICAS
+from kschedctl.products.platforms import AUTOPILOT_ANNOTATION
+from kschedctl.products.sidecar_injectors import INJECTION_ANNOTATIONS
 
 ALL_ANNOTATIONS: Final = "*"
 NODE_SELECTOR_ANNOTATIONS: Final = ("scheduler.alpha.kubernetes.io/node-selector", "openshift.io/node-selector")

@@ -12,11 +12,11 @@ from kschedctl.objects.kinds import KINDS, may_create_pods
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.products.podless_kinds import creates_no_pods
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import UNMODELED, UNMODELED_UPDATE
 from kschedctl.sources.operators.indirect_owners import indirect_owners
-from kschedctl.sources.podless_kinds import creates_no_pods
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import user_facing_key
 

@@ -12,7 +12,7 @@ from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
+from kschedctl.products.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.cycle.schedule_one import Scheduler

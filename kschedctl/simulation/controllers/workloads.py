@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
-from kschedctl.objects.platforms import FARGATE_SCHEDULER
 from kschedctl.objects.pod import Pod
+from kschedctl.products.platforms import FARGATE_SCHEDULER
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload
 from kschedctl.simulation.apply import pods_left_to_roll
 from kschedctl.simulation.controllers.controller import Controller

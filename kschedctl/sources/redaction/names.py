@@ -12,9 +12,9 @@ from msgspec import Struct, field
 
 from kschedctl.objects.karpenter import CONTROLLER_IMAGE
 from kschedctl.objects.name_validation import label_value_problems
-from kschedctl.objects.platforms import PLATFORM_BY_SCHEDULER
-from kschedctl.objects.sidecar_injectors import INJECTED_CONTAINERS
 from kschedctl.objects.well_known import TOPOLOGY_LABELS, ZONE_SEPARATOR
+from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER
+from kschedctl.products.sidecar_injectors import INJECTED_CONTAINERS
 from kschedctl.sources.redaction.cel_literals import compared_literals, only_compares_strings, replace_literals
 from kschedctl.sources.redaction.derived_names import DerivedName, ordered_tokens
 

@@ -30,6 +30,7 @@ from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
 from kschedctl.objects.kinds import KIND_BY_TYPE, kind_of
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS
 from kschedctl.objects.well_known import ZONE
+from kschedctl.products.platforms import OPENSHIFT
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.cluster_autoscaler import redact_command
 from kschedctl.sources.redaction.names import NameCategory
@@ -350,7 +351,7 @@ RULES: Final[dict[type, Rule]] = {
     platforms.OpenShiftSchedulerSpec: lambda spec, redaction_scope: replace(
         spec,
         default_node_selector=annotation_value(
-            platforms.OPENSHIFT.selector_annotation, spec.default_node_selector, redaction_scope
+            OPENSHIFT.selector_annotation, spec.default_node_selector, redaction_scope
         ),
     ),
     AutoscalerCommand: redact_command,

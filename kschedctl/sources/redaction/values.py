@@ -8,11 +8,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects import karpenter_labels, platforms
+from kschedctl.objects import karpenter_labels
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.kinds import Kind, RedactedName
 from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
-from kschedctl.objects.sidecar_injectors import INJECTION_LABELS
+from kschedctl.products import platforms
+from kschedctl.products.sidecar_injectors import INJECTION_LABELS
 from kschedctl.sources.kept_annotations import NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.names import NameCategory, NameMapper
 

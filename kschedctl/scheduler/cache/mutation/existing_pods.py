@@ -11,8 +11,8 @@ from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.platforms import PLATFORM_BY_SCHEDULER
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER
 from kschedctl.scheduler.cache.mutation.pod_draft import containers_by_name
 from kschedctl.scheduler.cache.mutation.workload_sample import WorkloadSample
 from kschedctl.scheduler.cache.object_store import ObjectStore

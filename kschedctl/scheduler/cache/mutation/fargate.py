@@ -13,10 +13,10 @@ from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.meta import ObjectMeta, ResourceList
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus, Taint
-from kschedctl.objects.platforms import EKS_COMPUTE_TYPE, FARGATE
 from kschedctl.objects.pod_requests import CPU, MEMORY, PODS, container_totals, parse_quantities
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.products.platforms import EKS_COMPUTE_TYPE, FARGATE
 
 _RESOURCE_RANGES: Final = {CPU: ("250m", "16"), MEMORY: ("512Mi", "120Gi"), "ephemeral-storage": ("20Gi", "175Gi")}
 """The smallest and largest amount that Fargate offers. The steps in between affect only the price."""

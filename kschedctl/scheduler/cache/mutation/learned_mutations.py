@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from kschedctl.admission.tolerations import extended_resource_tolerations
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import ObjectMeta
-from kschedctl.objects.platforms import FARGATE_SCHEDULER
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.quantity import QuantityError, parse_quantity
-from kschedctl.objects.sidecar_injectors import INJECTORS, Injector
+from kschedctl.products.platforms import FARGATE_SCHEDULER
+from kschedctl.products.sidecar_injectors import INJECTORS, Injector
 from kschedctl.scheduler.cache.mutation.existing_pods import ExistingPodIndex
 from kschedctl.scheduler.cache.mutation.hard_constraints import hard_constraints
 from kschedctl.scheduler.cache.mutation.pod_draft import (

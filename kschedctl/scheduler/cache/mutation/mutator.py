@@ -14,7 +14,9 @@ from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.platforms import (
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
+from kschedctl.products.platforms import (
     EKS,
     FARGATE_SCHEDULER,
     GKE,
@@ -23,8 +25,6 @@ from kschedctl.objects.platforms import (
     UNDETECTED,
     Platform,
 )
-from kschedctl.objects.pod import Pod
-from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
 from kschedctl.scheduler.cache.mutation.existing_pods import ExistingPodIndex, owner_chain
 from kschedctl.scheduler.cache.mutation.learned_mutations import MutationLearner, missing_injectors
 from kschedctl.scheduler.cache.mutation.platform_admission import merge_namespace_selector, tolerate_extended_resources

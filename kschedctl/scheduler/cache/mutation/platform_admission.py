@@ -12,18 +12,9 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.platforms import (
-    AKS,
-    OPENSHIFT,
-    PLATFORM_BY_SCHEDULER,
-    PLATFORMS,
-    UNDETECTED,
-    AksScheduler,
-    OpenShiftScheduler,
-    Platform,
-    selector_labels,
-)
+from kschedctl.objects.platforms import AksScheduler, OpenShiftScheduler, selector_labels
 from kschedctl.objects.pod import Pod
+from kschedctl.products.platforms import AKS, OPENSHIFT, PLATFORM_BY_SCHEDULER, PLATFORMS, UNDETECTED, Platform
 from kschedctl.scheduler.cache.mutation.pod_draft import PodDraft
 from kschedctl.scheduler.cache.mutation.workload_sample import applied_namespace
 from kschedctl.scheduler.cache.object_store import ObjectStore

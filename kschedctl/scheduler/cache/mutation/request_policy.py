@@ -10,11 +10,11 @@ from msgspec import Struct
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.platforms import AKS, AUTOPILOT_ANNOTATION, GKE, Platform
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import CPU, MEMORY, parse_quantities
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.products.platforms import AKS, AUTOPILOT_ANNOTATION, GKE, Platform
 from kschedctl.scheduler.cache.mutation.pod_draft import PodDraft, container_requests, containers_by_name
 from kschedctl.scheduler.cache.mutation.workload_sample import WorkloadSample
 

@@ -17,10 +17,10 @@ from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, RuntimeClass, RuntimeClassScheduling
 from kschedctl.objects.meta import ObjectMeta, RawQuantity
-from kschedctl.objects.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.objects.sidecar_injectors import INJECTED_CONTAINERS
+from kschedctl.products.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
+from kschedctl.products.sidecar_injectors import INJECTED_CONTAINERS
 from kschedctl.scheduler.cache.mutation.hard_constraints import HardConstraint, hard_constraints
 from kschedctl.scheduler.cache.mutation.pod_draft import container_requests, containers_by_name
 from kschedctl.scheduler.cache.object_store import ObjectStore

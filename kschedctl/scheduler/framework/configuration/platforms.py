@@ -10,15 +10,8 @@ from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.platforms import (
-    AKS,
-    FARGATE_SCHEDULER,
-    GKE_BIN_PACKING,
-    OPENSHIFT,
-    AksScheduler,
-    OpenShiftScheduler,
-    Platform,
-)
+from kschedctl.objects.platforms import AksScheduler, OpenShiftScheduler
+from kschedctl.products.platforms import AKS, FARGATE_SCHEDULER, GKE_BIN_PACKING, OPENSHIFT, Platform
 from kschedctl.scheduler.framework.configuration.plugin_args import MOST_ALLOCATED, NodeResourcesFitArgs
 from kschedctl.scheduler.framework.configuration.profile import Profile, SchedulerConfiguration
 from kschedctl.sources.auxiliary_objects import embedded_configuration
