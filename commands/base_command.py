@@ -31,7 +31,8 @@ def context_namespace(options: Mapping[str, Any]) -> str | None:
     has_connection_flags = any(
         options.get(option_name) for option_name in ("kubeconfig", "kube_context", "as_user", "as_groups")
     )
-    if "cluster" not in options or options.get("scenario") or (options["cluster"] and not has_connection_flags):
+    has_scenario = options.get("scenario") or options.get("scenario_files")
+    if "cluster" not in options or has_scenario or (options["cluster"] and not has_connection_flags):
         return None
     from kschedctl.live.kubeconfig import select_context
     from kschedctl.sources.namespacing import DefaultNamespace

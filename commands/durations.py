@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 
 import typer
 
@@ -21,6 +22,17 @@ def parse_seconds(duration_text: str) -> float:
     if math.isnan(seconds) or seconds < 0:
         raise typer.BadParameter(f"expected a duration such as 30s, 5m or 1h30m, got {duration_text!r}")
     return seconds
+
+
+def parse_age(duration_text: str) -> float:
+    """Like `parse_seconds`, but also accept days as kubectl prints them: `7d` or `1d12h`."""
+    days_match = re.fullmatch(r"([0-9]{1,6})d(.*)", duration_text)
+    try:
+        if days_match is None:
+            return parse_seconds(duration_text)
+        return int(days_match[1]) * 86_400 + parse_seconds(days_match[2] or "0")
+    except typer.BadParameter:
+        raise typer.BadParameter(f"expected a duration such as 7d or 36h, got {duration_text!r}") from None
 
 
 def parse_timeout(duration_text: str) -> float:

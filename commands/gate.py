@@ -5,18 +5,22 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Iterable
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from kschedctl.errors import UsageError
+from kschedctl.errors import InputError, UsageError
 from kschedctl.parallel import Workers
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
-from .base_command import HELP_SETTINGS, KubectlStyleCommand
+from .base_command import HELP_SETTINGS
+from .change_options import ChangeOptions
+from .durations import parse_age
 from .option_groups import expand_option_groups
+from .option_order import OrderedCommand, option_order
 from .options import (
     JOBLIB_FOLDER_VARIABLE,
     ClusterOptions,
@@ -24,6 +28,7 @@ from .options import (
     IgnorePending,
     Kustomize,
     ManifestOptions,
+    Namespace,
     Recursive,
     ReportOptions,
     SchedulerOptions,
@@ -31,30 +36,48 @@ from .options import (
 )
 
 if TYPE_CHECKING:
+    from kschedctl.observer import Observer
     from kschedctl.operations.cluster import Cluster
 
 WRITERS = REPORT_KINDS["Gate"].writers
+_STALE_SECONDS: Final = 7 * 86_400
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
 
 EXAMPLES = """
-kschedctl gate scenario.yaml -f release/ -c prod.json.gz
+kschedctl gate -f release/ -c prod.json.gz
 kschedctl gate scenarios/*.yaml -f release/ --output-file junit=gate.xml
 helm template shop | kschedctl gate scenario.yaml -f -
 """
 
 
-@app.command(cls=KubectlStyleCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
+@app.command(cls=OrderedCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
 @expand_option_groups
 def gate(
+    context: typer.Context,
+    changes: ChangeOptions,
     cluster: ClusterOptions,
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
-    files: Annotated[list[str], typer.Argument(metavar="FILE...", help="Scenario files, or - for stdin.")],
+    scenario_files: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="[SCENARIO]...", help="Scenario files, or - for stdin.", show_default=False),
+    ] = None,
     filename: Filename = None,
     kustomize: Kustomize = None,
     recursive: Recursive = False,
+    namespace: Namespace = None,
+    max_age: Annotated[
+        float | None,
+        typer.Option(
+            "--max-age",
+            parser=parse_age,
+            metavar="DURATION",
+            help="Exit with code 2 if the snapshot is older than this, such as 7d or 36h.",
+            show_default=False,
+        ),
+    ] = None,
     output_file: Annotated[
         list[str] | None,
         typer.Option(
@@ -77,14 +100,18 @@ def gate(
     ] = 1,
     ignore_pending: IgnorePending = False,
 ) -> int:
-    """Check the expectations in scenario files, typically in CI.
+    """Check that a release fits, or the expectations in scenario files, typically in CI.
 
-    --cluster applies to scenarios that name no cluster. -f and -k apply to scenarios that name no manifests.
+    Without a scenario, every workload of the release must complete, no pod may be preempted, and no field may be
+    misspelled. Pods that were already pending do not count.
+
+    --cluster, -f, -k and -n apply to scenarios that do not set their own. Changes follow those of each scenario.
 
     Exit codes: 0 all expectations are met, 1 an expectation fails or the release is blocked, 2 a scenario could not
     run or has no verdict.
     """
     from kschedctl.operations.gate import gate as run_gate
+    from kschedctl.operations.options import SimulationOptions
 
     from .inputs import check_stdin, load_cluster, scheduling_options
     from .output import display_options, emit_chunks, exit_code, writer_for
@@ -96,18 +123,24 @@ def gate(
         for output_format, path in map(_parse_output_file, output_file or [])
     ]
     manifests = ManifestOptions(filename, kustomize, recursive).paths()
+    files = scenario_files or []
     check_stdin(cluster, scheduler, [*files, *manifests])
     with progress_observer(report) as observer:
 
         def load(paths: tuple[str, ...]) -> Cluster:
             cluster_options = ClusterOptions([Path(path) for path in paths]) if paths else cluster
-            return load_cluster(cluster_options, scheduler, observer, allowed=report.allowed)
+            loaded_cluster = load_cluster(cluster_options, scheduler, observer, allowed=report.allowed)
+            _check_age(loaded_cluster, max_age, observer)
+            return loaded_cluster
 
         gate_report = run_gate(
             files,
             load,
             scheduling_options(scheduler),
             manifests=manifests,
+            shared=SimulationOptions(
+                **changes.simulation(changes.ordered_values(option_order(context)), (), namespace)
+            ),
             ignore_pending=ignore_pending,
             stdin=sys.stdin.buffer,
             observer=observer,
@@ -122,6 +155,23 @@ def gate(
         )
     emit_chunks(write_report([gate_report], display_options(report)), report)
     return exit_code(gate_report, report)
+
+
+def _check_age(cluster: Cluster, max_age: float | None, observer: Observer) -> None:
+    """Warn about a stale snapshot, or enforce `--max-age`. Nothing else in a verdict depends on the clock."""
+    from kschedctl.reports.sentences import format_duration
+
+    hint = "Take a new one with kschedctl snapshot take."
+    if cluster.taken_at is None:
+        if max_age is not None:
+            raise InputError("--max-age requires a snapshot that has a timestamp", place=cluster.place, hint=hint)
+        return
+    age = (datetime.now(UTC) - datetime.fromisoformat(cluster.taken_at)).total_seconds()
+    age_text = f"the snapshot was taken {format_duration(int(age))} ago"
+    if max_age is not None and age > max_age:
+        raise InputError(f"{age_text}, which exceeds --max-age", place=cluster.place, hint=hint)
+    if max_age is None and age > _STALE_SECONDS:
+        observer.warning(f"{cluster.place}: {age_text}. {hint} To fail on a stale one, set --max-age.")
 
 
 def _parse_output_file(output_file_argument: str) -> tuple[Format, Path]:

@@ -19,12 +19,13 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.errors import KschedError, printable_path
+from kschedctl.errors import KschedError, UsageError, printable_path
 from kschedctl.findings.registry import check_caveat_id
 from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.manifests import read_manifests
+from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.operations.simulate import (
     SimulationQuestion,
@@ -41,13 +42,14 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.sources.content import STDIN
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.nodes_needed_and_cost import ScenarioInputs
-from kschedctl.whatif.scenarios.scenario import Scenario, ScenarioAutoscaling, load_scenarios
+from kschedctl.whatif.scenarios.scenario import Scenario, ScenarioAutoscaling, default_scenario, load_scenarios
 
 ClusterLoader = Callable[[tuple[str, ...]], Cluster]
 """Loads a cluster from paths. The paths are empty for a scenario that names no cluster."""
 
 
 _DEFAULT_OPTIONS = SchedulingOptions()
+_NO_CHANGES = SimulationOptions()
 
 
 def gate(
@@ -60,11 +62,12 @@ def gate(
     observer: Observer = SILENT,
     workers: Workers = IN_PROCESS,
     ignore_pending: bool = False,
+    shared: SimulationOptions = _NO_CHANGES,
 ) -> Gate:
     """Run scenarios and check their expectations. An error in one scenario does not stop the others.
 
     Args:
-        files: The scenario files.
+        files: The scenario files. Without any, the release must complete without preemption or unknown fields.
         load: Loads a cluster with its scheduler.
         options: The scheduler options to show in the report. Each cluster runs with its own.
         manifests: Manifests for scenarios that name none.
@@ -72,8 +75,10 @@ def gate(
         observer: Receives progress updates.
         workers: The processes that simulate failures for `survives`.
         ignore_pending: Keep pods that were already pending out of the verdict.
+        shared: Changes to apply after each scenario's own, and the namespace for scenarios that name none.
 
     Raises:
+        UsageError: There is nothing to check.
         InputError: A scenario file is invalid. No scenario is run.
         InputErrors: There are several such problems.
     """
@@ -85,19 +90,26 @@ def gate(
             clusters_by_paths[paths] = load(paths)
         return with_scenario_autoscaling(clusters_by_paths[paths], autoscaling)
 
-    scenarios = load_scenarios(files, stdin)
+    if not (files or manifests or shared.changes):
+        raise UsageError("nothing to check", hint="Pass manifests with -f or -k, or a scenario file.")
+    scenarios = load_scenarios(files, stdin) if files else [default_scenario(has_changes=bool(shared.changes))]
     stdin_stream = _BufferedStream(None if STDIN in files else stdin)
     scenario_results, unused_manifest_caveats = [], _unused_paths(manifests, scenarios)
     for done_count, scenario in enumerate(scenarios):
         observer.progress("scenarios", done_count, len(scenarios))
         try:
-            effective_scenario = scenario if scenario.manifests else replace(scenario, manifests=tuple(manifests))
+            namespace = scenario.namespace or shared.namespace
             effective_scenario = replace(
-                effective_scenario, ignore_pending=ignore_pending or effective_scenario.ignore_pending
+                scenario,
+                manifests=scenario.manifests or tuple(manifests),
+                namespace=namespace,
+                context=replace(scenario.context, namespace=namespace),
+                ignore_pending=ignore_pending or scenario.ignore_pending,
             )
             scenario_results.append(
                 _run_scenario(
                     effective_scenario,
+                    SimulationQuestion.of(shared, namespace=namespace).over(question_of(effective_scenario)),
                     get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(*allowed_by(scenario)),
                     stdin_stream,
                     observer,
@@ -160,6 +172,7 @@ class _BufferedStream:
 
 def _run_scenario(
     scenario: Scenario,
+    question: SimulationQuestion,
     cluster: Cluster,
     stdin_stream: _BufferedStream,
     observer: Observer,
@@ -173,7 +186,6 @@ def _run_scenario(
         stdin=stdin_stream.reopen() if STDIN in scenario.manifests else None,
         observer=observer,
     )
-    question = question_of(scenario)
     expectations = scenario.expectations
     simulation_run = simulate_with_report(cluster, question, manifest_set, will_drain=expectations.evicts_pods)
     scenario_inputs = ScenarioInputs(

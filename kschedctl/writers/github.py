@@ -56,12 +56,11 @@ def _annotation_lines(report: Gate, working_directory: Path) -> Iterator[str]:
 def _workflow_command(
     annotation_level: str, source_location: SourcePlace, title: str, message: str, working_directory: Path
 ) -> str:
-    path = source_location.file or ""
-    file = relative_path(path, working_directory) or path
-    return (
-        f"::{annotation_level} file={_escape_property(file)},line={source_location.line or 1}"
-        f",title={_escape_property(title)}::{_escape_data(message)}"
-    )
+    location = ""
+    if path := source_location.file:
+        file = relative_path(path, working_directory) or path
+        location = f"file={_escape_property(file)},line={source_location.line or 1},"
+    return f"::{annotation_level} {location}title={_escape_property(title)}::{_escape_data(message)}"
 
 
 def _escape_data(text: str) -> str:

@@ -239,7 +239,7 @@ def test_invalid_scenario_is_rejected_with_line_number(run, tmp_path, parts, mes
         (("--output-file", "pdf=a"), "expects FORMAT=PATH"),
         (("--output-file", "name=a"), "not available for this report"),
         (("--output-file", "junit=/nowhere/a.xml"), "cannot be written"),
-        (("-o", "wide"), "'wide' is not one of table, json, yaml, markdown, html, junit, sarif, github"),
+        (("-o", "name"), "'name' is not one of table, wide, json, yaml, markdown, html, junit, sarif, github"),
         (("missing.yaml",), "no such file"),
         (("fixtures",), "fixtures: is a directory; a file is expected here"),
     ],

@@ -19,7 +19,7 @@ FORMATS = {
     ("simulate",): "table, wide, json, yaml, name, markdown, html",
     ("drain",): "table, wide, json, yaml, name, markdown, html",
     ("capacity",): "table, wide, json, yaml, name, markdown, html",
-    ("gate",): "table, json, yaml, markdown, html, junit, sarif, github",
+    ("gate",): "table, wide, json, yaml, markdown, html, junit, sarif, github",
     ("conformance",): "table, json, yaml",
     ("view",): "table, wide, json, yaml, name, markdown, html, junit, sarif, github",
     ("config", "validate"): "table, json, yaml, markdown, html",

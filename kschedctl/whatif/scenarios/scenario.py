@@ -11,6 +11,7 @@ from msgspec import Struct
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
 from kschedctl.sources.document import Document, load_documents, raise_all
+from kschedctl.sources.position import DocumentPosition
 from kschedctl.sources.schema_validation import packaged_schema, schema_errors
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import describe_change_argument, parse_change
@@ -42,6 +43,7 @@ __all__ = [
     "ScenarioAutoscaling",
     "SpreadExpectation",
     "UpgradableExpectation",
+    "default_scenario",
     "load_scenarios",
     "scenario_from_document",
     "scenario_schema",
@@ -151,6 +153,16 @@ def load_scenarios(paths: Sequence[str], stdin: BinaryIO | None = None) -> list[
                 scenarios.append(scenario_from_document(document, Path(path).parent))
     raise_all(input_errors)
     return scenarios
+
+
+def default_scenario(*, has_changes: bool = False) -> Scenario:
+    """Return the scenario for a gate without files. Changes such as drains also concern pods outside the release."""
+    raw_scenario = {
+        "metadata": {"name": "release"},
+        "ignorePending": True,
+        "expectations": {"schedulable": ALL if has_changes else MANIFEST_PODS, "noPreemption": True, "noUnread": True},
+    }
+    return scenario_from_document(Document(raw_scenario, DocumentPosition("", None, lambda _: None)), Path())
 
 
 def scenario_schema() -> dict[str, Any]:

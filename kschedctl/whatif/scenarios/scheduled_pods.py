@@ -23,8 +23,8 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
     if isinstance(expectation, str):
         title = "all pods are scheduled" if expectation == ALL else "all pods from the manifests are scheduled"
         selected_workloads = set(context.manifests) if expectation == MANIFEST_PODS else None
-        if expectation == MANIFEST_PODS and not selected_workloads:
-            violations.append(Violation("the scenario has no manifests with pods; pass a workload or pod with -f"))
+        if expectation == MANIFEST_PODS and context.release.raw_input is None:
+            violations.append(Violation("the scenario has no manifests; pass them with -f"))
     else:
         selected_workloads = {context.workload_key(reference) for reference in expectation}
         title = f"all pods of {', '.join(expectation)} are scheduled"
@@ -90,11 +90,13 @@ def _check_max_pending(max_pending: int, context: CheckContext) -> ExpectationRe
 
 
 def _check_no_preemption(context: CheckContext) -> ExpectationResult:
+    ignored_pods = {pod.name for pod in context.result.tasks if pod.was_pending and context.result.spec.ignore_pending}
+    evictions = [eviction for eviction in context.result.evictions if eviction.preemptor not in ignored_pods]
     return ExpectationResult(
         ExpectationRule.NO_PREEMPTION,
         "no pod is preempted",
         ("noPreemption",),
-        tuple(_preemption_finding(eviction, context) for eviction in context.result.evictions),
+        tuple(_preemption_finding(eviction, context) for eviction in evictions),
     )
 
 
