@@ -25,12 +25,13 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.modes import ReplicaMode, RolloutMode
 from kschedctl.simulation.order import EventOrder
-from kschedctl.simulation.pvc_binding import assumed_volume_objects, sync_unbound_claim
+from kschedctl.simulation.pvc_binding import assumed_volume_objects, resolve_storage_class, sync_unbound_claim
 from kschedctl.simulation.replacement import rebuild_from_template, replacement_for, running_pod
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Key, Store, pod_key
 from kschedctl.simulation.tracked_pod import Deletion, PodOrigin, PreemptedPod, TrackedPod
+from kschedctl.simulation.volume_topology import ImmediateVolumes
 from kschedctl.workloads import Workload, WorkloadKey, with_generated_claims
 from kschedctl.workloads.claim_cleanup import owned_generated_claims, released_claims
 from kschedctl.workloads.limits import check_generated_pod_count
@@ -96,6 +97,7 @@ class ApiState(Store):
         session: The scheduler and its cache. None until the simulation starts.
         autoscaling: Whether and how node autoscalers act. The simulator sets it from the session.
         order: Decides the races and random choices of controllers.
+        immediate_volumes: Chooses the zones of volumes that are provisioned without a pod.
         scale_up: The nodes that autoscalers added, and why other pods got none.
         watch: The writes that the scheduler has not seen yet.
         tracked_pods: The pods to schedule, as an ordered set.
@@ -127,6 +129,7 @@ class ApiState(Store):
         self.uncreated_pods: dict[Key, bool] = {}
         self.max_equivalent_pods: int | None = None
         self.loaded = self.snapshot()
+        self.immediate_volumes = ImmediateVolumes(self.loaded)
         self._reset_run_state()
 
     @classmethod
@@ -227,6 +230,8 @@ class ApiState(Store):
                 "new volumes are reachable from every node that it allows"
             )
             self.notes += [] if binding_note in self.notes else [binding_note]
+            if (storage_class := resolve_storage_class(self, claim)) is not None:
+                volume = self.immediate_volumes.place(volume, storage_class, self.order)
         if self.find(PersistentVolumeClaim, claim.name, claim.namespace) is not claim:
             self.put(claim)
         if volume is not None:

@@ -16,10 +16,11 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.pod_creation import PodCreation, uses_quota
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Key, pod_key
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 
 if TYPE_CHECKING:
     from kschedctl.scheduler.queue.event_loop import SchedulerRun
+    from kschedctl.simulation.slack import SlackMeter
 
 _Change = tuple[TopLevel | None, TopLevel | None]
 
@@ -33,6 +34,7 @@ class Informer:
         bind: Records a binding. A scheduler loop may wrap it.
         reconcilers: Let each controller see the writes that a scheduler loop makes.
         resizing_pods: The running pods whose deferred resizes take part in the simulation.
+        meter: Watches the scheduler's decisions, if set.
         terminated: Pods that the scheduler loop has removed from the cache, and whose deletion is not yet delivered.
     """
 
@@ -40,6 +42,7 @@ class Informer:
         self.api_state, self.session = api_state, session
         self.pod_creation = PodCreation(api_state, session, self._start_on_node)
         self.run: SchedulerRun | None = None
+        self.meter: SlackMeter | None = None
         self.terminated: set[Key] = set()
         self.resizing_pods: Sequence[Pod] = ()
         self.bind: Callable[[TrackedPod, PodRecord, str], None] = api_state.bind
@@ -85,7 +88,23 @@ class Informer:
             )
             if self.run is not None and object_changes:
                 self.run.requeue_for_changes(object_changes)
-            self.pod_creation.create(created_pods, pods_to_retry)
+            self.pod_creation.create(self.in_order_of_arrival(created_pods), pods_to_retry)
+
+    def in_order_of_arrival(self, tracked_pods: list[TrackedPod]) -> list[TrackedPod]:
+        """Shuffle the pods that controllers create concurrently: by workload for odd seeds, and singly for even ones.
+
+        Pods that already exist, and those that start with a new node, stay ahead.
+        """
+        order = self.api_state.order
+        if not order.seed:
+            return tracked_pods
+
+        def rank(tracked_pod: TrackedPod) -> int:
+            if tracked_pod.origin in (PodOrigin.PENDING, PodOrigin.DAEMON):
+                return -1
+            return order.rank(*(tracked_pod.workload if order.seed % 2 else tracked_pod.key))
+
+        return sorted(tracked_pods, key=rank)
 
     def find_record(self, pod: Pod) -> PodRecord | None:
         """Return a bound pod from the scheduler's cache, or None if it or its node is not in the cache."""

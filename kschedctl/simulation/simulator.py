@@ -28,6 +28,7 @@ from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.scheduler.loop import ReportingOptions, SchedulerLoop
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.slack import SlackMeter
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 
 _MAX_ROUNDS: Final = 10_000
@@ -106,6 +107,12 @@ class Simulator:
             if pod_record.pod.source is not None and not pod_record.pod.is_terminating:
                 self.api_state.enqueue(pod_record.pod.source, pod_record)
 
+    def measure_slack(self) -> SlackMeter:
+        """Return the meter of this simulator's decisions, which starts with the first call. Forks have their own."""
+        if self.informer.meter is None:
+            self.informer.meter = SlackMeter()
+        return self.informer.meter
+
     @cached_property
     def loop(self) -> SchedulerLoop:
         """The scheduler loop."""
@@ -160,6 +167,8 @@ class Simulator:
                 controller.reconcile(self.api_state)
             self.api_state.watch.created.sort(key=_arrival_order)
             self.loop.run_until_idle()
+            if self.informer.meter is not None:
+                self.informer.meter.measure(self.session.cluster)
             # Other controllers treat a pod that is pending now as stuck, so new nodes come first.
             if self.informer.pod_creation.on_idle() or self._node_autoscalers.on_idle(self.api_state):
                 continue

@@ -19,6 +19,7 @@ from kschedctl.simulation.controllers.helm import install_release
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
+from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop, SinglePassLoop
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.scheduler.replay import ReplayLoop, ReplaySettings
@@ -44,6 +45,8 @@ class SimulationSpec(Struct, frozen=True):
         count_excess_pods: Only count the equivalent pods that exceed the pod limits of all nodes together.
         min_pods_per_workload: Create at least this many pods of each workload even so.
         ignore_pending: Keep pods that were already pending out of the verdict. They are still scheduled.
+        order: Decides the races and random choices.
+        measures_slack: Measure how close the pods come to not fitting.
     """
 
     manifests: Sequence[TopLevel] = ()
@@ -56,6 +59,8 @@ class SimulationSpec(Struct, frozen=True):
     count_excess_pods: bool = False
     min_pods_per_workload: int = 0
     ignore_pending: bool = False
+    order: EventOrder = EventOrder()
+    measures_slack: bool = False
 
     @property
     def model(self) -> EffectsModel:
@@ -198,6 +203,8 @@ def start_simulator(
         configuration = None if base_session.autoscaling.enabled else base_session.scheduler.configuration
         api_state = build_api_state(base_session.objects, spec, configuration)
         simulator = Simulator.start(api_state, base_session, options, pending=pending)
+    if spec.measures_slack:
+        simulator.measure_slack()
     if spec.replay is not None:
         simulator.make_loop = partial(ReplayLoop, spec.replay)
         if base_session.autoscaling.enabled:
@@ -215,6 +222,7 @@ def build_api_state(
     `spec.counts` applies only with a `configuration`.
     """
     api_state = ApiState(objects)
+    api_state.order = spec.order
     # A replay is not idle until its end, so it cannot wait for hooks.
     install_release(api_state, spec.manifests, spec.rollout, runs_in_phases=spec.replay is None)
     for change in spec.changes:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations
 
 from msgspec.structs import replace
@@ -29,16 +29,23 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 
 
 def run_scale_up(
-    autoscaler: ClusterAutoscaler, settings: AutoscalingSettings, snapshot: ClusterSnapshot, pods: Sequence[PodRecord]
+    autoscaler: ClusterAutoscaler,
+    settings: AutoscalingSettings,
+    snapshot: ClusterSnapshot,
+    pods: Sequence[PodRecord],
+    rank: Callable[[str], int] | None = None,
 ) -> ScaleUp:
-    """Return the nodes that one round adds for unschedulable pods or, if it adds none, the reasons."""
+    """Return the nodes that one round adds for unschedulable pods or, if it adds none, the reasons.
+
+    Of the groups that the expanders leave to chance, the one whose name has the lowest `rank` grows.
+    """
     with snapshot.fork():
         pod_selection = select_unschedulable_pods(snapshot, pods, autoscaler.flags)
         scale_up = ScaleUp()
         if reason := _inactive_reason(autoscaler, snapshot):
             scale_up.reasons = {_pod_key(pod): (reason,) for pod in pods}
         elif pod_selection.equivalence_groups:
-            scale_up = ScaleUpRound(autoscaler, settings, snapshot, pod_selection.equivalence_groups).run()
+            scale_up = ScaleUpRound(autoscaler, settings, snapshot, pod_selection.equivalence_groups).run(rank)
     for pod, message in pod_selection.ignored:
         scale_up.reasons[_pod_key(pod)] = (no_scale_up_reason("", NoScaleUpCode.IGNORED, message),)
     scale_up.unmodeled += autoscaler.unmodeled
@@ -84,7 +91,7 @@ class ScaleUpRound:
             c.group.name: c for c in self._candidates if c.skip_reason is None and c.best_fit.schedulable_classes
         }
 
-    def run(self) -> ScaleUp:
+    def run(self, rank: Callable[[str], int] | None = None) -> ScaleUp:
         """Choose a group and return its new nodes."""
         options = self.expansion_options()
         if not options:
@@ -93,6 +100,8 @@ class ScaleUpRound:
                 scale_up.reasons |= dict.fromkeys(map(_pod_key, pods), no_scale_up_reasons(self._candidates, index))
             return scale_up
         tied_options = best_options(options, self._flags.expander)
+        if rank is not None:
+            tied_options.sort(key=lambda option: rank(option.group.name))
         nodes = self.new_nodes(tied_options[0])
         scale_up = ScaleUp(nodes, unmodeled=list(self._assumptions(nodes)))
         chosen_candidate = self._usable_candidates[tied_options[0].group.name]

@@ -50,6 +50,7 @@ class SchedulingOptions(Struct, frozen=True):
         preemption: Run PostFilter.
         reuse: Reuse results across equivalent pods when per-node verdicts and scores are not needed.
         timings: Collects plugin durations. None disables timing.
+        orders: In how many orders of events a tight result is simulated. None chooses by the cost of a simulation.
     """
 
     tie_break: TieBreak = TieBreak.UPSTREAM
@@ -60,3 +61,4 @@ class SchedulingOptions(Struct, frozen=True):
     preemption: bool = True
     reuse: bool = True
     timings: Timings | None = None
+    orders: int | None = None

@@ -22,7 +22,8 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 def scale_up(api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> ScaleUp:
     """Run one round for unschedulable pods, without changing the world."""
     pods = [tracked_pod.record for tracked_pod in pending_pods if tracked_pod.record is not None]
-    return run_scale_up(discover_autoscaler(api_state), api_state.autoscaling, trial_cluster(api_state), pods)
+    rank = partial(api_state.order.rank, len(api_state.scale_up.nodes))  # each round draws again
+    return run_scale_up(discover_autoscaler(api_state), api_state.autoscaling, trial_cluster(api_state), pods, rank)
 
 
 def discover_autoscaler(api_state: ApiState) -> ClusterAutoscaler:

@@ -119,7 +119,11 @@ class NodeDrainer(Controller):
             if options.pod_selector.matches(pod.metadata.labels)
         ]
         self.waves, self._drain_options = waves, options
-        self._pods_left_to_evict = [drained_pod for drained_pod in self.pods if drained_pod.is_evictable]
+        # kubectl evicts concurrently, so any of a PDB's pods may be the one that it lets go.
+        self._pods_left_to_evict = api_state.order.shuffled(
+            (drained_pod for drained_pod in self.pods if drained_pod.is_evictable),
+            name=lambda drained_pod: drained_pod.pod.full_name,
+        )
         self._pdbs = DisruptionBudgets(api_state)
 
     def on_idle(self, api_state: ApiState) -> bool:

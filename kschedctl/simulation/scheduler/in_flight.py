@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection
 from datetime import UTC, datetime
 from typing import Final
@@ -10,6 +11,7 @@ import numpy as np
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.scheduler.cache.pod_group_members import pod_group_key
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.framework.fit_error import ERR_NO_NODES_AVAILABLE
@@ -47,6 +49,7 @@ class InFlightLoop(SchedulerLoop):
         self._pdb_violating_victims: Collection[int] = ()
         self._individually_failed_pods: set[TrackedPod] = set()
         self._pods_that_saw_no_nodes: dict[str, None] = {}
+        self._arriving_pods: deque[tuple[TrackedPod, PodRecord]] = deque()
         options = RunOptions(
             controllers=self,
             min_termination_seconds=MIN_TERMINATION_SECONDS,
@@ -112,8 +115,16 @@ class InFlightLoop(SchedulerLoop):
                 elif (stored_pod := api_state.pod(pod_key(pod))) is not None and stored_pod.is_terminating:
                     api_state.evict_pod(stored_pod)  # its node is not in the input
         informer.sync()
-        for _, pod_record in self._new_pods() if informer.pod_creation.schedulable else ():
-            self._run.add(pod_record)
+        for tracked_pod, pod_record in self._new_pods() if informer.pod_creation.schedulable else ():
+            if api_state.order.seed and not tracked_pod.was_pending:
+                self._arriving_pods.append((tracked_pod, pod_record))
+            else:
+                self._run.add(pod_record)
+        # A real scheduler often keeps up with the controllers, so that priority does not reorder their pods.
+        while self._arriving_pods and not self._run.queue.has_ready_pod:
+            tracked_pod, pod_record = self._arriving_pods.popleft()
+            if self._is_pending(tracked_pod) and tracked_pod.record is pod_record:
+                self._run.add(pod_record)
 
     def replacements(self, pod: AdmittedPod, *, gone: bool) -> tuple[()]:
         """Report a deletion to the world, which creates the replacement itself."""

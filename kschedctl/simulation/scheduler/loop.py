@@ -85,6 +85,8 @@ class SchedulerLoop(ABC):
 
     def _on_cycle(self, tracked_pod: TrackedPod | None, decision: Decision, queue_length: Callable[[], int]) -> None:
         self._cycle_count += 1
+        if (meter := self._informer.meter) is not None:
+            meter.on_decision(decision, was_pending=tracked_pod is not None and tracked_pod.was_pending)
         if self._cycle_count % _PROGRESS_INTERVAL == 0:
             self._reporting_options.observer.progress("pods", self._cycle_count, self._cycle_count + queue_length())
         if (
@@ -97,7 +99,7 @@ class SchedulerLoop(ABC):
     def _new_pods(self) -> Iterator[tuple[TrackedPod, PodRecord]]:
         """Take the pods that were created since the last call and still need a node."""
         tracked_pods, self._informer.pod_creation.schedulable = self._informer.pod_creation.schedulable, []
-        for tracked_pod in dict.fromkeys(tracked_pods):
+        for tracked_pod in dict.fromkeys(self._informer.in_order_of_arrival(tracked_pods)):
             if tracked_pod.record is not None and self._is_pending(tracked_pod):
                 yield tracked_pod, tracked_pod.record
 

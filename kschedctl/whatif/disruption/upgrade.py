@@ -126,7 +126,7 @@ class UpgradeSimulation(DrainSimulation):
         """Upgrade one pool, and return whether every step succeeded."""
         strategy = pool.strategy
         surge_nodes = _add_node_copies(self.api_state, pool.surge_templates(first_zone))
-        for batch_index, node_batch in enumerate(pool.batches(pool.nodes)):
+        for batch_index, node_batch in enumerate(pool.batches(self.api_state.order.shuffled(pool.nodes, _node_name))):
             if NODE_POOL in node_batch[0].metadata.labels:
                 from kschedctl.whatif.disruption.upgrade_karpenter import drift_obstacles
 
@@ -212,6 +212,10 @@ class UpgradeSimulation(DrainSimulation):
             return not forked_simulator.newly_unscheduled and all(
                 tracked_pod is not None and tracked_pod.placed for tracked_pod in tracked_pods
             )
+
+
+def _node_name(node: Node) -> str:
+    return node.name
 
 
 def _exhausted_pdbs(api_state: ApiState, pools: Sequence[UpgradePool]) -> list[str]:

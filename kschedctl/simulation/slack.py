@@ -1,0 +1,102 @@
+"""Measure how far the pods of a simulation are from not fitting, to decide whether other orders are worth trying."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import Final
+
+import numpy as np
+
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.pod_class import PodClass
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.workloads.controllers import is_daemon_set_pod
+
+_SAMPLED_NODES: Final = 24
+"""A sample of the feasible nodes gives a lower bound, at a cost that does not grow with the cluster."""
+
+
+class SlackMeter:
+    """Watches the scheduling decisions of a simulation.
+
+    Attributes:
+        slack: How many more pods, each as large as the largest scheduled so far, it would take to fill the nodes that
+            the worst-off pod fits on. It is 0 if a pod had to wait or to preempt, and infinite without any pod.
+        cycles: The number of scheduling cycles, as a measure of what a repetition costs.
+    """
+
+    def __init__(self) -> None:
+        self.slack, self.cycles = inf, 0
+        self._placements: dict[tuple[object, ...], tuple[PodClass, int, Ints]] = {}
+        self._domain_keys: dict[int, tuple[tuple[str, ...], bool]] = {}
+        self._classes: set[int] = set()
+        self._node_names: list[str] = []
+
+    def on_decision(self, decision: Decision, *, was_pending: bool) -> None:
+        """Remember the nodes that a pod could have used."""
+        self.cycles += 1
+        pod_class, row, feasible = decision.pod.pod_class, decision.selected, decision.feasible
+        if row is None or feasible is None:
+            if not was_pending or decision.nominated_by_preemption:
+                self.slack = 0
+            return
+        nodes = decision.cluster.nodes
+        # Devices and gangs compete for more than the resources that are counted here.
+        if pod_class.spec.resource_claims or pod_class.spec.pod_group or row >= nodes.count:
+            self.slack = 0
+        if not self.slack:
+            return
+        if not self._placements:
+            self._node_names = nodes.names
+        if pod_class.index not in self._domain_keys:
+            self._domain_keys[pod_class.index] = _topology_constraints(pod_class)
+        labels = nodes.objects[row].metadata.labels
+        domain = [labels.get(key) for key in self._domain_keys[pod_class.index][0]]
+        # Of equivalent pods in one domain, the last has the fewest nodes left.
+        sample = feasible[:: 1 + len(feasible) // _SAMPLED_NODES].copy()
+        self._placements[pod_class.index, *domain] = pod_class, row, sample
+
+    def measure(self, cluster: ClusterState) -> None:
+        """Update `slack` for the pods that were scheduled since the last call."""
+        placements, self._placements = list(self._placements.values()), {}
+        if not (placements and self.slack):
+            return
+        if cluster.nodes.names != self._node_names:  # the rows have other meanings now
+            self.slack = 0
+            return
+        self._classes.update(pod_class.index for pod_class, _, _ in placements)
+        candidates = [self._candidates(cluster, *placement) for placement in placements]
+        counts = [len(candidate_rows) for candidate_rows in candidates]
+        rows, starts = np.concatenate(candidates), np.cumsum([0, *counts[:-1]])
+        class_indexes = [pod_class.index for pod_class, _, _ in placements]
+        requests = np.repeat(cluster.pods.classes.requests[class_indexes], counts, axis=0)
+        largest = np.maximum(cluster.pods.classes.requests[list(self._classes)].max(axis=0), 1)
+        is_elsewhere = np.ones(len(rows), np.int64)
+        is_elsewhere[starts] = 0  # the first candidate is the pod's own node, whose usage includes it
+        free = cluster.nodes.allocatable[rows] - cluster.usage.requested[rows] - requests * is_elsewhere[:, None]
+        free_pods = cluster.nodes.allowed_pods[rows] - cluster.usage.pod_count[rows] - is_elsewhere
+        pods_to_fill = np.where(requests > 0, free // largest, free_pods[:, None]).min(axis=1, initial=2**31)
+        pods_to_fill = np.maximum(np.minimum(pods_to_fill, free_pods) + 1, 0)
+        is_exclusive = np.repeat([self._domain_keys[index][1] for index in class_indexes], counts)
+        pods_to_fill[is_exclusive] = np.minimum(pods_to_fill[is_exclusive], 1)
+        self.slack = min(self.slack, int(np.add.reduceat(pods_to_fill, starts).min()))
+
+    def _candidates(self, cluster: ClusterState, pod_class: PodClass, row: int, sample: Ints) -> Ints:
+        """Return the pod's node, then the others in its domains. Another order may leave it no other domain."""
+        nodes, other_rows = cluster.nodes.objects, [other for other in sample.tolist() if other != row]
+        for key in self._domain_keys[pod_class.index][0]:
+            value = nodes[row].metadata.labels.get(key)
+            other_rows = [other for other in other_rows if nodes[other].metadata.labels.get(key) == value]
+        return np.array([row, *other_rows])
+
+
+def _topology_constraints(pod_class: PodClass) -> tuple[tuple[str, ...], bool]:
+    """Return the keys of a pod's required domains other than the node, and whether one pod can close a node to it."""
+    spec = pod_class.spec
+    keys = {c.topology_key for c in spec.topology_spread_constraints if c.when_unsatisfiable == "DoNotSchedule"}
+    for affinity in (spec.affinity.pod_affinity, spec.affinity.pod_anti_affinity) if spec.affinity else ():
+        keys.update(term.topology_key for term in (affinity.required if affinity else ()))
+    is_exclusive = HOSTNAME in keys or (bool(pod_class.ports) and not is_daemon_set_pod(pod_class.pod))
+    return tuple(sorted(keys - {HOSTNAME})), is_exclusive
