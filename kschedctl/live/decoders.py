@@ -66,6 +66,7 @@ class ApiGroup(msgspec.Struct, frozen=True):
 
 class _Resource(msgspec.Struct, frozen=True):
     name: str = ""
+    kind: str = ""
 
 
 class Resources(msgspec.Struct, frozen=True):

@@ -1,7 +1,9 @@
-"""Discover the server version and the API versions of a kind."""
+"""Discover the server version, the API versions of a kind, and which custom kinds have a scale subresource."""
 
 from __future__ import annotations
 
+import re
+from collections.abc import Sequence
 from typing import TypeVar
 
 import msgspec
@@ -17,9 +19,12 @@ from kschedctl.live.decoders import (
 )
 from kschedctl.live.errors import Unavailable
 from kschedctl.live.retry import RetryingReader
-from kschedctl.objects.kinds import Kind
+from kschedctl.objects import extensions
+from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, Kind
+from kschedctl.objects.meta import ObjectMeta, OpaqueField, TopLevel
 
 _T = TypeVar("_T")
+_API_VERSION = re.compile(r"[a-z0-9][-a-z0-9.]*/[a-z0-9]+")
 
 
 def server_version(reader: RetryingReader) -> str:
@@ -48,6 +53,34 @@ def is_group_missing(reader: RetryingReader, kind: Kind) -> bool:
         return reader.get(f"/apis/{kind.group}", optional=True).status == 404
     except Unavailable:
         return False
+
+
+def discover_definitions(reader: RetryingReader, custom_types: Sequence[tuple[str, str]]) -> list[TopLevel]:
+    """Describe each served `(apiVersion, kind)` as a CRD, from the data that the disruption controller also uses."""
+    definitions: dict[str, TopLevel] = {}
+    for api_version in filter(_API_VERSION.fullmatch, dict.fromkeys(api_version for api_version, _ in custom_types)):
+        try:
+            served = _get_and_decode(reader, f"/apis/{api_version}", RESOURCES_DECODER, Resources(), optional=True)
+        except Unavailable:
+            continue
+        group, _, version = api_version.partition("/")
+        resource_names = {resource.name for resource in served.resources}
+        for resource in served.resources:
+            if "/" in resource.name or (api_version, resource.kind) not in custom_types:
+                continue
+            scale = OpaqueField() if f"{resource.name}/scale" in resource_names else None
+            name = f"{resource.name}.{group}"
+            definitions[name] = extensions.CustomResourceDefinition(
+                api_version=CUSTOM_RESOURCE_DEFINITIONS.api_versions[0],
+                kind=CUSTOM_RESOURCE_DEFINITIONS.kind,
+                metadata=ObjectMeta(name=name),
+                spec=extensions.CustomResourceDefinitionSpec(
+                    group,
+                    extensions.CustomResourceNames(resource.kind, resource.name),
+                    (extensions.CustomResourceVersion(version, extensions.CustomResourceSubresources(scale)),),
+                ),
+            )
+    return list(definitions.values())
 
 
 def _get_and_decode(

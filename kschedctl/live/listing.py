@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import msgspec
 from msgspec import Struct, field
@@ -11,13 +11,15 @@ from msgspec.structs import replace
 from kschedctl.errors import ClusterError
 from kschedctl.live.connection import Response
 from kschedctl.live.decoders import DECODE_ERRORS, OBJECT_DECODERS, PAGE_DECODER
-from kschedctl.live.errors import decode_status, unexpected_response_error
+from kschedctl.live.errors import Unavailable, decode_status, unexpected_response_error
 from kschedctl.live.retry import RetryingReader
-from kschedctl.objects.kinds import Kind
+from kschedctl.objects.events import ROUTINE_REASONS
+from kschedctl.objects.kinds import EVENTS, Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.sources.auxiliary_objects import decode_auxiliary, malformed_note
 from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
+from kschedctl.sources.evidence import Evidence, with_change_time
 from kschedctl.sources.kept_annotations import AnnotationFilter
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
@@ -71,9 +73,10 @@ def list_kind(
         ClusterError: The list could not be read for another reason.
     """
     annotation_filter = AnnotationFilter(keep_annotations)
+    lister_type = _EventLister if kind is EVENTS else _Lister
     for api_version in kind.api_versions:
         try:
-            return _Lister(
+            return lister_type(
                 reader, kind, api_version, chunk_size, progress, optional, namespace, annotation_filter
             ).list()
         except NotServed:
@@ -101,7 +104,7 @@ class _Lister:
         self._api_version = api_version
         namespace_path = f"namespaces/{namespace}/" if namespace else ""
         self._path = f"/{'apis' if kind.group else 'api'}/{api_version}/{namespace_path}{kind.plural}"
-        self._limit_query = {"limit": str(chunk_size)} if chunk_size else {}
+        self._query = {"limit": str(chunk_size)} if chunk_size else {}
         self._on_progress = progress
         self._is_optional = optional
         self._restart_count = 0
@@ -128,7 +131,7 @@ class _Lister:
 
     def _read_page(self, continue_token: str) -> str | None:
         """Read one page and return the next continue token, or None after the last page."""
-        query = {**self._limit_query, "continue": continue_token} if continue_token else self._limit_query
+        query = {**self._query, "continue": continue_token} if continue_token else self._query
         response = self._reader.get(self._path, query, optional=self._is_optional)
         match response.status:
             case 200:
@@ -155,8 +158,7 @@ class _Lister:
                 str(connection), self._path, response.status, connection.masked(response.body)
             ) from None
         listing = self._listing
-        decode_item = self._decode_auxiliary_object if self._kind.auxiliary else self._decode_object
-        listing.objects += filter(None, map(decode_item, page.items or ()))
+        self._add_items(page.items or ())
         listing.resource_version = listing.resource_version or page.metadata.resource_version
         listed_count, remaining_count = len(listing.objects), page.metadata.remaining_item_count
         has_more = bool(page.metadata.continue_)
@@ -165,6 +167,10 @@ class _Lister:
             listed_count + remaining_count if remaining_count is not None else None if has_more else listed_count,
         )
         return page.metadata.continue_ or None
+
+    def _add_items(self, items: Sequence[msgspec.Raw]) -> None:
+        decode_item = self._decode_auxiliary_object if self._kind.auxiliary else self._decode_object
+        self._listing.objects += filter(None, map(decode_item, items))
 
     def _on_expired_token(self, offered_token: str) -> str:
         """Handle an expired continue token (410) and return the token to use instead."""
@@ -221,9 +227,30 @@ class _Lister:
                 raise self._decode_error(first_mismatch.path, first_mismatch.message) from None
             except DECODE_ERRORS as error:
                 raise self._decode_error((), str(error)) from None
-        obj = with_autoscaler_command(with_digest(obj, raw_json), raw_json)
+        obj = with_change_time(with_autoscaler_command(with_digest(obj, raw_json), raw_json), raw_json)
         for path, raw_quantity in self._quantity_check.find_invalid(obj):
             raise self._decode_error(path, quantity_message(path, raw_quantity))
         return reduce_object(
             replace(obj, api_version=self._api_version, kind=self._kind.kind), self._annotation_filter
         )
+
+
+class _EventLister(_Lister):
+    """Lists the latest Events that are not routine.
+
+    Field selectors have no "or", and the API server reads all Events from etcd for each one. A single selector that
+    excludes the routine reasons is therefore faster than one request per relevant reason.
+    """
+
+    def list(self) -> Listing:
+        self._query["fieldSelector"] = ",".join(f"reason!={reason}" for reason in ROUTINE_REASONS)
+        self._evidence = Evidence()
+        try:
+            listing = super().list()
+        except ClusterError as error:  # the cluster is usable without Events
+            raise Unavailable(error.message) from None
+        return replace(listing, objects=self._evidence.objects, notes=[])
+
+    def _add_items(self, items: Sequence[msgspec.Raw]) -> None:
+        for raw_json in items:
+            self._evidence.add(self._api_version, self._kind.kind, raw_json)

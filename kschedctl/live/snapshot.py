@@ -12,14 +12,23 @@ from kschedctl._version import __version__
 from kschedctl.errors import ClusterError
 from kschedctl.live.cluster_autoscaler import get_config_maps
 from kschedctl.live.connection import Connection
-from kschedctl.live.discovery import is_group_missing, server_version, unsupported_versions
+from kschedctl.live.discovery import discover_definitions, is_group_missing, server_version, unsupported_versions
 from kschedctl.live.errors import Unavailable
 from kschedctl.live.errors import forbidden as forbidden_error
 from kschedctl.live.listing import Forbidden, Listing, NotServed, list_kind
 from kschedctl.live.parallel import run_all
 from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, KIND_BY_TYPE, KINDS, STORED_KINDS, Kind
+from kschedctl.objects.extensions import MutatingWebhookConfiguration, ValidatingWebhookConfiguration
+from kschedctl.objects.kinds import (
+    AUTOSCALER_CONFIG_MAPS,
+    CUSTOM_RESOURCE_DEFINITIONS,
+    EVENTS,
+    KIND_BY_TYPE,
+    KINDS,
+    STORED_KINDS,
+    Kind,
+)
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
@@ -27,9 +36,11 @@ from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.sources import missing_kinds
 from kschedctl.sources.content import paused_gc
+from kschedctl.sources.evidence import custom_owner_types, without_irrelevant_events
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, MissingKind, Note, RecordedOrigin, Snapshot
 
 _REQUIRED_KINDS = (Node, Pod)
+_EVIDENCE_KINDS = (EVENTS, KIND_BY_TYPE[ValidatingWebhookConfiguration], KIND_BY_TYPE[MutatingWebhookConfiguration])
 _MAX_NAMES = 3
 
 
@@ -79,7 +90,8 @@ def take_snapshot(
     missing_by_type = {
         kind.type: missing_kind
         for kind, missing_kind in list_results
-        if isinstance(missing_kind, MissingKind) and (missing_kind.weakens or not kind.is_add_on)
+        if isinstance(missing_kind, MissingKind)
+        and (missing_kind.weakens or not (kind.is_add_on or kind in _EVIDENCE_KINDS))
     }
     for kind, listing in list_results:
         if kind.auxiliary and isinstance(listing, Listing) and listing.namespace:
@@ -91,6 +103,9 @@ def take_snapshot(
             reader, listings.get(Deployment, Listing()).objects
         )
         missing_by_type |= {config_maps: missing_config_map} if missing_config_map else {}
+    if CUSTOM_RESOURCE_DEFINITIONS.type not in options.given:
+        custom_types = custom_owner_types(obj for listing in listings.values() for obj in listing.objects)
+        listings[CUSTOM_RESOURCE_DEFINITIONS.type] = Listing(discover_definitions(reader, custom_types))
     listed_kinds = [kind for kind in STORED_KINDS if kind.type in listings]
     header = Header(
         taken_at=now.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
@@ -110,7 +125,8 @@ def take_snapshot(
         },
         kept_annotations=options.keep_annotations,
     )
-    return Snapshot(header, [obj for kind in listed_kinds for obj in listings[kind.type].objects])
+    objects = [obj for kind in listed_kinds for obj in listings[kind.type].objects]
+    return Snapshot(header, without_irrelevant_events(objects) if Pod in listings else objects)
 
 
 def _namespace_only_notes(listings: dict[type[TopLevel], Listing]) -> list[Note]:
@@ -126,8 +142,8 @@ def _namespace_only_notes(listings: dict[type[TopLevel], Listing]) -> list[Note]
 
 
 def _kinds_pods_first() -> list[Kind]:
-    """Order the kinds so that pods, which take longest, start first."""
-    return sorted(KINDS, key=lambda kind: kind.type is not Pod)
+    """Order the kinds so that pods and Events, which take longest, start first."""
+    return [KIND_BY_TYPE[Pod], EVENTS, *(kind for kind in KINDS if kind.type is not Pod)]
 
 
 def _list_or_record_missing(

@@ -2,9 +2,28 @@
 
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
 from kschedctl.objects.int_or_percent import IntOrPercent
-from kschedctl.objects.meta import Condition, Int32, KubeObject, LabelSelector, ObjectMeta, OpaqueField, TopLevel
+from kschedctl.objects.meta import (
+    Int32,
+    Int64,
+    KubeObject,
+    LabelSelector,
+    ObjectMeta,
+    OpaqueField,
+    TimedCondition,
+    TopLevel,
+)
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.storage import PersistentVolumeClaim
+
+
+class WorkloadStatus(KubeObject, frozen=True):
+    """`status` of a workload that keeps a number of pods running."""
+
+    observed_generation: Int64 = 0
+    replicas: Int32 = 0
+    conditions: tuple[TimedCondition, ...] = ()
+    kschedctl_changed_at: str | None = None
+    """When the template was last written, if `managedFields` show it."""
 
 
 class ReplicaSetSpec(KubeObject, frozen=True):
@@ -21,6 +40,7 @@ class ReplicaSet(TopLevel, frozen=True):
     """apps/v1 ReplicaSet."""
 
     spec: ReplicaSetSpec = ReplicaSetSpec()
+    status: WorkloadStatus = WorkloadStatus()
 
 
 class ReplicationControllerSpec(KubeObject, frozen=True):
@@ -37,6 +57,7 @@ class ReplicationController(TopLevel, frozen=True):
     """v1 ReplicationController."""
 
     spec: ReplicationControllerSpec = ReplicationControllerSpec()
+    status: WorkloadStatus = WorkloadStatus()
 
 
 class RollingUpdateDeployment(KubeObject, frozen=True):
@@ -72,6 +93,7 @@ class Deployment(TopLevel, frozen=True):
     spec: DeploymentSpec = DeploymentSpec()
     kschedctl_autoscaler: AutoscalerCommand | None = None
     """Its flags, if it runs Cluster Autoscaler."""
+    status: WorkloadStatus = WorkloadStatus()
 
 
 class StatefulSetOrdinals(KubeObject, frozen=True):
@@ -113,6 +135,10 @@ class StatefulSetStatus(KubeObject, frozen=True):
     """`status` of a StatefulSet."""
 
     update_revision: str = ""
+    observed_generation: Int64 = 0
+    replicas: Int32 = 0
+    conditions: tuple[TimedCondition, ...] = ()
+    kschedctl_changed_at: str | None = None
 
 
 class StatefulSet(TopLevel, frozen=True):
@@ -146,10 +172,21 @@ class DaemonSetSpec(KubeObject, frozen=True):
     unread_fields = "minReadySeconds revisionHistoryLimit"
 
 
+class DaemonSetStatus(KubeObject, frozen=True):
+    """`status` of a DaemonSet."""
+
+    observed_generation: Int64 = 0
+    desired_number_scheduled: Int32 = 0
+    current_number_scheduled: Int32 = 0
+    conditions: tuple[TimedCondition, ...] = ()
+    kschedctl_changed_at: str | None = None
+
+
 class DaemonSet(TopLevel, frozen=True):
     """apps/v1 DaemonSet."""
 
     spec: DaemonSetSpec = DaemonSetSpec()
+    status: DaemonSetStatus = DaemonSetStatus()
 
 
 class PodConditionPattern(KubeObject, frozen=True):
@@ -199,8 +236,10 @@ class JobStatus(KubeObject, frozen=True):
     succeeded: Int32 = 0
     completed_indexes: str = ""
     failed_indexes: str = ""
-    conditions: tuple[Condition, ...] = ()
+    conditions: tuple[TimedCondition, ...] = ()
     failed: Int32 = 0
+    active: Int32 = 0
+    start_time: str | None = None
 
 
 class Job(TopLevel, frozen=True):

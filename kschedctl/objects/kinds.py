@@ -6,8 +6,19 @@ from enum import Enum, auto
 
 from msgspec import Struct
 
-from kschedctl.objects import apps, core, dra, karpenter, platforms, pod_groups, storage, workload_autoscalers
+from kschedctl.objects import (
+    apps,
+    core,
+    dra,
+    extensions,
+    karpenter,
+    platforms,
+    pod_groups,
+    storage,
+    workload_autoscalers,
+)
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
+from kschedctl.objects.events import Event
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -57,7 +68,7 @@ class Kind(Struct, frozen=True):
     @property
     def is_add_on(self) -> bool:
         """Whether it is a custom resource, which most clusters do not have."""
-        return self.auxiliary and "." in self.group
+        return self.auxiliary and "." in self.group and self.group not in _EXTENSION_GROUPS
 
     def is_in_group_of(self, api_version: str) -> bool:
         """Return whether a kind of this name in an API version is this kind."""
@@ -68,6 +79,9 @@ class Kind(Struct, frozen=True):
         """`group/version` for each version, plain `version` for the core group."""
         return tuple(f"{self.group}/{version}" if self.group else version for version in self.versions)
 
+
+_EXTENSION_GROUPS = ("admissionregistration.k8s.io", "apiextensions.k8s.io")
+"""The built-in groups that configure extensions of the API server."""
 
 DRA_VERSIONS = ("v1", "v1beta2")
 """The DRA versions that share one schema. v1beta1 has a different structure."""
@@ -344,6 +358,26 @@ KINDS: tuple[Kind, ...] = (
         stored_since=_E71F75C,
     ),
     Kind(
+        extensions.ValidatingWebhookConfiguration,
+        "admissionregistration.k8s.io",
+        "ValidatingWebhookConfiguration",
+        "validatingwebhookconfigurations",
+        False,
+        auxiliary=True,
+        if_missing="assuming that no webhook intercepts evictions",
+        stored_since=(0, 4, 0),
+    ),
+    Kind(
+        extensions.MutatingWebhookConfiguration,
+        "admissionregistration.k8s.io",
+        "MutatingWebhookConfiguration",
+        "mutatingwebhookconfigurations",
+        False,
+        auxiliary=True,
+        if_missing="assuming that no webhook intercepts evictions",
+        stored_since=(0, 4, 0),
+    ),
+    Kind(
         workload_autoscalers.HorizontalPodAutoscaler,
         "autoscaling",
         "HorizontalPodAutoscaler",
@@ -479,7 +513,30 @@ AUTOSCALER_CONFIG_MAPS = Kind(
 )
 """Not in `KINDS`, because only two ConfigMaps are read, by name."""
 
-STORED_KINDS: tuple[Kind, ...] = (*KINDS, AUTOSCALER_CONFIG_MAPS)
+CUSTOM_RESOURCE_DEFINITIONS = Kind(
+    extensions.CustomResourceDefinition,
+    "apiextensions.k8s.io",
+    "CustomResourceDefinition",
+    "customresourcedefinitions",
+    False,
+    auxiliary=True,
+    stored_since=(0, 4, 0),
+)
+"""Not in `KINDS`, because a live read uses API discovery, which is far smaller and needs no permission."""
+
+EVENTS = Kind(
+    Event,
+    "",
+    "Event",
+    "events",
+    True,
+    auxiliary=True,
+    if_missing="failures that only Events record are not reported",
+    stored_since=(0, 4, 0),
+)
+"""Not in `KINDS`, because only the latest relevant ones are kept, and none from manifests."""
+
+STORED_KINDS: tuple[Kind, ...] = (*KINDS, AUTOSCALER_CONFIG_MAPS, CUSTOM_RESOURCE_DEFINITIONS, EVENTS)
 """The kinds that a snapshot can hold."""
 
 KIND_BY_TYPE: dict[type[TopLevel], Kind] = {k.type: k for k in STORED_KINDS}

@@ -133,6 +133,13 @@ class Condition(KubeObject, frozen=True):
     observed_generation: Int64 = 0
 
 
+class TimedCondition(Condition, frozen=True):
+    """A condition with its times. Pods omit them, so that replicas can share their status."""
+
+    last_transition_time: str | None = None
+    last_update_time: str | None = None
+
+
 Scope = Literal["Namespaced", "Cluster"]
 
 

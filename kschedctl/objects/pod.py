@@ -187,6 +187,8 @@ class PodStatus(KubeObject, frozen=True):
     node_allocatable_resource_claim_statuses: tuple[NodeAllocatableClaimStatus, ...] = ()
     extra_node_allocatable_resources: tuple[ExtraNodeResources, ...] = ()
     """Replaces `node_allocatable_resource_claim_statuses` in 1.38."""
+    reason: str = ""
+    """Why the kubelet rejected or evicted the pod, such as `OutOfcpu`."""
 
 
 class Pod(TopLevel, frozen=True):

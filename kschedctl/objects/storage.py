@@ -10,6 +10,7 @@ from kschedctl.objects.meta import (
     OpaqueField,
     RawQuantity,
     ResourceList,
+    TimedCondition,
     TopLevel,
 )
 from kschedctl.objects.pod_volumes import (
@@ -51,6 +52,7 @@ class PersistentVolumeClaimStatus(KubeObject, frozen=True):
 
     phase: str = ""
     capacity: ResourceList = {}
+    conditions: tuple[TimedCondition, ...] = ()
 
 
 class PersistentVolumeClaim(TopLevel, frozen=True):

@@ -11,6 +11,7 @@ from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import KubeObject, TopLevel
 from kschedctl.sources.embedded_template import embedded_template_path, path_in_custom_resource
+from kschedctl.sources.evidence import Evidence
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.list_metadata import ListRecords
 from kschedctl.sources.position import DocumentPosition
@@ -46,6 +47,8 @@ class CollectedObjects(Struct):
     lists: ListRecords = field(default_factory=ListRecords)
     notes: list[Note] = field(default_factory=list)
     """Notes on the malformed cluster objects that were ignored."""
+    evidence: Evidence = field(default_factory=Evidence)
+    """A cluster's Events and CRDs, which join `objects` once all inputs are read."""
     _quantities: QuantityCheck = field(default_factory=QuantityCheck)
 
     def _begin_document(self, position: DocumentPosition) -> int:

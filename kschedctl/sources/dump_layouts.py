@@ -8,9 +8,13 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects.kinds import KINDS, Kind
+from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KINDS, Kind
 
-_KINDS_BY_RESOURCE: Final = {kind.plural: kind for kind in reversed(KINDS)}
+_KINDS_BY_RESOURCE: Final = {
+    name: kind
+    for kind in (EVENTS, CUSTOM_RESOURCE_DEFINITIONS, *reversed(KINDS))
+    for name in (kind.plural, kind.resource)
+}
 _BUNDLE_NAMES: Final = {
     "pvs": "persistentvolumes",
     "pvcs": "persistentvolumeclaims",
@@ -25,7 +29,7 @@ class DumpLayout(Struct, frozen=True):
     Attributes:
         name: What messages call it.
         markers: A directory has this layout if each of these matches one of its files.
-        objects: Files that hold objects. The group `resource`, if any, names their kind.
+        objects: Files that hold objects. The group `resource` or `custom`, if any, names their kind.
         pod_list: The file that lists one namespace's pods; its only group is the namespace.
         limitation: Why a dump of this tool never counts as the whole cluster.
     """
@@ -39,12 +43,16 @@ class DumpLayout(Struct, frozen=True):
     def holds_objects(self, path: str) -> bool:
         """Return whether a file may hold objects that affect scheduling."""
         path_match = re.fullmatch(self.objects, path)
-        return path_match is not None and (not path_match["resource"] or self.kind_of(path) is not None)
+        return path_match is not None and (not path_match.lastgroup or self.kind_of(path) is not None)
 
     def kind_of(self, path: str) -> Kind | None:
         """Return the kind that a file's path names, if it affects scheduling."""
         path_match = re.fullmatch(self.objects, path)
-        resource = (path_match["resource"] or "").removesuffix("-errors").replace("-", "") if path_match else ""
+        if path_match is None or path_match.lastgroup is None:
+            return None
+        if path_match.lastgroup == "custom":
+            return _KINDS_BY_RESOURCE.get(path_match["custom"])
+        resource = path_match["resource"].removesuffix("-errors").replace("-", "")
         return _KINDS_BY_RESOURCE.get(_BUNDLE_NAMES.get(resource, resource))
 
 
@@ -60,7 +68,10 @@ MUST_GATHER: Final = DumpLayout(
 SUPPORT_BUNDLE: Final = DumpLayout(
     "support bundle",
     markers=(r"cluster-resources/(?:nodes|pods/[^/]+)\.json",),
-    objects=r"cluster-resources/(?P<resource>[^/]+)(?:/[^/]+)?\.json",
+    objects=(
+        r"cluster-resources/custom-resources/(?P<custom>[^/]+)(?:/[^/]+)?\.json"
+        r"|cluster-resources/(?P<resource>[^/]+)(?:/[^/]+)?\.json"
+    ),
     pod_list=r"cluster-resources/pods/([^/]+)\.json",
 )
 _VELERO_ITEM: Final = r"(?:[^/]+-preferredversion/)?(?:cluster|namespaces/[^/]+)/[^/]+\.json"
@@ -73,7 +84,7 @@ VELERO: Final = DumpLayout(
 CLUSTER_INFO: Final = DumpLayout(
     "cluster-info dump",
     markers=(r"nodes\.(?:json|yaml)", r"(?:kube-system/pods|[^/]+/replication-controllers)\.(?:json|yaml)"),
-    objects=r"[^/]+/(?P<resource>events)\.(?:json|yaml)|.+",  # everything except events
+    objects=r"[^/]+/(?P<resource>events)\.(?:json|yaml)|.+",
     pod_list=r"([^/]+)/pods\.(?:json|yaml)",
 )
 LAYOUTS: Final = (MUST_GATHER, SUPPORT_BUNDLE, VELERO, CLUSTER_INFO)

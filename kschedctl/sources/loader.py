@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import Observer
 from kschedctl.sources import completeness
@@ -131,6 +131,8 @@ class Loader:
     def finish(self) -> tuple[Header, ...]:
         """Remove duplicates and return headers that describe the inputs other than snapshots."""
         self._duplicate_checker.remove()
+        for obj in self.collector.evidence.objects:
+            self.collector.add_object(obj, ())
         notes = [*self._notes, *self.collector.notes, *completeness.truncation_notes(self.collector.lists.pages)]
         if ("v1", "Status") in self.collector.skipped:  # what the API server sends instead of a list
             notes.append(completeness.collection_error_note("a Status object in the input"))
@@ -146,9 +148,12 @@ class Loader:
     def _load_dump(self, path: str, dump: Dump, dump_start: int) -> None:
         first_object_index, read_file_count = len(self.collector.objects), 0
         for file, source in dump.inputs():
+            problem_count = len(self.problems)
             # An empty pod list is a failed write, not a namespace without pods.
             self._load_input(source, may_be_empty=not dump.namespace_listed_in(file), dump_start=dump_start)
             read_file_count += 1
+            if dump.layout.kind_of(file) in (EVENTS, CUSTOM_RESOURCE_DEFINITIONS):
+                del self.problems[problem_count:]  # the dump is usable without this evidence
         self._observer.note(
             f"{path}: {dump.layout.name}; read {read_file_count} of {len(dump.paths)} YAML and JSON files"
         )

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP
-from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, KINDS, Kind
+from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, Kind
 from kschedctl.sources.snapshot import MissingKind, PolicyRule
 
 NOT_COLLECTED = "NotCollected"
@@ -68,7 +68,7 @@ def unsupported_version(kind: Kind, versions: tuple[str, ...]) -> MissingKind:
 def cluster_role() -> dict[str, Any]:
     """Return the minimal ClusterRole for reading a whole cluster."""
     resources_by_api_group: dict[str, list[str]] = {}
-    for kind in KINDS:
+    for kind in (*KINDS, EVENTS):
         resources_by_api_group.setdefault(kind.group, []).append(kind.plural)
     return {
         "apiVersion": "rbac.authorization.k8s.io/v1",

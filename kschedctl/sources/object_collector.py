@@ -25,6 +25,7 @@ from kschedctl.sources.collected_objects import CollectedObjects
 from kschedctl.sources.content import release_pages
 from kschedctl.sources.custom_resources import add_custom_resource, template_rules
 from kschedctl.sources.document import JsonPart
+from kschedctl.sources.evidence import EVIDENCE_TYPES, with_change_time
 from kschedctl.sources.json import JsonText, TypeMeta, syntax_problem
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.list_items import decode_type_meta, decoder_for, item_from_data, item_from_json
@@ -170,6 +171,8 @@ class ObjectCollector(CollectedObjects):
             if is_snapshot(type_meta.api_version, type_meta.kind):
                 self._add_snapshot(raw_json, object_path)
                 return
+            if self._add_evidence(type_meta if type_meta.kind else implied_type, raw_json):
+                return
             gvk = type_meta.api_version, type_meta.kind
             is_supported_kind = (
                 gvk in OLDER_VERSIONS
@@ -198,7 +201,7 @@ class ObjectCollector(CollectedObjects):
         if implied_type is not None and not raw_object.get("kind"):
             raw_object = {**raw_object, "apiVersion": implied_type.api_version, "kind": implied_type.kind}
         type_meta = self._read_type_meta(raw_object, object_path)
-        if type_meta is None:
+        if type_meta is None or self._add_evidence(type_meta, raw_object):
             return
         older_version = OLDER_VERSIONS.get((type_meta.api_version, type_meta.kind))
         # kubectl cannot apply an API version that has been removed.
@@ -223,6 +226,13 @@ class ObjectCollector(CollectedObjects):
             self.report_problem((*object_path, "items"), f"missing; a {type_meta.kind} requires this field")
         elif not add_custom_resource(self, raw_object, object_path, type_meta):
             self._skip_object(type_meta, object_path)
+
+    def _add_evidence(self, type_meta: TypeMeta | None, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> bool:
+        """Add a cluster's Event or CRD, and return whether the object is one."""
+        if self.check_fields or type_meta is None or (type_meta.api_version, type_meta.kind) not in EVIDENCE_TYPES:
+            return False
+        self.evidence.add(type_meta.api_version, type_meta.kind, source)
+        return True
 
     def _add_known_kind(self, raw_object: Mapping[str, Any], object_path: FieldPath, kind: Kind) -> None:
         try:
@@ -290,10 +300,10 @@ class ObjectCollector(CollectedObjects):
             )
 
     def _with_digest(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> TopLevel:
-        """Add the template digest and autoscaler flags. A manifest keeps its source; a snapshot already has both."""
+        """Add what only the source data shows. A manifest keeps its source; a snapshot already has it all."""
         if self.check_fields or self._in_snapshot:
             return obj
-        return with_autoscaler_command(with_digest(obj, source), source)
+        return with_change_time(with_autoscaler_command(with_digest(obj, source), source), source)
 
 
 def _encode_json(raw_object: Any) -> bytes:

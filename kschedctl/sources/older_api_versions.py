@@ -111,11 +111,20 @@ def _flatten_basic(device: Any) -> Any:
     }
 
 
+def _with_ignored_failures(webhook: Any) -> Any:
+    return {"failurePolicy": "Ignore", **webhook} if isinstance(webhook, Mapping) else webhook
+
+
 _APPS_V1: Final = "apps/v1"
 _ROLLING: Final = "RollingUpdate"
 _ROLLING_ONE_BY_ONE: Final = _with_strategy("strategy", _ROLLING, maxSurge=1, maxUnavailable=1)
 _ON_DELETE: Final = _with_strategy("updateStrategy", "OnDelete")
 _STORAGE: Final = OlderVersion("storage.k8s.io/v1", "1.22")
+_WEBHOOKS: Final = OlderVersion(
+    "admissionregistration.k8s.io/v1",
+    "1.22",
+    lambda raw_object: _map_list_at(raw_object, ("webhooks",), _with_ignored_failures),
+)
 _RESOURCE_V1: Final = "resource.k8s.io/v1"
 
 OLDER_VERSIONS: Final[Mapping[tuple[str, str], OlderVersion]] = MappingProxyType(
@@ -129,6 +138,8 @@ OLDER_VERSIONS: Final[Mapping[tuple[str, str], OlderVersion]] = MappingProxyType
         ("apps/v1beta2", "ReplicaSet"): OlderVersion(_APPS_V1, "1.16"),
         ("apps/v1beta2", "DaemonSet"): OlderVersion(_APPS_V1, "1.16"),
         ("apps/v1beta2", "StatefulSet"): OlderVersion(_APPS_V1, "1.16"),
+        ("admissionregistration.k8s.io/v1beta1", "MutatingWebhookConfiguration"): _WEBHOOKS,
+        ("admissionregistration.k8s.io/v1beta1", "ValidatingWebhookConfiguration"): _WEBHOOKS,
         ("autoscaling/v2beta1", "HorizontalPodAutoscaler"): OlderVersion("autoscaling/v2", "1.25"),
         ("autoscaling/v2beta2", "HorizontalPodAutoscaler"): OlderVersion("autoscaling/v2", "1.26"),
         ("batch/v1beta1", "CronJob"): OlderVersion("batch/v1", "1.25"),

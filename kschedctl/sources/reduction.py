@@ -15,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.containers import Container
-from kschedctl.objects.meta import Condition, ObjectMeta, TopLevel
+from kschedctl.objects.meta import Condition, ObjectMeta, TimedCondition, TopLevel
 from kschedctl.objects.node import NodeStatus, NodeSystemInfo
 from kschedctl.objects.platforms import AksSchedulerSpec
 from kschedctl.objects.pod import ContainerStatus, Pod, PodSpec, PodStatus
@@ -24,6 +24,7 @@ from kschedctl.objects.pod_requests import RESIZE_EVALUATED
 from kschedctl.objects.pod_volumes import AzureFile, Volume
 from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, VolumeAttributesClass
 from kschedctl.sources.auxiliary_objects import embedded_configuration
+from kschedctl.sources.evidence import bounded
 from kschedctl.sources.field_types import ContainerKind, FieldType, field_types
 from kschedctl.sources.kept_annotations import AnnotationFilter
 
@@ -31,13 +32,20 @@ _POD_CONDITIONS = frozenset({"DisruptionTarget", "PodResizePending", "PodSchedul
 _SCHEDULER_MESSAGE = "PodScheduled"
 """The condition whose message is kept, because `explain` compares its own result with it."""
 
+_FAILURE_CONDITIONS = frozenset({"Failed", "FailureTarget", "ReplicaFailure", "Suspended", "Evicted"})
+"""The conditions that report a problem when they are true. Most others do when they are false."""
+
 _Object = TypeVar("_Object", bound=TopLevel)
 _Struct = TypeVar("_Struct", bound=Struct)
 
 
 def reduce_object(obj: _Object, keep_annotations: AnnotationFilter | None = None) -> _Object:
     """Return the object with only the fields that affect scheduling."""
-    return _reduce_struct(obj, keep_annotations or AnnotationFilter())
+    reduced_object = _reduce_struct(obj, keep_annotations or AnnotationFilter())
+    if 0 < getattr(getattr(obj, "status", None), "observed_generation", 0) < obj.metadata.generation:
+        # The generation shows that the status predates the spec.
+        return replace(reduced_object, metadata=replace(reduced_object.metadata, generation=obj.metadata.generation))
+    return reduced_object
 
 
 def _reduce_struct(api_struct: _Struct, keep_annotations: AnnotationFilter) -> _Struct:
@@ -163,10 +171,8 @@ def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
     if status.container_statuses or status.init_container_statuses:
         status = replace(
             status,
-            container_statuses=_container_statuses(status.container_statuses, status.phase, spec.containers),
-            init_container_statuses=_container_statuses(
-                status.init_container_statuses, status.phase, spec.init_containers
-            ),
+            container_statuses=_container_statuses(status.container_statuses, spec.containers),
+            init_container_statuses=_container_statuses(status.init_container_statuses, spec.init_containers),
         )
     if not status.conditions:
         return status
@@ -192,13 +198,13 @@ def _is_unready(condition: Condition) -> bool:
 
 
 def _container_statuses(
-    statuses: tuple[ContainerStatus, ...], phase: str, containers: tuple[Container, ...]
+    statuses: tuple[ContainerStatus, ...], containers: tuple[Container, ...]
 ) -> tuple[ContainerStatus, ...]:
-    """Keep actual resources, the waiting reasons of a Pending pod, and the state of a container being resized."""
+    """Keep actual resources, waiting reasons, and the state of a container being resized."""
     kept_statuses = []
     requests = {container.name: container.resources.requests for container in containers}
     for status in statuses:
-        if phase == "Pending" and status.waiting_reason:
+        if status.waiting_reason:
             kept_statuses.append(status)
         elif status.resources is not None or status.allocated_resources:
             # The state matters if the container was removed from the spec, or is getting its first requests.
@@ -212,9 +218,17 @@ def _without_message(condition: Condition) -> Condition:
     return replace(condition, message="", observed_generation=generation)
 
 
+def _reduce_timed_condition(condition: TimedCondition) -> TimedCondition:
+    """Keep the message and times only if the condition reports a problem."""
+    if (condition.status == "True") == (condition.type in _FAILURE_CONDITIONS or condition.type.endswith("Error")):
+        return replace(condition, message=bounded(condition.message))
+    return TimedCondition(type=condition.type, status=condition.status, reason=condition.reason)
+
+
 _RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
     ObjectMeta: _reduce_metadata,
     Condition: lambda condition, _: _without_message(condition),
+    TimedCondition: lambda condition, _: _reduce_timed_condition(condition),
     Pod: _reduce_pod,
     PodSpec: _reduce_pod_spec,
     NodeStatus: lambda status, _: replace(status, conditions=(), node_info=_reduce_node_info(status.node_info)),

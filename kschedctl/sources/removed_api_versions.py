@@ -26,7 +26,6 @@ class RemovedVersion(Struct, frozen=True):
 
 
 _RBAC: Final = RemovedVersion("1.22", "rbac.authorization.k8s.io/v1")
-_ADMISSION: Final = RemovedVersion("1.22", "admissionregistration.k8s.io/v1")
 _REVIEWS: Final = RemovedVersion("1.22", "authorization.k8s.io/v1")
 _INGRESS: Final = RemovedVersion("1.22", "networking.k8s.io/v1")
 _FLOW_CONTROL_GROUP: Final = "flowcontrol.apiserver.k8s.io"
@@ -45,10 +44,6 @@ _BY_VERSION: Final[Mapping[str, Mapping[str, RemovedVersion]]] = {
     "events.k8s.io/v1beta1": {"Event": RemovedVersion("1.25", "events.k8s.io/v1")},
     "apiextensions.k8s.io/v1beta1": {"CustomResourceDefinition": RemovedVersion("1.22", "apiextensions.k8s.io/v1")},
     "apiregistration.k8s.io/v1beta1": {"APIService": RemovedVersion("1.22", "apiregistration.k8s.io/v1")},
-    "admissionregistration.k8s.io/v1beta1": {
-        "MutatingWebhookConfiguration": _ADMISSION,
-        "ValidatingWebhookConfiguration": _ADMISSION,
-    },
     "authentication.k8s.io/v1beta1": {"TokenReview": RemovedVersion("1.22", "authentication.k8s.io/v1")},
     "authorization.k8s.io/v1beta1": dict.fromkeys(
         ("LocalSubjectAccessReview", "SelfSubjectAccessReview", "SubjectAccessReview"), _REVIEWS

@@ -13,6 +13,7 @@ from kschedctl.errors import printable_path
 from kschedctl.objects.kinds import kind_of
 from kschedctl.sources.atomic_write import open_atomic
 from kschedctl.sources.completeness import skipped_directories_note
+from kschedctl.sources.evidence import without_irrelevant_events
 from kschedctl.sources.kept_annotations import AnnotationFilter, common_patterns
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.missing_kinds import unsupported_version
@@ -32,7 +33,7 @@ def to_snapshot(
         keep_annotations: Patterns for extra annotations to keep.
     """
     annotation_filter = AnnotationFilter(keep_annotations)
-    objects = [reduce_object(obj, annotation_filter) for obj in loaded_objects.objects]
+    objects = [reduce_object(obj, annotation_filter) for obj in without_irrelevant_events(loaded_objects.objects)]
     headers = loaded_objects.headers
     if len(loaded_objects.snapshots) == 1:
         header = loaded_objects.snapshots[0]

@@ -269,7 +269,7 @@ class TestRbac:
             for group in rule["apiGroups"]
             for resource in rule["resources"]
         }
-        assert allowed == {(kind.group, kind.plural) for kind in KINDS}
+        assert allowed == {(kind.group, kind.plural) for kind in KINDS} | {("", "events")}
         assert {verb for rule in role["rules"] for verb in rule["verbs"]} == {"list"}
         assert "*" not in str(role)
         assert not any(resource == "secrets" for _, resource in allowed)
@@ -278,6 +278,6 @@ class TestRbac:
         role = yaml.safe_load(run("snapshot", "rbac").out)
         assert json.loads(run("snapshot", "rbac", "-o", "json").out) == role
         lines = run("snapshot", "rbac", "-o", "table").out.splitlines()
-        assert len(lines) == len(KINDS) + 2
+        assert len(lines) == len(KINDS) + 3
         assert "get  configmaps/cluster-autoscaler-status" in lines
         assert "list  csinodes.storage.k8s.io" in lines

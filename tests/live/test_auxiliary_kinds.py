@@ -17,7 +17,7 @@ HPAS = "/apis/autoscaling/v2/horizontalpodautoscalers"
 
 @pytest.mark.parametrize("namespace", ["", "default"])
 def test_forbidden_hpas_are_a_caveat_only_when_scaling_to_max_replicas(admin, server, namespace):
-    for kind in (kind for kind in KINDS if kind.auxiliary):
+    for kind in (kind for kind in KINDS if kind.is_add_on or kind.group == "autoscaling"):
         server.always(f"/apis/{kind.api_versions[0]}/{kind.plural}", Reply(403, {}))
     server.always(HPAS.replace("v2/", "v2/namespaces/default/"), Reply(200, {"metadata": {}, "items": []}))
     header = take(admin, namespace=namespace).header

@@ -158,15 +158,16 @@ def test_only_conditions_that_scheduling_reads_are_kept():
     ]
 
 
-def test_conditions_of_a_job_are_kept_without_their_messages():
-    conditions = [{"type": "Failed", "status": "True", "message": SECRET}]
+def test_conditions_of_a_job_keep_a_message_only_if_it_reports_a_problem():
+    failure = {"type": "Failed", "status": "True", "message": "Job has reached the specified backoff limit"}
+    conditions = [{"type": "Complete", "status": "True", "message": SECRET}, failure]
     item = {
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": {"name": "a"},
         "status": {"conditions": conditions},
     }
-    assert cut(item)["status"]["conditions"] == [{"type": "Failed", "status": "True"}]
+    assert cut(item)["status"]["conditions"] == [{"type": "Complete", "status": "True"}, failure]
 
 
 def test_ready_true_condition_is_dropped():

@@ -15,6 +15,8 @@ from kschedctl.objects import (
     containers,
     core,
     dra,
+    events,
+    extensions,
     karpenter,
     karpenter_labels,
     platforms,
@@ -54,6 +56,7 @@ _DROPPED_ANNOTATIONS: Final = (
     "meta.helm.sh/",
     *MACHINE_ANNOTATIONS,
 )
+_PUBLIC_COMPONENTS: Final = ("kubelet", "cluster-autoscaler", "karpenter", "kueue-admission")
 _COMPARISONS: Final = ("Gt", "Lt")
 _DEFAULT_POOL: Final = "rbd"
 _TIME: Final = re.compile(r"[0-9TZ:.+-]*")
@@ -84,6 +87,26 @@ def _redact_metadata(metadata: m.ObjectMeta, redaction_scope: RedactionScope) ->
 def _redact_owner(owner: m.OwnerReference, redaction_scope: RedactionScope) -> m.OwnerReference:
     name = object_name(kind_of(owner.api_version, owner.kind), owner.name, redaction_scope)
     return replace(owner, name=name, uid=uid(owner.uid, redaction_scope))
+
+
+def _redact_event(event: events.Event, redaction_scope: RedactionScope) -> events.Event:
+    involved, component = event.involved_object, event.component
+    kind = kind_of(involved.api_version, involved.kind)
+    namespace = "" if kind and not kind.namespaced else involved.namespace or redaction_scope.namespace
+    return replace(
+        event,
+        involved_object=replace(
+            involved,
+            namespace=redaction_scope.names.namespace(namespace) if namespace else "",
+            name=object_name(kind, involved.name, RedactionScope(redaction_scope.names, namespace)),
+            uid=uid(involved.uid, redaction_scope),
+        ),
+        message="",
+        source=events.EventSource(
+            component if component in _PUBLIC_COMPONENTS else scheduler_name(component, redaction_scope)
+        ),
+        reporting_component="",
+    )
 
 
 def _label_selector(selector: m.LabelSelector, redaction_scope: RedactionScope) -> m.LabelSelector:
@@ -270,6 +293,15 @@ RULES: Final[dict[type, Rule]] = {
     m.LabelSelector: _label_selector,
     m.NodeSelectorTerm: _node_selector_term,
     m.Condition: lambda condition, _: replace(condition, message=""),
+    m.TimedCondition: lambda condition, _: replace(condition, message=""),
+    events.Event: _redact_event,
+    extensions.Webhook: lambda webhook, redaction_scope: replace(
+        webhook, name=redaction_scope.names.text(webhook.name)
+    ),
+    extensions.WebhookService: lambda service, redaction_scope: extensions.WebhookService(
+        redaction_scope.names.namespace(service.namespace),
+        redaction_scope.names.local(service.namespace, service.name),
+    ),
     n.Taint: _taint,
     n.ContainerImage: lambda image, redaction_scope: replace(image, names=_images(image.names, redaction_scope)),
     p.PodSpec: _pod_spec,

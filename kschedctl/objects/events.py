@@ -1,0 +1,72 @@
+"""Events: what controllers, schedulers and kubelets recorded about an object."""
+
+from typing import Final
+
+from kschedctl.objects.meta import Int32, KubeObject, TopLevel
+
+ROUTINE_REASONS: Final = (
+    # kube-scheduler, the kubelet and CNI plugins
+    *("Scheduled", "Pulling", "Pulled", "Created", "Started", "Killing", "Unhealthy", "ProbeWarning"),
+    *("SandboxChanged", "DNSConfigForming", "AddedInterface"),
+    *("NodeHasSufficientMemory", "NodeHasNoDiskPressure", "NodeHasSufficientPID", "NodeAllocatableEnforced"),
+    # kube-controller-manager
+    *("SuccessfulCreate", "SuccessfulDelete", "ScalingReplicaSet", "Completed", "SawCompletedJob"),
+    *("SuccessfulRescale", "SuccessfulAttachVolume", "RegisteredNode", "NoPods", "LeaderElection"),
+    # Kyverno
+    *("PolicyApplied", "PolicyViolation"),
+)
+"""Frequent reasons that never say why a pod is missing. Every other reason is read, including those of add-ons."""
+
+
+class InvolvedObject(KubeObject, frozen=True):
+    """The object that an Event is about."""
+
+    api_version: str = ""
+    kind: str = ""
+    namespace: str = ""
+    name: str = ""
+    uid: str = ""
+
+
+class EventSource(KubeObject, frozen=True):
+    """The component that recorded an Event."""
+
+    component: str = ""
+
+
+class EventSeries(KubeObject, frozen=True):
+    """The repetitions of an Event that was recorded through the events.k8s.io API."""
+
+    count: Int32 = 0
+    last_observed_time: str | None = None
+
+
+class Event(TopLevel, frozen=True):
+    """v1 Event. Its message is untrusted text."""
+
+    involved_object: InvolvedObject = InvolvedObject()
+    type: str = ""
+    reason: str = ""
+    message: str = ""
+    source: EventSource = EventSource()
+    reporting_component: str = ""
+    count: Int32 = 0
+    first_timestamp: str | None = None
+    last_timestamp: str | None = None
+    event_time: str | None = None
+    series: EventSeries | None = None
+
+    @property
+    def component(self) -> str:
+        """The reporting component, such as `default-scheduler`, `cluster-autoscaler` or `karpenter`."""
+        return self.source.component or self.reporting_component
+
+    @property
+    def first_seen(self) -> str | None:
+        """The time of the first occurrence, if known."""
+        return self.first_timestamp or self.event_time or self.metadata.creation_timestamp
+
+    @property
+    def last_seen(self) -> str | None:
+        """The time of the latest occurrence, if known."""
+        return (self.series and self.series.last_observed_time) or self.last_timestamp or self.first_seen

@@ -1,0 +1,14 @@
+"""API timestamps as seconds."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+
+def epoch_seconds(timestamp: str | None) -> float | None:
+    """Return an RFC 3339 time as seconds since 1970, or None if it is missing, invalid or Go's zero time."""
+    try:
+        time = datetime.fromisoformat(timestamp or "")
+    except ValueError:
+        return None
+    return time.replace(tzinfo=time.tzinfo or UTC).timestamp() if time.year > 1970 else None

@@ -1,0 +1,172 @@
+"""Read what a cluster recorded: Events, CRDs, and when a workload's template last changed.
+
+These only add evidence, so a malformed one is ignored, and manifests are not searched for them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.events import ROUTINE_REASONS, Event
+from kschedctl.objects.extensions import CustomResourceDefinition
+from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, kind_of
+from kschedctl.objects.meta import ObjectMeta, TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.times import epoch_seconds
+from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+
+_T = TypeVar("_T", bound=TopLevel)
+
+MAX_MESSAGE_LENGTH: Final = 1024
+"""The limit that the events.k8s.io API enforces. The core API has none."""
+_MAX_WORD_LENGTH: Final = 128
+_ROUTINE: Final = frozenset(ROUTINE_REASONS)
+_NEW_EVENT: Final = ("events.k8s.io/v1", "Event")
+_CORE_FIELDS: Final = {
+    "regarding": "involvedObject",
+    "note": "message",
+    "reportingController": "reportingComponent",
+    "deprecatedSource": "source",
+    "deprecatedCount": "count",
+    "deprecatedFirstTimestamp": "firstTimestamp",
+    "deprecatedLastTimestamp": "lastTimestamp",
+}
+_CRD: Final = (CUSTOM_RESOURCE_DEFINITIONS.api_versions[0], CUSTOM_RESOURCE_DEFINITIONS.kind)
+EVIDENCE_TYPES: Final = frozenset({("v1", "Event"), _NEW_EVENT, _CRD})
+"""The `(apiVersion, kind)` pairs that `Evidence.add` takes."""
+_DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
+
+
+class _ManagedFields(msgspec.Struct, rename="camel"):
+    time: str | None = None
+    fields_v1: dict[str, dict[str, Any]] = {}
+
+
+class _Metadata(msgspec.Struct, rename="camel"):
+    managed_fields: list[_ManagedFields] = []
+
+
+class _Managed(msgspec.Struct):
+    metadata: _Metadata
+
+
+_EVENT_DECODER: Final = msgspec.json.Decoder(Event)
+_CRD_DECODER: Final = msgspec.json.Decoder(CustomResourceDefinition)
+_MANAGED_DECODER: Final = msgspec.json.Decoder(_Managed)
+
+
+def bounded(text: str, max_length: int = MAX_MESSAGE_LENGTH) -> str:
+    """Cut recorded text to a maximum length."""
+    return text if len(text) <= max_length else f"{text[: max_length - 3]}..."
+
+
+class Evidence:
+    """The CRDs, and the latest Event for each object, reason and reporting component."""
+
+    def __init__(self) -> None:
+        self._events: dict[tuple[object, ...], Event] = {}
+        self._definitions: dict[str, CustomResourceDefinition] = {}
+
+    @property
+    def objects(self) -> list[TopLevel]:
+        """The CRDs and Events, each name once."""
+        return [*self._definitions.values(), *{event.full_name: event for event in self._events.values()}.values()]
+
+    def add(self, api_version: str, kind: str, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> None:
+        """Add an object of one of the `EVIDENCE_TYPES`, given as JSON or generic data."""
+        try:
+            if (api_version, kind) == _CRD:
+                self._add_definition(_decode(source, _CRD_DECODER))
+                return
+            if (api_version, kind) == _NEW_EVENT:
+                fields = source if isinstance(source, Mapping) else msgspec.json.decode(source)
+                source = {_CORE_FIELDS.get(name, name): value for name, value in fields.items()}
+            self._add_event(_decode(source, _EVENT_DECODER))
+        except (SchemaMismatchError, *_DECODE_ERRORS):
+            pass
+
+    def _add_definition(self, definition: CustomResourceDefinition) -> None:
+        if definition.name:
+            metadata = ObjectMeta(name=definition.name)
+            self._definitions[definition.name] = replace(
+                definition, api_version=_CRD[0], kind=_CRD[1], metadata=metadata
+            )
+
+    def _add_event(self, event: Event) -> None:
+        involved = event.involved_object
+        if event.reason in _ROUTINE or not (event.name and event.reason and involved.name):
+            return
+        key = (involved.kind, involved.namespace, involved.name, event.reason, event.component)
+        earlier = self._events.get(key)
+        if earlier is None or (epoch_seconds(event.last_seen) or 0) >= (epoch_seconds(earlier.last_seen) or 0):
+            self._events[key] = replace(
+                event,
+                api_version="v1",
+                kind=EVENTS.kind,
+                metadata=ObjectMeta(
+                    name=event.name, namespace=event.namespace, creation_timestamp=event.metadata.creation_timestamp
+                ),
+                reason=bounded(event.reason, _MAX_WORD_LENGTH),
+                message=bounded(event.message),
+                source=replace(event.source, component=bounded(event.component, _MAX_WORD_LENGTH)),
+                reporting_component="",
+            )
+
+
+def _decode(source: Mapping[str, Any] | msgspec.Raw | memoryview, decoder: msgspec.json.Decoder[_T]) -> _T:
+    try:
+        return msgspec.convert(source, decoder.type) if isinstance(source, Mapping) else decoder.decode(source)
+    except msgspec.ValidationError:  # usually explicit nulls
+        return decode(source if isinstance(source, Mapping) else msgspec.json.decode(source), decoder.type)
+
+
+def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
+    """Drop the Events of pods that are healthy or deleted, and of kinds that neither are read nor own what is read."""
+    if not any(type(obj) is Event for obj in objects):
+        return list(objects)
+    owner_kinds = {owner.kind for obj in objects for owner in obj.metadata.owner_references}
+    failing_pods = {(obj.namespace, obj.name) for obj in objects if type(obj) is Pod and not _is_healthy(obj)}
+    read_kinds = {KIND_BY_TYPE[type_].kind for type_ in set(map(type, objects))} | owner_kinds | {"NodeClaim"}
+
+    def is_relevant(event: Event) -> bool:
+        involved = event.involved_object
+        if involved.kind == "Pod":
+            return (involved.namespace or event.namespace, involved.name) in failing_pods
+        return involved.kind in read_kinds and involved.kind != "Service"
+
+    return [obj for obj in objects if type(obj) is not Event or is_relevant(obj)]
+
+
+def _is_healthy(pod: Pod) -> bool:
+    is_unready = any(condition.type == "Ready" and condition.status != "True" for condition in pod.status.conditions)
+    return pod.status.phase == "Succeeded" or (pod.status.phase == "Running" and not is_unready)
+
+
+def custom_owner_types(objects: Iterable[TopLevel]) -> list[tuple[str, str]]:
+    """Return the `(apiVersion, kind)` of the controllers that are not of a supported kind."""
+    owner_types = {(owner.api_version, owner.kind) for obj in objects if (owner := obj.metadata.controller)}
+    return sorted(owner_type for owner_type in owner_types if "/" in owner_type[0] and kind_of(*owner_type) is None)
+
+
+def with_change_time(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
+    """Return a workload with the time at which its `managedFields` last show a write by an owner of the template."""
+    if not isinstance(obj, Deployment | StatefulSet | DaemonSet):
+        return obj
+    try:
+        managed = msgspec.convert(source, _Managed) if isinstance(source, Mapping) else _MANAGED_DECODER.decode(source)
+    except _DECODE_ERRORS:
+        return obj
+    times = [
+        entry.time
+        for entry in managed.metadata.managed_fields
+        if epoch_seconds(entry.time) and "f:template" in entry.fields_v1.get("f:spec", ())
+    ]
+    if not times:
+        return obj
+    changed_at = max(times, key=lambda time: epoch_seconds(time) or 0)
+    return replace(obj, status=replace(obj.status, kschedctl_changed_at=changed_at))
