@@ -33,10 +33,10 @@ _QUEUE_METRICS = {
 
 
 class ControlPlane:
-    """A context manager. Keys, data and logs are written to `directory`."""
+    """A context manager. Keys, data and logs are written to `directory`. `flags` overrides flags by component."""
 
-    def __init__(self, binaries: Path, directory: Path) -> None:
-        self.binaries, self.directory = binaries, directory
+    def __init__(self, binaries: Path, directory: Path, flags: dict[str, tuple[str, ...]] | None = None) -> None:
+        self.binaries, self.directory, self._flags = binaries, directory, flags or {}
         self.kubeconfig = directory / "kubeconfig"
         self.scheduler_config = directory / "scheduler.json"
         self._processes: dict[str, subprocess.Popen] = {}
@@ -69,6 +69,11 @@ class ControlPlane:
 
     def items(self, path) -> list[dict]:
         return self.request("GET", path).json()["items"]
+
+    def watch(self, path):
+        """Return an iterator over the lines of a watch."""
+        url = f"https://{HOST}:{self._ports['kube-apiserver']}{path}?watch=true&resourceVersion=0"
+        return self._http.get(url, stream=True).iter_lines(chunk_size=None)
 
     def queues_are_empty(self) -> bool:
         """Check that neither a workload controller nor the scheduler has queued work."""
@@ -176,10 +181,11 @@ class ControlPlane:
         self._start(name, *address, "--tls-cert-file=tls.crt", "--tls-private-key-file=tls.key", *flags)
 
     def _start(self, name, *flags):
-        # An empty environment keeps proxies and the settings of other clusters out.
+        flags = {flag.partition("=")[0]: flag for flag in (*flags, *self._flags.get(name, ()))}.values()
+        # Nothing is inherited, which keeps proxies and the settings of other clusters out.
         with (self.directory / f"{name}.log").open("wb") as log:
             self._processes[name] = subprocess.Popen(
-                [self.binaries / name, *flags], cwd=self.directory, env={}, stdout=log, stderr=log
+                [self.binaries / name, *flags], cwd=self.directory, env={"GOGC": "400"}, stdout=log, stderr=log
             )
 
     def _wait_until_healthy(self, component, path):

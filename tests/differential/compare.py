@@ -1,0 +1,88 @@
+"""Predict a recorded scenario from its snapshot, and compare with what the real control plane did."""
+
+import json
+from collections import Counter
+from dataclasses import dataclass
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from kschedctl.sources.load import load
+from kschedctl.sources.snapshot import Header, RecordedOrigin
+from kschedctl.sources.snapshot_conversion import to_snapshot
+from kschedctl.sources.snapshot_writer import save_snapshot
+from tests.consistency import cli
+from tests.consistency import manifests as m
+
+from .generate import key
+
+_UNSCHEDULED_GROUPS = ("pending", "notCreated", "refused")
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """Whether a change succeeds, the workloads that it leaves short of pods, and the ids of the unknowns."""
+
+    passes: bool
+    short: frozenset[str]
+    unknowns: frozenset[str] = frozenset()
+
+
+def real_outcome(record) -> Outcome:
+    """A drain answers for the pods that it evicts; a release for its own workloads and for every pending pod."""
+    before, after = record["before"], record["after"]
+    short = {name for name in before if _lacking(after[name]) > _lacking(before[name])}
+    if "release" in record:
+        short |= {name for name in map(key, record["release"]) if _lacking(after[name]) or after[name]["outdated"]}
+        short |= {name for name, state in after.items() if state["pending"]}
+    return Outcome(record["kubectl"] == "ok" and not short, frozenset(short))
+
+
+def write_inputs(record, directory: Path) -> list[str]:
+    """Write the snapshot and manifests, and return the arguments of the command that predicts the change."""
+    dump, snapshot, release = (directory / f"{name}.json" for name in ("dump", "snapshot", "release"))
+    dump.write_text(json.dumps(m.as_list(record["cluster"])))
+    origin = RecordedOrigin(server="https://127.0.0.1")
+    header = Header(taken_at=record["takenAt"], origin=origin, kubernetes_version="v1.34.3")
+    converted = to_snapshot(load([str(dump)]), [])
+    save_snapshot(replace(converted, header=replace(header, taken_by=converted.header.taken_by)), str(snapshot))
+    if "drain" in record:
+        return ["drain", *record["drain"], "-c", str(snapshot)]
+    release.write_text(json.dumps(m.as_list(record["release"])))
+    return ["simulate", "-f", str(release), "-c", str(snapshot)]
+
+
+def predicted_outcome(record, directory: Path) -> Outcome:
+    result = cli.run(*write_inputs(record, directory), "-o", "json")
+    report = result.report
+    short = {group["workload"] for part in _UNSCHEDULED_GROUPS for group in report.get(part, ())}
+    short |= {rollout["workload"] for rollout in report.get("rollouts", ()) if rollout["stuck"]}
+    unknowns = {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
+    return Outcome(result.passed, frozenset(short), frozenset(unknowns))
+
+
+def classify(real: Outcome, predicted: Outcome) -> str:
+    """Name the pair of verdicts. A pass with an unknown is not a pass in strict mode."""
+    if predicted.passes and predicted.unknowns:
+        return "unknown, succeeds" if real.passes else "unknown, fails"
+    if predicted.passes:
+        return "both pass" if real.passes else "false pass"
+    return "false alarm" if real.passes else "both fail"
+
+
+def summary(pairs: list[tuple[Outcome, Outcome]]) -> str:
+    counts = Counter(classify(*pair) for pair in pairs)
+    decided = [(real, predicted) for real, predicted in pairs if not (predicted.passes and predicted.unknowns)]
+    shares = {
+        "Agreeing verdicts, unknowns left out": (counts["both pass"] + counts["both fail"], len(decided)),
+        "Agreeing exit codes": (sum(real.passes == predicted.passes for real, predicted in pairs), len(pairs)),
+        "Same short workloads": (sum(real.short == predicted.short for real, predicted in pairs), len(pairs)),
+        "Successes that are unknown": (counts["unknown, succeeds"], sum(real.passes for real, _ in pairs)),
+    }
+    lines = [f"{len(pairs)} scenarios: " + "; ".join(f"{name}: {count}" for name, count in sorted(counts.items()))]
+    lines += [f"{name}: {part} of {whole} ({part / max(whole, 1):.1%})" for name, (part, whole) in shares.items()]
+    return "\n".join([*lines, f"False passes: {counts['false pass']}"])
+
+
+def _lacking(state):
+    return state["pending"] + state["missing"]
