@@ -12,4 +12,4 @@ class ProductFact(Struct, frozen=True, kw_only=True):
         source: Where its maker states it: a repository with a file or function, or a documentation page.
     """
 
-    source: str
+    source: str = ""

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
-from msgspec import Struct
+from kschedctl.products.fact import ProductFact
 
 GKE_BIN_PACKING: Final = "gke.io/optimize-utilization-scheduler"
 AUTOPILOT_ANNOTATION: Final = "autopilot.gke.io/warden-version"
@@ -14,7 +15,7 @@ FARGATE: Final = "fargate"
 """The value of the `EKS_COMPUTE_TYPE` label and taint on a Fargate node."""
 
 
-class Platform(Struct, frozen=True):
+class Platform(ProductFact, frozen=True):
     """A Kubernetes distribution.
 
     Attributes:
@@ -36,7 +37,10 @@ class Platform(Struct, frozen=True):
 
 UNDETECTED: Final = Platform("auto")
 OPENSHIFT: Final = Platform(
-    "openshift", node_labels=("node.openshift.io/os_id",), selector_annotation="openshift.io/node-selector"
+    "openshift",
+    node_labels=("node.openshift.io/os_id",),
+    selector_annotation="openshift.io/node-selector",
+    source="OpenShift documentation",
 )
 EKS: Final = Platform(
     "eks",
@@ -44,6 +48,7 @@ EKS: Final = Platform(
     node_labels=("eks.amazonaws.com/nodegroup", "eks.amazonaws.com/capacityType", EKS_COMPUTE_TYPE),
     schedulers=(FARGATE_SCHEDULER,),
     tolerates_extended_resources=True,
+    source="Amazon EKS User Guide",
 )
 GKE: Final = Platform(
     "gke",
@@ -51,6 +56,7 @@ GKE: Final = Platform(
     node_labels=("cloud.google.com/gke-nodepool",),
     schedulers=(GKE_BIN_PACKING, "gke.io/default-scheduler"),
     tolerates_extended_resources=True,
+    source="GKE documentation",
 )
 AKS: Final = Platform(
     "aks",
@@ -58,6 +64,65 @@ AKS: Final = Platform(
     schedulers=("aks-system",),
     tolerates_extended_resources=True,
     selector_annotation="scheduler.alpha.kubernetes.io/node-selector",
+    source="AKS documentation",
 )
 PLATFORMS: Final = {p.name: p for p in (UNDETECTED, OPENSHIFT, EKS, GKE, AKS, Platform("none"))}
 PLATFORM_BY_SCHEDULER: Final = {name: p for p in PLATFORMS.values() for name in p.schedulers}
+
+
+class LimitedPriorities(ProductFact, frozen=True):
+    """PriorityClasses that a pod may use only if a ResourceQuota in its namespace selects them (`limitedResources`).
+
+    Attributes:
+        platform: The platform that limits them.
+        classes: Their names.
+        own_quota: The name of the quota that the platform creates for its own pods.
+        own_namespaces: A shell-style pattern for each namespace that has such a quota.
+    """
+
+    platform: Platform
+    classes: tuple[str, ...]
+    own_quota: str
+    own_namespaces: tuple[str, ...]
+
+
+LIMITED_PRIORITIES: Final = (
+    LimitedPriorities(
+        GKE,
+        ("system-cluster-critical", "system-node-critical"),
+        "gcp-critical-pods",
+        ("kube-system", "gke-managed-*"),
+        source="istio.io: Platform-Specific Prerequisites, GKE; fluxcd/flux2 pull request 3879",
+    ),
+)
+
+
+class ServerlessPods(ProductFact, frozen=True):
+    """A service that starts a node for each pod.
+
+    Attributes:
+        name: Its name in reports.
+        scheduler: The `schedulerName` of its pods.
+        sizes: The smallest and largest node, by resource. The steps in between affect only the price.
+        reserved: What it adds to a pod's requests before it picks a size.
+        unsupported_fields: The fields of a pod, its containers, ports and security contexts that it refuses.
+        unsupported_drivers: The storage provisioners whose volumes it cannot mount.
+    """
+
+    name: str
+    scheduler: str
+    sizes: Mapping[str, tuple[str, str]]
+    reserved: Mapping[str, str]
+    unsupported_fields: tuple[str, ...]
+    unsupported_drivers: tuple[str, ...]
+
+
+EKS_FARGATE: Final = ServerlessPods(
+    "Fargate",
+    FARGATE_SCHEDULER,
+    {"cpu": ("250m", "16"), "memory": ("512Mi", "120Gi"), "ephemeral-storage": ("20Gi", "175Gi")},
+    {"memory": "256Mi"},
+    ("hostNetwork", "hostPort", "privileged"),
+    ("ebs.csi.aws.com", "kubernetes.io/aws-ebs"),
+    source="awsdocs/amazon-eks-user-guide: latest/ug/nodes/fargate.adoc and fargate-pod-configuration.adoc",
+)

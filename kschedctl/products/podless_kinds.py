@@ -2,66 +2,95 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Final
 
-_ALL_KINDS: Final[frozenset[str]] = frozenset()
+from kschedctl.products.fact import ProductFact
 
-_KINDS: Final[Mapping[str, frozenset[str]]] = MappingProxyType(
-    {
-        "monitoring.coreos.com": frozenset(
-            ("AlertmanagerConfig", "PodMonitor", "Probe", "PrometheusRule", "ScrapeConfig", "ServiceMonitor")
-        ),
-        "cert-manager.io": _ALL_KINDS,
-        "external-secrets.io": _ALL_KINDS,
-        "bitnami.com": frozenset(("SealedSecret",)),
-        "secrets-store.csi.x-k8s.io": _ALL_KINDS,
-        "networking.istio.io": _ALL_KINDS,
-        "security.istio.io": _ALL_KINDS,
-        "telemetry.istio.io": _ALL_KINDS,
-        "traefik.io": _ALL_KINDS,
-        "traefik.containo.us": _ALL_KINDS,
-        "projectcontour.io": frozenset(("HTTPProxy", "TLSCertificateDelegation")),
-        "crd.projectcalico.org": _ALL_KINDS,
-        "projectcalico.org": _ALL_KINDS,
-        "cilium.io": _ALL_KINDS,
-        "elbv2.k8s.aws": _ALL_KINDS,
-        "cloud.google.com": frozenset(("BackendConfig",)),
-        "networking.gke.io": frozenset(("FrontendConfig", "ManagedCertificate")),
-        "linkerd.io": frozenset(("ServiceProfile",)),
-        "policy.linkerd.io": _ALL_KINDS,
-        "grafana.integreatly.org": frozenset(("GrafanaDashboard", "GrafanaDatasource", "GrafanaFolder")),
-        "keda.sh": frozenset(("TriggerAuthentication", "ClusterTriggerAuthentication")),
-        "argoproj.io": frozenset(
-            (
-                "AnalysisTemplate",
-                "ClusterAnalysisTemplate",
-                "WorkflowTemplate",
-                "ClusterWorkflowTemplate",
-                "AppProject",
-            )
-        ),
-        "postgresql.cnpg.io": frozenset(
-            (
-                "Backup",
-                "ScheduledBackup",
-                "Database",
-                "ImageCatalog",
-                "ClusterImageCatalog",
-                "Publication",
-                "Subscription",
-            )
-        ),
-        "serving.knative.dev": frozenset(("Route", "DomainMapping")),
-        "monitoring.googleapis.com": frozenset(("PodMonitoring", "ClusterPodMonitoring", "Rules")),
-        "route.openshift.io": _ALL_KINDS,
-    }
+
+class PodlessKinds(ProductFact, frozen=True):
+    """Kinds that only configure something.
+
+    Attributes:
+        groups: Their API groups, separated by spaces.
+        kinds: Their names, separated by spaces. Empty covers the whole groups.
+    """
+
+    groups: str
+    kinds: str = ""
+
+
+PODLESS_KINDS: Final = (
+    PodlessKinds("argoproj.io", "AppProject", source="argoproj/argo-cd"),
+    PodlessKinds("argoproj.io", "AnalysisTemplate ClusterAnalysisTemplate", source="argoproj/argo-rollouts"),
+    PodlessKinds("argoproj.io", "WorkflowTemplate ClusterWorkflowTemplate", source="argoproj/argo-workflows"),
+    PodlessKinds("bitnami.com", "SealedSecret", source="bitnami-labs/sealed-secrets"),
+    PodlessKinds("cert-manager.io", source="cert-manager/cert-manager"),
+    PodlessKinds("cilium.io", source="cilium/cilium"),
+    PodlessKinds("cloud.google.com", "BackendConfig", source="kubernetes/ingress-gce"),
+    PodlessKinds("crd.projectcalico.org projectcalico.org", source="projectcalico/calico"),
+    PodlessKinds("elbv2.k8s.aws", source="kubernetes-sigs/aws-load-balancer-controller"),
+    PodlessKinds("external-secrets.io", source="external-secrets/external-secrets"),
+    PodlessKinds(
+        "config.gatekeeper.sh constraints.gatekeeper.sh mutations.gatekeeper.sh templates.gatekeeper.sh",
+        source="open-policy-agent/gatekeeper: config/crd/bases",
+    ),
+    PodlessKinds(
+        "grafana.integreatly.org",
+        "GrafanaDashboard GrafanaDatasource GrafanaFolder",
+        source="grafana/grafana-operator",
+    ),
+    PodlessKinds(
+        "kafka.strimzi.io",
+        "KafkaConnector KafkaRebalance KafkaTopic KafkaUser",
+        source="strimzi/strimzi-kafka-operator: install/cluster-operator",
+    ),
+    PodlessKinds("keda.sh", "TriggerAuthentication ClusterTriggerAuthentication", source="kedacore/keda: apis/keda"),
+    PodlessKinds(
+        "kyverno.io",
+        "CleanupPolicy ClusterCleanupPolicy ClusterPolicy Policy PolicyException",
+        source="kyverno/kyverno: config/crds/kyverno",
+    ),
+    PodlessKinds("linkerd.io", "ServiceProfile", source="linkerd/linkerd2: charts/linkerd-crds"),
+    PodlessKinds("policy.linkerd.io", source="linkerd/linkerd2: charts/linkerd-crds"),
+    PodlessKinds(
+        "monitoring.coreos.com",
+        "AlertmanagerConfig PodMonitor Probe PrometheusRule ScrapeConfig ServiceMonitor",
+        source="prometheus-operator/prometheus-operator",
+    ),
+    PodlessKinds(
+        "monitoring.googleapis.com",
+        "PodMonitoring ClusterPodMonitoring Rules",
+        source="GoogleCloudPlatform/prometheus-engine",
+    ),
+    PodlessKinds("networking.gke.io", "FrontendConfig", source="kubernetes/ingress-gce"),
+    PodlessKinds("networking.gke.io", "ManagedCertificate", source="GoogleCloudPlatform/gke-managed-certs"),
+    PodlessKinds(
+        "networking.istio.io security.istio.io telemetry.istio.io", source="istio/istio: manifests/charts/base"
+    ),
+    PodlessKinds(
+        "operator.victoriametrics.com",
+        "VMAlertmanagerConfig VMNodeScrape VMPodScrape VMProbe VMRule VMScrapeConfig VMServiceScrape VMStaticScrape "
+        "VMUser",
+        source="VictoriaMetrics/helm-charts: charts/victoria-metrics-operator",
+    ),
+    PodlessKinds(
+        "postgresql.cnpg.io",
+        "Backup ScheduledBackup Database ImageCatalog ClusterImageCatalog Publication Subscription",
+        source="cloudnative-pg/cloudnative-pg: api/v1",
+    ),
+    PodlessKinds("projectcontour.io", "HTTPProxy TLSCertificateDelegation", source="projectcontour/contour"),
+    PodlessKinds("route.openshift.io", source="openshift/api"),
+    PodlessKinds("secrets-store.csi.x-k8s.io", source="kubernetes-sigs/secrets-store-csi-driver"),
+    PodlessKinds("serving.knative.dev", "Route DomainMapping", source="knative/serving"),
+    PodlessKinds(
+        "source.toolkit.fluxcd.io notification.toolkit.fluxcd.io image.toolkit.fluxcd.io",
+        source="fluxcd/flux2: manifests/crds",
+    ),
+    PodlessKinds("traefik.io traefik.containo.us", source="traefik/traefik"),
 )
-"""Kinds by API group. An empty entry covers the whole group."""
 
 
 def creates_no_pods(api_version: str, kind: str) -> bool:
     """Return whether a kind is known not to create pods."""
-    kinds = _KINDS.get(api_version.rpartition("/")[0])
-    return kinds is not None and (not kinds or kind in kinds)
+    group = api_version.rpartition("/")[0]
+    return any(group in row.groups.split() and (not row.kinds or kind in row.kinds.split()) for row in PODLESS_KINDS)

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from msgspec import Struct
-
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
+from kschedctl.products.fact import ProductFact
 
 _ISTIO: Final = "sidecar.istio.io/inject"
 _ISTIO_NAMESPACE: Final = "istio-injection"
@@ -20,20 +19,34 @@ _VAULT_INIT: Final = "vault.hashicorp.com/agent-pre-populate"
 _DAPR: Final = "dapr.io/enabled"
 
 
-class Injector(Struct, frozen=True, eq=False):
+class Injector(ProductFact, frozen=True, eq=False):
     """A mutating webhook that adds containers.
 
     Attributes:
         name: The product name.
         containers: The containers that it may add, the main one first.
         applies: Given a pod and its namespace's metadata, returns True if it opts in, False if it opts out, or None.
-        request_annotations: The annotation that overrides the main container's request, by resource.
+        request_annotations: The annotation that overrides the containers' request, by resource.
+        limit_annotations: The annotation that overrides their limit, by resource.
+        drops_defaults: Whether any one of these annotations discards all default requests and limits.
+        inherits_annotations: Whether a pod inherits these annotations from its namespace.
     """
 
     name: str
     containers: tuple[str, ...]
     applies: Callable[[Pod, ObjectMeta], bool | None]
     request_annotations: Mapping[str, str]
+    limit_annotations: Mapping[str, str] = {}
+    drops_defaults: bool = False
+    inherits_annotations: bool = False
+
+    def overrides(self, pod: Pod, namespace: ObjectMeta) -> dict[str, str]:
+        """Return the annotations that set the containers' resources for a pod."""
+        annotations = pod.metadata.annotations
+        if self.inherits_annotations:
+            annotations = namespace.annotations | annotations
+        keys = (*self.request_annotations.values(), *self.limit_annotations.values())
+        return {key: annotations[key] for key in keys if key in annotations}
 
 
 def _parse_toggle(settings: Mapping[str, str], toggle_key: str) -> bool | None:
@@ -76,26 +89,41 @@ _VAULT_REQUESTS: Final = {
     "cpu": "vault.hashicorp.com/agent-requests-cpu",
     "memory": "vault.hashicorp.com/agent-requests-mem",
 }
+_VAULT_LIMITS: Final = {
+    "cpu": "vault.hashicorp.com/agent-limits-cpu",
+    "memory": "vault.hashicorp.com/agent-limits-mem",
+}
+_VAULT_SOURCE: Final = "hashicorp/vault-k8s: agent-inject/agent/annotations.go"
 INJECTORS: Final = (
     Injector(
         "Istio",
         ("istio-proxy", "istio-init", "istio-validation"),
         _istio_applies,
         {"cpu": "sidecar.istio.io/proxyCPU", "memory": "sidecar.istio.io/proxyMemory"},
+        {"cpu": "sidecar.istio.io/proxyCPULimit", "memory": "sidecar.istio.io/proxyMemoryLimit"},
+        drops_defaults=True,
+        source="istio/istio: manifests/charts/istio-control/istio-discovery/files/injection-template.yaml",
     ),
     Injector(
         "Linkerd",
         ("linkerd-proxy", "linkerd-init", "linkerd-network-validator"),
         _linkerd_applies,
         {"cpu": "config.linkerd.io/proxy-cpu-request", "memory": "config.linkerd.io/proxy-memory-request"},
+        {"cpu": "config.linkerd.io/proxy-cpu-limit", "memory": "config.linkerd.io/proxy-memory-limit"},
+        inherits_annotations=True,
+        source="linkerd/linkerd2: pkg/inject/inject.go, AppendNamespaceAnnotations",
     ),
-    Injector("Vault", ("vault-agent",), _vault_applies, _VAULT_REQUESTS),
-    Injector("Vault", ("vault-agent-init",), _vault_init_applies, _VAULT_REQUESTS),
+    Injector("Vault", ("vault-agent",), _vault_applies, _VAULT_REQUESTS, _VAULT_LIMITS, source=_VAULT_SOURCE),
+    Injector(
+        "Vault", ("vault-agent-init",), _vault_init_applies, _VAULT_REQUESTS, _VAULT_LIMITS, source=_VAULT_SOURCE
+    ),
     Injector(
         "Dapr",
         ("daprd",),
         _dapr_applies,
         {"cpu": "dapr.io/sidecar-cpu-request", "memory": "dapr.io/sidecar-memory-request"},
+        {"cpu": "dapr.io/sidecar-cpu-limit", "memory": "dapr.io/sidecar-memory-limit"},
+        source="dapr/dapr: pkg/injector/annotations/annotations.go",
     ),
 )
 INJECTED_CONTAINERS: Final = frozenset(name for injector in INJECTORS for name in injector.containers)
@@ -103,5 +131,6 @@ INJECTION_LABELS: Final = (_ISTIO, _ISTIO_NAMESPACE)
 """The labels whose values matter."""
 INJECTION_ANNOTATIONS: Final = (
     *(_ISTIO, _LINKERD, _VAULT, _VAULT_INIT, _VAULT_INIT_ONLY, _DAPR),
-    *(toggle_key for injector in INJECTORS for toggle_key in injector.request_annotations.values()),
+    *(key for injector in INJECTORS for key in injector.request_annotations.values()),
+    *(key for injector in INJECTORS for key in injector.limit_annotations.values()),
 )

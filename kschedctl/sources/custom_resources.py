@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from kschedctl.objects.apps import ReplicaSet, StatefulSet
+from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod, PodTemplateSpec
@@ -79,6 +80,8 @@ def _add_template(
             collected_objects.provenance.origins[-1].first_index :
         ]:
             collected_objects.add_object(pvc, object_path)
+    for raw_pdb in pod_template.to_budgets(raw_object):
+        collected_objects.add_object(decode(raw_pdb, PodDisruptionBudget), object_path)
     collected_objects.add_object(with_manifest(workload, raw_object), object_path)
     template_type = Pod if pod_template.data.get("kind") == "Pod" else PodTemplateSpec
     collected_objects.check_unknown_fields(pod_template.data, (*object_path, *pod_template.path), template_type)

@@ -36,6 +36,7 @@ class EmbeddedTemplate(Struct, frozen=True):
         full_name: The workload's name, if it is not the custom resource's name plus the suffix.
         stateful_set_spec: Additional spec fields if the workload is a StatefulSet.
         claims: The specs of the PVCs that the operator creates, by name.
+        budgets: The specs of the PDBs that it creates, by name.
         unmodeled: The fields that are set and affect the pods, but are not simulated.
         unmodeled_update: Likewise, but they matter only if the custom resource already has pods.
         template_from: The `Kind/name` of the workload that holds the real template.
@@ -54,6 +55,7 @@ class EmbeddedTemplate(Struct, frozen=True):
     unmodeled_update: tuple[str, ...] = ()
     template_from: str = ""
     elastic: bool = False
+    budgets: Mapping[str, Mapping[str, Any]] = {}
 
     def to_workload(self, owner: Mapping[str, Any]) -> dict[str, Any]:
         """Build the synthetic workload; `owner` must have metadata."""
@@ -64,6 +66,19 @@ class EmbeddedTemplate(Struct, frozen=True):
             "kind": "StatefulSet",
             "spec": {"podManagementPolicy": "Parallel", **raw_replica_set["spec"], **self.stateful_set_spec},
         }
+
+    def to_budgets(self, raw_workload: Mapping[str, Any]) -> list[dict[str, Any]]:
+        """Build the PDBs, with the same owner as the synthetic workload."""
+        metadata = {key: raw_workload["metadata"][key] for key in ("namespace", "ownerReferences")}
+        return [
+            {
+                "apiVersion": "policy/v1",
+                "kind": "PodDisruptionBudget",
+                "metadata": metadata | {"name": name},
+                "spec": spec,
+            }
+            for name, spec in self.budgets.items()
+        ]
 
     def to_replica_set(self, owner: Mapping[str, Any]) -> dict[str, Any]:
         """Build the synthetic ReplicaSet; `owner` must have metadata."""

@@ -8,8 +8,9 @@ from typing import Final
 
 from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP_ANNOTATION
-from kschedctl.objects.workload_autoscalers import KEDA_PAUSED, KEDA_PAUSED_REPLICAS
+from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS
 from kschedctl.products.platforms import AUTOPILOT_ANNOTATION
+from kschedctl.products.scaling_annotations import SCALING_SWITCHES
 from kschedctl.products.sidecar_injectors import INJECTION_ANNOTATIONS
 
 ALL_ANNOTATIONS: Final = "*"
@@ -33,7 +34,7 @@ KEPT_ANNOTATIONS = frozenset(
         *NODE_SELECTOR_ANNOTATIONS,
         *INJECTION_ANNOTATIONS,
         AUTOPILOT_ANNOTATION,
-        KEDA_PAUSED,
+        *(switch.key for switch in SCALING_SWITCHES),
         KEDA_PAUSED_REPLICAS,
         "scheduler.alpha.kubernetes.io/tolerationsWhitelist",
         "storage.alpha.kubernetes.io/migrated-plugins",

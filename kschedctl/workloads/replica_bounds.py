@@ -6,12 +6,8 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from kschedctl.objects.workload_autoscalers import (
-    KEDA_PAUSED,
-    KEDA_PAUSED_REPLICAS,
-    HorizontalPodAutoscaler,
-    ScaledObject,
-)
+from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS, HorizontalPodAutoscaler, ScaledObject
+from kschedctl.products.scaling_annotations import FORCED_ACTIVATION, PAUSED, PAUSED_SCALE_IN, PAUSED_SCALE_OUT
 from kschedctl.workloads.workload import WorkloadKey, workload_key
 
 Autoscaler = HorizontalPodAutoscaler | ScaledObject
@@ -28,6 +24,8 @@ class ReplicaBounds(Struct, frozen=True):
         scales_from_zero: Whether load starts a workload with no replicas.
         paused: Whether it leaves the count alone.
         has_default_maximum: Whether the maximum is only KEDA's default.
+        scales_out: Whether load can raise the count.
+        scales_in: Whether a lack of load can lower it.
     """
 
     source: Autoscaler
@@ -37,12 +35,20 @@ class ReplicaBounds(Struct, frozen=True):
     scales_from_zero: bool = True
     paused: bool = False
     has_default_maximum: bool = False
+    scales_out: bool = True
+    scales_in: bool = True
 
     def clamp(self, replicas: int) -> int:
         """Return the count that the autoscaler enforces regardless of metrics."""
         if self.paused or (replicas == 0 and self.stays_at_zero):
             return replicas
         return min(max(replicas, self.minimum), self.maximum)
+
+    def at_load(self, replicas: int, *, is_peak: bool) -> int:
+        """Return the count that the highest or the lowest load leads to."""
+        if is_peak:
+            return self.maximum if self.scales_out else self.clamp(replicas)
+        return self.minimum if self.scales_in else self.clamp(replicas)
 
     def is_active(self, replicas: int) -> bool:
         """Return whether load can change this count."""
@@ -81,11 +87,16 @@ def _replica_bounds(autoscaler: Autoscaler) -> ReplicaBounds:
     spec, annotations = autoscaler.spec, autoscaler.metadata.annotations
     if (paused_replicas := annotations.get(KEDA_PAUSED_REPLICAS, "")).isdecimal():
         return ReplicaBounds(autoscaler, int(paused_replicas), int(paused_replicas))
+    scales_out = not PAUSED_SCALE_OUT.is_on(annotations)
+    is_forced = scales_out and FORCED_ACTIVATION.is_on(annotations)
     return ReplicaBounds(
         autoscaler,
-        spec.min_replica_count,
+        max(spec.min_replica_count, int(is_forced)),
         spec.maximum,
-        stays_at_zero=spec.idle_replica_count == 0,
-        paused=annotations.get(KEDA_PAUSED, "false").lower() not in ("false", "f", "0"),
+        stays_at_zero=spec.idle_replica_count == 0 and not is_forced,
+        scales_from_zero=scales_out,
+        paused=PAUSED.is_on(annotations),
         has_default_maximum=spec.max_replica_count is None,
+        scales_out=scales_out,
+        scales_in=not PAUSED_SCALE_IN.is_on(annotations),
     )

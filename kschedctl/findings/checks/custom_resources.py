@@ -50,7 +50,7 @@ def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
     if unevaluated_kind_texts := [
         f"{object_count} {kind} ({api_version})"
         for (api_version, kind), object_count in sorted(manifests.release.skipped_counts.items())
-        if may_create_pods(api_version, kind) and not creates_no_pods(api_version, kind)
+        if _may_create_pods(api_version, kind)
         if not any(
             known_kind.is_add_on and known_kind.kind == kind and known_kind.is_in_group_of(api_version)
             for known_kind in KINDS
@@ -58,8 +58,17 @@ def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
     ]:
         yield KINDS_NOT_EVALUATED.finding(
             f"pods created by these custom resources are not counted: {', '.join(unevaluated_kind_texts)} "
-            "(describe them with --pod-templates)"
+            "(describe them with --pod-templates, or declare pods: [] there)"
         )
+
+
+def _may_create_pods(api_version: str, kind: str) -> bool:
+    from kschedctl.sources.custom_workloads import built_in_rules
+
+    if may_create_pods(api_version, kind):
+        return not creates_no_pods(api_version, kind)
+    # A rule shows that a kind creates pods even if its group looks built in.
+    return "." in api_version and (api_version.rpartition("/")[0], kind) in built_in_rules()
 
 
 @runs_on(AppliedObjects)

@@ -80,7 +80,7 @@ class HorizontalAutoscaler(Controller):
         key, replicas = workload_key(workload), replica_count(workload) or 0
         applied_workload, desired_replicas = api_state.deployed.get(key), replica_bounds.clamp(replicas)
         if replica_mode is not ReplicaMode.CURRENT and replica_bounds.is_active(replicas):
-            desired_replicas = replica_bounds.maximum if replica_mode is ReplicaMode.MAX else replica_bounds.minimum
+            desired_replicas = replica_bounds.at_load(replicas, is_peak=replica_mode is ReplicaMode.MAX)
         elif key in api_state.scaled_workloads or (applied_workload and applied_workload.scaled):
             if desired_replicas < replicas:
                 api_state.ignored_scaling.append(

@@ -1,10 +1,10 @@
-"""CloudNativePG: the instances of a Cluster, each with its own PVCs."""
+"""CloudNativePG: the instances of a Cluster, each with its own PVCs, and its PDBs."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -19,6 +19,8 @@ from kschedctl.sources.operators.templates import (
     with_labels,
     with_spec,
 )
+
+_ROLE: Final = "cnpg.io/instanceRole"
 
 
 def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
@@ -50,6 +52,7 @@ def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     storage_by_suffix = {"": spec["storage"], "-wal": spec["walStorage"]}
     for tablespace in spec["tablespaces"].entries():
         storage_by_suffix[f"-tbs-{re.sub('[_$]', '-', tablespace['name'].text()).lower()}"] = tablespace["storage"]
+    budgets = _budgets(cluster_name, spec) if pod_template.replicas else {}
     for instance_number in range(1, spec["instances"].group_count() + 1):
         claims = {
             f"{cluster_name}-{instance_number}{suffix}": _pvc_spec(storage_config)
@@ -57,9 +60,30 @@ def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
             if storage_config
         }
         volumes = [claim_volume(f"data-{index}", claim) for index, claim in enumerate(claims)]
+        is_primary = instance_number == 1
+        # Without a role, the pods also escape the live PDBs that the operator is about to delete.
+        role = {_ROLE: "primary" if is_primary else "replica"} if budgets else {}
         yield replace(
-            with_spec(with_labels(pod_template, labels), volumes=volumes), name=str(instance_number), claims=claims
+            with_spec(with_labels(pod_template, labels | role), volumes=volumes),
+            name=str(instance_number),
+            claims=claims,
+            budgets=budgets if is_primary else {},
         )
+
+
+def _budgets(cluster_name: str, spec: CustomField) -> dict[str, dict[str, Any]]:
+    """Follow reconcilePodDisruptionBudget."""
+    instances, window = spec["instances"].group_count(), spec["nodeMaintenanceWindow"]
+    is_in_maintenance = window["inProgress"].flag() and window["reusePVC"].flag(default=True)
+    minimums = {
+        (f"{cluster_name}-primary", "primary"): int(instances > 1 or not is_in_maintenance),
+        (cluster_name, "replica"): 0 if is_in_maintenance else instances - 2,
+    }
+    return {
+        name: {"minAvailable": minimum, "selector": {"matchLabels": {"cnpg.io/cluster": cluster_name, _ROLE: role}}}
+        for (name, role), minimum in minimums.items()
+        if minimum > 0 and spec["enablePDB"].flag(default=True)
+    }
 
 
 def _pvc_spec(storage: CustomField) -> dict[str, Any]:

@@ -12,6 +12,10 @@ from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.templates import container, resource_name, template_at, with_labels, with_spec
 
 _AUTOSCALER: Final = {side: {"cpu": "500m", "memory": "512Mi"} for side in ("requests", "limits")}
+_WAIT_FOR_HEAD: Final = container(
+    "wait-gcs-ready", {side: {"cpu": "200m", "memory": "256Mi"} for side in ("requests", "limits")}
+)
+"""The init container that DefaultWorkerPodTemplate adds."""
 _SUBMITTER: Final = container(
     "ray-job-submitter", {"requests": {"cpu": "500m", "memory": "200Mi"}, "limits": {"cpu": "1", "memory": "1Gi"}}
 )
@@ -68,6 +72,8 @@ def _cluster_templates(
     for index, group in enumerate(spec["workerGroupSpecs"].entries()):
         group_name = group["groupName"].text(str(index))
         worker_template = template_at(group["template"], _desired_replicas(group), f"{group_name}-worker")
+        # The container comes last, so the paths of suggested fixes still match the manifest.
+        worker_template = replace(with_spec(worker_template, initContainers=[_WAIT_FOR_HEAD]), is_synthesized=False)
         yield with_labels(worker_template, labels("worker", group_name))
 
 

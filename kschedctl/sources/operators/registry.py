@@ -11,6 +11,7 @@ from kschedctl.sources.embedded_template import EmbeddedTemplate
 from kschedctl.sources.operators.cloudnative_pg import postgres_cluster
 from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.deployments import clone_set, rollout
+from kschedctl.sources.operators.gateway import gateway
 from kschedctl.sources.operators.job_set import job_set
 from kschedctl.sources.operators.knative import revision
 from kschedctl.sources.operators.leader_worker_set import leader_worker_set
@@ -32,6 +33,7 @@ class Operator(Struct, frozen=True):
 OPERATORS: Final[Mapping[tuple[str, str], Operator | SparkPods]] = {
     ("apps.kruise.io", "CloneSet"): Operator(clone_set),
     ("argoproj.io", "Rollout"): Operator(rollout),
+    ("gateway.networking.k8s.io", "Gateway"): Operator(gateway),
     ("jobset.x-k8s.io", "JobSet"): Operator(job_set),
     ("leaderworkerset.x-k8s.io", "LeaderWorkerSet"): Operator(leader_worker_set),
     ("monitoring.coreos.com", "Alertmanager"): Operator(alertmanager),

@@ -1,4 +1,4 @@
-"""How each platform replaces the nodes of a pool: its defaults, its surge nodes and its order."""
+"""Plan the upgrade of a node pool: its settings, its surge nodes and its order."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import parse_quantity
+from kschedctl.products.node_upgrades import GENERIC_STRATEGY, UPGRADE_STRATEGIES, UpgradeStrategy
 from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS
 
 _POOL_KEYS: Final = tuple(key for key in POOL_KEYS if not key.endswith("/instance-type"))
@@ -46,53 +47,6 @@ class UpgradeSettings(Struct, frozen=True):
                 )
         if _resolve_count(self.max_surge, 1) == _resolve_count(self.max_unavailable, 1) == 0:
             raise UsageError("max surge and max unavailable cannot both be 0", hint="Set one of them to at least 1.")
-
-
-class UpgradeStrategy(Struct, frozen=True):
-    """A platform's upgrade procedure.
-
-    Attributes:
-        name: The platform's name, or `generic`.
-        surge_per_zone: By default, add one node per zone and at least `max_unavailable`, instead of one node.
-        max_unavailable: The default number of unavailable nodes.
-        max_batch: The most nodes that are drained at once.
-        by_zone: Finish one zone before starting the next.
-        temporary_surge: Add the surge nodes once and drain them at the end. Otherwise each replaces an old node.
-        in_place: A drained node returns under its own name.
-        cordons_all: Cordon all old nodes once a new one exists.
-        needs_empty_node: Fail if a replacement pod returns to the drained node.
-        drain_timeout: The seconds that the platform waits for a drain.
-    """
-
-    name: str
-    surge_per_zone: bool = False
-    max_unavailable: int = 0
-    max_batch: int | None = None
-    by_zone: bool = False
-    temporary_surge: bool = False
-    in_place: bool = False
-    cordons_all: bool = False
-    needs_empty_node: bool = False
-    drain_timeout: int | None = None
-
-
-_GENERIC_STRATEGY: Final = UpgradeStrategy("generic")
-_STRATEGIES: Final = (
-    # EKS may add up to two nodes per zone, but guarantees only one.
-    UpgradeStrategy(
-        "eks",
-        surge_per_zone=True,
-        max_unavailable=1,
-        max_batch=100,
-        temporary_surge=True,
-        cordons_all=True,
-        needs_empty_node=True,
-        drain_timeout=900,
-    ),
-    UpgradeStrategy("gke", max_batch=100, by_zone=True, drain_timeout=3600),
-    UpgradeStrategy("aks", temporary_surge=True, in_place=True, drain_timeout=1800),
-    UpgradeStrategy("openshift", max_unavailable=1, temporary_surge=True, in_place=True),
-)
 
 
 class UpgradePool(Struct, frozen=True):
@@ -147,11 +101,13 @@ class UpgradePool(Struct, frozen=True):
 
 def upgrade_pools(nodes: Iterable[Node], platform: str, settings: UpgradeSettings) -> list[UpgradePool]:
     """Group nodes by pool, and fill in the platform's defaults."""
-    platform_strategy = next((strategy for strategy in _STRATEGIES if strategy.name == platform), _GENERIC_STRATEGY)
+    platform_strategy = next(
+        (strategy for strategy in UPGRADE_STRATEGIES if strategy.name == platform), GENERIC_STRATEGY
+    )
     pools = []
     for pool_name, pool_nodes in _group_by_label(sorted(nodes, key=lambda node: node.name), _POOL_KEYS).items():
         # The platform does not upgrade Karpenter's nodes.
-        strategy = _GENERIC_STRATEGY if "karpenter.sh/nodepool" in pool_nodes[0].metadata.labels else platform_strategy
+        strategy = GENERIC_STRATEGY if "karpenter.sh/nodepool" in pool_nodes[0].metadata.labels else platform_strategy
         max_surge = _resolve_count(settings.max_surge, len(pool_nodes))
         max_unavailable = _resolve_count(settings.max_unavailable, len(pool_nodes))
         if max_unavailable is None:
@@ -165,7 +121,9 @@ def upgrade_pools(nodes: Iterable[Node], platform: str, settings: UpgradeSetting
 def _default_surge(strategy: UpgradeStrategy, nodes: Sequence[Node], max_unavailable: int) -> int:
     if strategy.surge_per_zone:
         return max(len(_group_by_label(nodes, ZONE_KEYS)), max_unavailable)
-    return 0 if strategy.in_place and max_unavailable else 1  # in place, the two settings are alternatives
+    if strategy.in_place and max_unavailable:  # in place, the two settings are alternatives
+        return 0
+    return _resolve_count(strategy.max_surge, len(nodes)) or 1
 
 
 def _resolve_count(count_or_percent: int | str | None, pool_size: int) -> int | None:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import Any, Final
 
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
@@ -107,6 +108,11 @@ def owner_chain(pod: Pod, store: ObjectStore) -> tuple[WorkloadKey, ...]:
     owner = pod.metadata.controller
     workload = owner and _find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name), store)
     return Ownership([workload] if workload else ()).owner_chain(pod)
+
+
+def root_owner(pod: AdmittedPod, store: ObjectStore) -> WorkloadKey:
+    """Return the workload that reports name for a pod."""
+    return owner_chain(Pod(metadata=pod.metadata), store)[-1]
 
 
 def _find_workload(workload_key: WorkloadKey, store: ObjectStore) -> Workload | None:

@@ -13,13 +13,12 @@ from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.meta import ObjectMeta, ResourceList
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus, Taint
-from kschedctl.objects.pod_requests import CPU, MEMORY, PODS, container_totals, parse_quantities
+from kschedctl.objects.pod_requests import PODS, container_totals, parse_quantities
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.products.platforms import EKS_COMPUTE_TYPE, FARGATE
+from kschedctl.products.platforms import EKS_COMPUTE_TYPE, EKS_FARGATE, FARGATE
 
-_RESOURCE_RANGES: Final = {CPU: ("250m", "16"), MEMORY: ("512Mi", "120Gi"), "ephemeral-storage": ("20Gi", "175Gi")}
-"""The smallest and largest amount that Fargate offers. The steps in between affect only the price."""
+_TOLERATION: Final = Toleration(key=EKS_COMPUTE_TYPE, operator="Exists")
 
 
 def is_fargate_node(node: Node) -> bool:
@@ -33,9 +32,12 @@ def fargate_node(pod: AdmittedPod, used_names: Container[str]) -> Node:
     total_requests = container_totals(pod.spec, lambda container: parse_quantities(container.resources.requests))
     node_resources: ResourceList = {
         resource: str(
-            min(max(total_requests.get(resource, ZERO), parse_quantity(min_quantity)), parse_quantity(max_quantity))
+            min(
+                max(total_requests.get(resource, ZERO), parse_quantity(min_quantity)),
+                parse_quantity(max_quantity) - parse_quantity(EKS_FARGATE.reserved.get(resource, "0")),
+            )
         )
-        for resource, (min_quantity, max_quantity) in _RESOURCE_RANGES.items()
+        for resource, (min_quantity, max_quantity) in EKS_FARGATE.sizes.items()
     }
     labels = {
         HOSTNAME: node_name,
@@ -58,8 +60,13 @@ def pin_to_fargate_node(pod: AdmittedPod, node: Node) -> AdmittedPod:
         pod.spec,
         scheduler_name=DEFAULT_SCHEDULER,
         node_selector={**(pod.spec.node_selector or {}), HOSTNAME: node.name},
-        tolerations=(*pod.spec.tolerations, Toleration(key=EKS_COMPUTE_TYPE, operator="Exists")),
+        tolerations=(*pod.spec.tolerations, _TOLERATION),
         topology_spread_constraints=(),
     )
     mutation_note = MutationNote(pod.full_name, f"Fargate starts a node for this pod, shown as {node.name}")
     return replace(pod, spec=spec, node_name="", mutations=(*pod.mutations, mutation_note))
+
+
+def is_pinned_to_fargate(pod: AdmittedPod) -> bool:
+    """Return whether a pod is the result of `pin_to_fargate_node`, which hides its scheduler name."""
+    return any(toleration is _TOLERATION for toleration in pod.spec.tolerations)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Hashable, Iterator
 from msgspec.structs import replace
 
 from kschedctl.admission.tolerations import extended_resource_tolerations
-from kschedctl.objects.containers import Container
+from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.quantity import QuantityError, parse_quantity
@@ -59,7 +59,7 @@ class MutationLearner:
         )
         if sample is not None:
             container_names = additions.containers.difference(_excluded_containers(pod, namespace, sample))
-            change_descriptions = list(_add_containers(draft, sample, container_names))
+            change_descriptions = list(_add_containers(draft, namespace, sample, container_names))
             change_descriptions += _set_requests(draft, own_sample, vpa_managed) if own_sample else ()
             _note_changes(draft, sample, [*change_descriptions, *_add_constraints(draft, sample, additions)])
             _warn_about_constraints(draft, sample, additions)
@@ -68,10 +68,13 @@ class MutationLearner:
                 peer_sample = min(
                     peer_samples,
                     key=lambda peer_sample: len(
-                        _request_overrides(peer_sample.pod, injector).keys() - _request_overrides(pod, injector).keys()
+                        injector.overrides(peer_sample.pod, peer_sample.namespace).keys()
+                        - injector.overrides(pod, namespace).keys()
                     ),
                 )
-                _note_changes(draft, peer_sample, list(_add_containers(draft, peer_sample, injector.containers)))
+                _note_changes(
+                    draft, peer_sample, list(_add_containers(draft, namespace, peer_sample, injector.containers))
+                )
 
     def _common_additions(self, pod: Pod, namespace: ObjectMeta) -> tuple[WorkloadSample | None, AdmissionAdditions]:
         """Return what every workload in the namespace with the same injection settings received."""
@@ -112,19 +115,10 @@ def missing_injectors(draft: PodDraft, namespace: ObjectMeta) -> list[Injector]:
 
 def _injection_settings(pod: Pod, namespace: ObjectMeta) -> Hashable:
     return tuple(
-        (injector.containers, *_request_overrides(pod, injector).items())
+        (injector.containers, *injector.overrides(pod, namespace).items())
         for injector in INJECTORS
         if injector.applies(pod, namespace)
     )
-
-
-def _request_overrides(pod: Pod, injector: Injector) -> dict[str, str]:
-    annotations = pod.metadata.annotations
-    return {
-        resource: annotations[annotation_key]
-        for resource, annotation_key in injector.request_annotations.items()
-        if annotation_key in annotations
-    }
 
 
 def _excluded_containers(pod: Pod, namespace: ObjectMeta, sample: WorkloadSample) -> Iterator[str]:
@@ -136,10 +130,12 @@ def _excluded_containers(pod: Pod, namespace: ObjectMeta, sample: WorkloadSample
             yield from injector.containers
 
 
-def _add_containers(draft: PodDraft, sample: WorkloadSample, container_names: Collection[str]) -> Iterator[str]:
+def _add_containers(
+    draft: PodDraft, namespace: ObjectMeta, sample: WorkloadSample, container_names: Collection[str]
+) -> Iterator[str]:
     existing_containers = containers_by_name(draft.spec)
     added_containers = {
-        container_name: _container_with_overrides(draft, sample, container_name)
+        container_name: _container_with_overrides(draft, namespace, sample, container_name)
         for container_name in containers_by_name(sample.pod.spec)
         if container_name in container_names and container_name not in existing_containers
     }
@@ -177,23 +173,53 @@ def _with_containers(spec: PodSpec, sample_spec: PodSpec, added_containers: dict
     )
 
 
-def _container_with_overrides(draft: PodDraft, sample: WorkloadSample, container_name: str) -> Container:
-    """Return an injected container with the requests that the new pod's annotations set."""
+def _container_with_overrides(
+    draft: PodDraft, namespace: ObjectMeta, sample: WorkloadSample, container_name: str
+) -> Container:
+    """Return an injected container with the requests and limits that the new pod's annotations set."""
     container = sample.container(container_name)
-    for injector in (injector for injector in INJECTORS if injector.containers[0] == container_name):
-        request_overrides = _request_overrides(draft.pod, injector)
-        for resource, annotation_key in injector.request_annotations.items():
-            if resource in request_overrides:
-                try:
-                    container = with_request(container, resource, request_overrides[resource] or "0")
-                except QuantityError:
-                    draft.warn(f"ignored the annotation {annotation_key}, which is not a valid quantity")
-            elif annotation_key in sample.pod.metadata.annotations:
-                draft.warn(
-                    f"the default {resource} request of {container_name} is unknown, because "
-                    f"pod {sample.pod.name} sets {annotation_key}"
+    injector = next((injector for injector in INJECTORS if container_name in injector.containers), None)
+    if injector is None:
+        return container
+    overrides, sample_overrides = (
+        injector.overrides(draft.pod, namespace),
+        injector.overrides(sample.pod, sample.namespace),
+    )
+    if overrides == sample_overrides:
+        return container
+    warn = draft.warn if container_name == injector.containers[0] else lambda _: None
+    for key, amount in list(overrides.items()):
+        try:
+            parse_quantity(amount or "0")
+        except QuantityError:
+            warn(f"ignored the annotation {key}, which is not a valid quantity")
+            del overrides[key]
+    drops_defaults = injector.drops_defaults and bool(overrides)
+    if drops_defaults:
+        container = replace(container, resources=ResourceRequirements())
+    for resource, request_key in injector.request_annotations.items():
+        limit_key = injector.limit_annotations.get(resource, "")
+        if request_key in overrides:
+            container = with_request(container, resource, overrides[request_key] or "0")
+        if limit_key in overrides:
+            container = _with_limit(container, resource, overrides[limit_key], request_key in overrides)
+        for side, key in (("request", request_key), ("limit", limit_key)):
+            if key in sample_overrides and key not in overrides and not drops_defaults:
+                warn(
+                    f"the default {resource} {side} of {container_name} is unknown, "
+                    f"because pod {sample.pod.name} sets {key}"
                 )
     return container
+
+
+def _with_limit(container: Container, resource: str, amount: str, keeps_request: bool) -> Container:
+    """Set a limit, or remove it if the amount is empty. A request that equaled it was probably defaulted from it."""
+    requests, limits = dict(container.resources.requests), dict(container.resources.limits)
+    if not keeps_request and requests.get(resource) == limits.get(resource):
+        requests.pop(resource, None)
+    limits.pop(resource, None)
+    limits |= {resource: amount} if amount else {}
+    return replace(container, resources=replace(container.resources, requests=requests, limits=limits))
 
 
 def _set_requests(draft: PodDraft, sample: WorkloadSample, vpa_managed: Collection[tuple[str, str]]) -> Iterator[str]:

@@ -25,7 +25,7 @@ def vpas_by_target(store: ObjectStore, loaded_store: ObjectStore) -> dict[Worklo
     active_vpas: dict[WorkloadKey, VerticalPodAutoscaler] = {}
     vpas = store.all(VerticalPodAutoscaler).values()
     for vpa in sorted(vpas, key=lambda vpa: (vpa.metadata.creation_timestamp or "~", vpa.name)):
-        if vpa.spec.update_policy.update_mode != "Off":
+        if not _is_off(vpa) or _has_startup_boost(vpa):  # as in GetMatchingVPA
             live_vpa, target_ref = (
                 loaded_store.find(VerticalPodAutoscaler, vpa.name, vpa.namespace) or vpa,
                 vpa.spec.target_ref,
@@ -36,9 +36,17 @@ def vpas_by_target(store: ObjectStore, loaded_store: ObjectStore) -> dict[Worklo
     return active_vpas
 
 
+def _is_off(vpa: VerticalPodAutoscaler) -> bool:
+    return vpa.spec.update_policy.update_mode == "Off"
+
+
+def _has_startup_boost(vpa: VerticalPodAutoscaler) -> bool:
+    return bool(vpa.spec.startup_boost or any(p.startup_boost for p in vpa.spec.resource_policy.container_policies))
+
+
 def recommendations(vpa: VerticalPodAutoscaler) -> Iterator[tuple[str, str, RawQuantity]]:
     """Yield the container, resource and amount of each request that a VPA sets."""
-    for recommendation in vpa.status.recommendation.container_recommendations:
+    for recommendation in () if _is_off(vpa) else vpa.status.recommendation.container_recommendations:
         policy = _container_policy(vpa, recommendation.container_name)
         controlled_resources = (CPU, MEMORY) if policy.controlled_resources is None else policy.controlled_resources
         for resource, amount in recommendation.target.items():
@@ -86,9 +94,9 @@ def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequenc
     if changed_containers:
         requests_text = ", ".join(f"{c.name} ({format_requests(c.resources.requests)})" for c in changed_containers)
         draft.note(f"VerticalPodAutoscaler {vpa.name} sets the requests of {requests_text}")
-    elif not vpa.status.recommendation.container_recommendations:
+    elif not (vpa.status.recommendation.container_recommendations or _is_off(vpa)):
         draft.note(f"VerticalPodAutoscaler {vpa.name} has no recommendation yet and may change requests later")
-    if vpa.spec.startup_boost or any(p.startup_boost for p in vpa.spec.resource_policy.container_policies):
+    if _has_startup_boost(vpa):
         draft.warn(f"the startupBoost of VerticalPodAutoscaler {vpa.name} is not counted")
 
 

@@ -1,0 +1,136 @@
+"""Checks for pods that a managed platform refuses although Kubernetes would run them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.quota import matches_scopes
+from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import CreatedPods
+from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.products.platforms import EKS_FARGATE, LIMITED_PRIORITIES
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.scheduler.cache.mutation.fargate import is_pinned_to_fargate
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.simulation.stages import Stage
+from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.workloads.workload import pod_template
+
+PRIORITY_NEEDS_QUOTA = register(
+    "priority-needs-quota",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "The platform admits a PriorityClass only under a ResourceQuota. An unknown if the input may lack the quotas.",
+    "the PriorityClass of {} needs a ResourceQuota",
+    "Use another PriorityClass, or add a ResourceQuota with a scopeSelector for this one to the namespace",
+)
+PLATFORM_UNSUPPORTED = register(
+    "platform-unsupported",
+    Stage.SCHEDULE,
+    Weight.BLOCKER,
+    "A pod uses a feature that its serverless platform does not support.",
+    "the platform cannot run {}",
+    "Remove that setting, or run the workload on ordinary nodes",
+)
+
+
+@runs_on(CreatedPods)
+def limited_priorities(created: CreatedPods) -> Iterator[Finding]:
+    """Report the new pods whose PriorityClass no ResourceQuota covers, on a platform that requires one."""
+    session = created.session
+    for row in LIMITED_PRIORITIES:
+        has_own_quota = session.cluster.objects.find(ResourceQuota, row.own_quota, "kube-system") is not None
+        if not has_own_quota and (session.mutator is None or session.mutator.platform != row.platform):
+            continue
+        workloads_by_use: dict[tuple[str, str], dict[WorkloadKey, None]] = {}
+        for pod in _new_pods(created):
+            if (
+                pod.spec.priority_class_name in row.classes
+                and not any(fnmatchcase(pod.namespace, pattern) for pattern in row.own_namespaces)
+                and not any(_selects_priority(quota, pod) for quota in session.quotas.quotas_in(pod.namespace))
+            ):
+                use = pod.namespace, pod.spec.priority_class_name
+                workloads_by_use.setdefault(use, {})[root_owner(pod, created.session.cluster.objects)] = None
+        for (namespace, class_name), workloads in workloads_by_use.items():
+            # An existing pod with the class was admitted, so the input probably lacks its quota.
+            is_in_use = any(
+                (record.namespace, record.pod.spec.priority_class_name) == (namespace, class_name)
+                for record in created.cluster.session.loaded_pods
+            )
+            if has_own_quota or not is_in_use:
+                yield PRIORITY_NEEDS_QUOTA.finding(
+                    f"{format_names(list(map(str, workloads)))}: {row.platform.name} admits pods with PriorityClass "
+                    f"{class_name} only under a ResourceQuota that selects it, and the input has none in {namespace}",
+                    workloads,
+                    weight=blocker_if(has_own_quota and not is_in_use),
+                    blocks=workloads,
+                )
+
+
+def _new_pods(created: CreatedPods) -> Iterator[AdmittedPod]:
+    return (record.pod for record in created.pods if not record.pod.metadata.creation_timestamp)
+
+
+def _selects_priority(quota: ResourceQuota, pod: AdmittedPod) -> bool:
+    """Follow UncoveredQuotaScopes: the quota must match the pod, and have a PriorityClass scope."""
+    expressions = quota.spec.scope_selector.get("matchExpressions")
+    scopes = [
+        *quota.spec.scopes,
+        *(e.get("scopeName") for e in (expressions if isinstance(expressions, list) else ())),
+    ]
+    return "PriorityClass" in scopes and matches_scopes(quota, pod)
+
+
+@runs_on(CreatedPods)
+def serverless_pods(created: CreatedPods) -> Iterator[Finding]:
+    """Report the pods that get their own node, but use what such a node lacks."""
+    row, features_by_workload = EKS_FARGATE, dict[WorkloadKey, list[str]]()
+    if row.scheduler in created.session.scheduler_names:
+        return
+    for pod in (record.pod for record in created.pods):
+        is_serverless = pod.spec.scheduler_name == row.scheduler or is_pinned_to_fargate(pod)
+        if (
+            is_serverless
+            and (workload := root_owner(pod, created.session.cluster.objects)) not in features_by_workload
+        ):
+            drivers = _storage_drivers(pod, created.session.cluster.objects)
+            manifest = next((obj for obj in created.manifests if workload_key(obj) == workload), pod.source)
+            features_by_workload[workload] = [
+                *sorted(set(_fields_in_use(pod, manifest)).intersection(row.unsupported_fields)),
+                *(f"volumes of {driver}" for driver in sorted(set(drivers).intersection(row.unsupported_drivers))),
+            ]
+    for workload, features in features_by_workload.items():
+        if features:
+            message = f"{workload} runs on {row.name}, which does not support {format_names(features)}"
+            yield PLATFORM_UNSUPPORTED.finding(message, [workload], blocks=[workload])
+
+
+def _fields_in_use(pod: AdmittedPod, manifest: TopLevel | None) -> Iterator[str]:
+    containers = (*pod.spec.init_containers, *pod.spec.containers)
+    if pod.spec.host_network:
+        yield "hostNetwork"
+    elif any(port.host_port for container in containers for port in container.ports):
+        yield "hostPort"
+    template = pod_template(manifest) if isinstance(manifest, WORKLOAD_TYPES) else manifest
+    if isinstance(spec := getattr(template, "spec", None), ManifestPodSpec):
+        written = mapping_at(spec.written, "spec")
+        for container in (*(written.get("initContainers") or ()), *(written.get("containers") or ())):
+            yield from (field for field, value in mapping_at(container, "securityContext").items() if value is True)
+
+
+def _storage_drivers(pod: AdmittedPod, objects: ObjectStore) -> Iterator[str]:
+    for source in filter(None, (volume.persistent_volume_claim for volume in pod.spec.volumes)):
+        if (claim := objects.find(PersistentVolumeClaim, source.claim_name, pod.namespace)) is None:
+            continue
+        if (volume := objects.find(PersistentVolume, claim.spec.volume_name)) and volume.spec.csi:
+            yield volume.spec.csi.driver
+        elif storage_class := objects.find(StorageClass, claim.spec.storage_class_name or ""):
+            yield storage_class.provisioner

@@ -1,0 +1,66 @@
+"""How each platform replaces the nodes of a pool."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kschedctl.products.fact import ProductFact
+
+
+class UpgradeStrategy(ProductFact, frozen=True):
+    """A platform's upgrade procedure.
+
+    Attributes:
+        name: The platform's name, or `generic`.
+        surge_per_zone: By default, add one node per zone and at least `max_unavailable`.
+        max_surge: Otherwise, the default surge: a count, or a percentage that is rounded up.
+        max_unavailable: The default number of unavailable nodes.
+        max_batch: The most nodes that are drained at once.
+        by_zone: Finish one zone before starting the next.
+        temporary_surge: Add the surge nodes once and drain them at the end. Otherwise each replaces an old node.
+        in_place: A drained node returns under its own name.
+        cordons_all: Cordon all old nodes once a new one exists.
+        needs_empty_node: Fail if a replacement pod returns to the drained node.
+        drain_timeout: The seconds that the platform waits for a drain.
+    """
+
+    name: str
+    surge_per_zone: bool = False
+    max_unavailable: int = 0
+    max_batch: int | None = None
+    by_zone: bool = False
+    temporary_surge: bool = False
+    in_place: bool = False
+    cordons_all: bool = False
+    needs_empty_node: bool = False
+    drain_timeout: int | None = None
+    max_surge: int | str = 1
+
+
+GENERIC_STRATEGY: Final = UpgradeStrategy("generic")
+UPGRADE_STRATEGIES: Final = (
+    # EKS may add up to two nodes per zone, but guarantees only one.
+    UpgradeStrategy(
+        "eks",
+        surge_per_zone=True,
+        max_unavailable=1,
+        max_batch=100,
+        temporary_surge=True,
+        cordons_all=True,
+        needs_empty_node=True,
+        drain_timeout=900,
+        source="Amazon EKS User Guide",
+    ),
+    UpgradeStrategy("gke", max_batch=100, by_zone=True, drain_timeout=3600, source="GKE documentation"),
+    UpgradeStrategy(
+        "aks",
+        temporary_surge=True,
+        in_place=True,
+        drain_timeout=1800,
+        max_surge="10%",
+        source="AKS REST API: AgentPoolUpgradeSettings.maxSurge",
+    ),
+    UpgradeStrategy(
+        "openshift", max_unavailable=1, temporary_surge=True, in_place=True, source="OpenShift documentation"
+    ),
+)
