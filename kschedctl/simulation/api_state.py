@@ -16,13 +16,14 @@ from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
 from kschedctl.objects.dra import DeviceClass, ResourceClaim
 from kschedctl.objects.kinds import object_key
-from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.meta import Condition, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.framework.versions.feature_gates import FeatureGates
 from kschedctl.simulation.modes import ReplicaMode, RolloutMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.pvc_binding import assumed_volume_objects, resolve_storage_class, sync_unbound_claim
@@ -35,11 +36,13 @@ from kschedctl.simulation.volume_topology import ImmediateVolumes
 from kschedctl.workloads import Workload, WorkloadKey, with_generated_claims
 from kschedctl.workloads.claim_cleanup import owned_generated_claims, released_claims
 from kschedctl.workloads.limits import check_generated_pod_count
+from kschedctl.workloads.readiness import is_ready, is_starting, revision_of, unready_revisions
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 
 OVERDUE_TIMESTAMP: Final = "1970-01-01T00:00:00Z"
 """The deletionTimestamp of a pod that is stuck terminating after its grace period."""
 _TERMINATING_TIMESTAMP: Final = "9999-01-01T00:00:00Z"
+_NOT_READY: Final = (Condition(type="Ready", status="False"),)
 
 
 class ShutdownMode(Enum):
@@ -96,6 +99,7 @@ class ApiState(Store):
         loaded: The objects before any change.
         session: The scheduler and its cache. None until the simulation starts.
         autoscaling: Whether and how node autoscalers act. The simulator sets it from the session.
+        snapshot_time: When the cluster was read, in seconds since 1970, if the input says.
         order: Decides the races and random choices of controllers.
         immediate_volumes: Chooses the zones of volumes that are provisioned without a pod.
         scale_up: The nodes that autoscalers added, and why other pods got none.
@@ -126,6 +130,8 @@ class ApiState(Store):
         self.session: Session | None = None
         self.autoscaling = AutoscalingSettings(LoadedCluster(()))
         self.order = EventOrder()
+        self.snapshot_time: float | None = None
+        self._gates: FeatureGates | None = None
         self.uncreated_pods: dict[Key, bool] = {}
         self.max_equivalent_pods: int | None = None
         self.loaded = self.snapshot()
@@ -136,6 +142,15 @@ class ApiState(Store):
     def of_cache(cls, cluster: ClusterState) -> ApiState:
         """Return the objects of a scheduler's cache, without its pending pods. Bound pods are read on demand."""
         return cls([*cluster.nodes_by_addition(), *cluster.objects], partial(_bound_pods, cluster))
+
+    def configure(self, session: Session) -> None:
+        """Take the time and the feature gates from a session. Controllers need them before the scheduler starts."""
+        looked_at, self._gates = session.cluster.looked_at, session.scheduler.configuration.gates
+        self.snapshot_time = None if looked_at is None else looked_at / 1e9
+
+    def is_gate_enabled(self, name: str) -> bool:
+        """Return whether a feature gate is on."""
+        return self._gates is not None and self._gates.enabled(name)
 
     def _reset_run_state(self) -> None:
         self.watch = WatchEvents()
@@ -305,10 +320,25 @@ class ApiState(Store):
             "",
             pod_record,
         )
-        self._write_journaled(Pod, tracked_pod.key, running_pod(pod_record.pod, node))
+        pod = running_pod(pod_record.pod, node)
+        if not self._becomes_ready(pod):
+            pod = replace(pod, status=replace(pod.status, conditions=_NOT_READY))
+        self._write_journaled(Pod, tracked_pod.key, pod)
         for owner in pod_record.pod.metadata.owner_references:
             if owner.kind == "StatefulSet":
                 self.watch.bound.append(tracked_pod)
+
+    def is_available(self, pod: Pod) -> bool:
+        """Return whether a pod is ready, or is starting in the input and expected to become ready."""
+        if not pod.spec.node_name or pod_key(pod) in self.uncreated_pods:
+            return False
+        return is_ready(pod) or (is_starting(pod, self.snapshot_time) and self._becomes_ready(pod))
+
+    def _becomes_ready(self, pod: Pod) -> bool:
+        """Assume that a pod becomes ready, unless the other pods of its revision all failed to."""
+        loaded = self.autoscaling.loaded
+        revisions = loaded.cached(unready_revisions, lambda: unready_revisions(loaded.objects, self.snapshot_time))
+        return not revisions or revision_of(pod) not in revisions
 
     def assign(self, tracked_pod: TrackedPod, pod_record: PodRecord, node: str) -> None:
         """Hand a pending pod to a node's kubelet, as a scheduler other than kube-scheduler does."""

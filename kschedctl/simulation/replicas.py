@@ -6,14 +6,18 @@ from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
+from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.replica_sets import get_pods_to_delete, scale_proportionally
+from kschedctl.simulation.store import pod_key
 from kschedctl.workloads import Expansion, Workload, replica_count, workload_key
 from kschedctl.workloads.daemon_set import expand_daemon_set, pinned_node
-from kschedctl.workloads.deletion_order import job_deletion_order, replica_deletion_order
+from kschedctl.workloads.deletion_order import job_deletion_order
 from kschedctl.workloads.job import concurrent_pods, expand_job, idle_reason, replaces_only_failed_pods
 from kschedctl.workloads.paused_deployments import is_paused, with_effective_template
 from kschedctl.workloads.replica_sets import expand_deployment, expand_replicas, is_owned_by_deployment
 from kschedctl.workloads.stateful_set import desired_ordinals, expand_missing_replicas, pod_ordinal
+from kschedctl.workloads.stateful_set_update import condemned_to_delete
 from kschedctl.workloads.workload import ReplicatedWorkload
 
 
@@ -32,24 +36,49 @@ def scale(api_state: ApiState, workload: Workload, replicas: int) -> None:
     if (applied_workload := api_state.deployed.get(key)) is not None:
         api_state.deployed[key] = replace(applied_workload, scaled=True)
         return
-    delete_surplus_pods(api_state, scaled_workload)
+    if not scale_proportionally(api_state, scaled_workload, workload):
+        delete_surplus_pods(api_state, scaled_workload)
     api_state.scaled_workloads.setdefault(key)
 
 
 def delete_surplus_pods(api_state: ApiState, workload: Workload) -> None:
     """Delete a workload's surplus pods in the order that its controller uses."""
     if isinstance(workload, StatefulSet):
-        ordinals = desired_ordinals(workload)
-        for pod in api_state.pods_of(workload):
-            if pod_ordinal(pod.name) not in ordinals and api_state.is_active(pod):
-                api_state.remove(pod)
+        _delete_condemned_pods(api_state, workload)
         return
     if isinstance(workload, DaemonSet):
         return
     pods = list(filter(api_state.is_active, api_state.pods_of(workload)))
-    deletion_order = job_deletion_order if isinstance(workload, Job) else replica_deletion_order
-    for pod in deletion_order(pods)[: max(len(pods) - _desired_count(workload, len(pods)), 0)]:
+    size = _desired_count(workload, len(pods))
+    if isinstance(workload, Job):
+        surplus_pods = job_deletion_order(pods, api_state.order.rank)[: max(len(pods) - size, 0)]
+    else:
+        surplus_pods = get_pods_to_delete(api_state, pods, size, pods)
+    for pod in surplus_pods:
         api_state.remove(pod)
+
+
+def condemned_pods(api_state: ApiState, stateful_set: StatefulSet) -> list[Pod]:
+    """Return the replicas that a StatefulSet has yet to delete."""
+    ordinals = desired_ordinals(stateful_set)
+    pods = api_state.pods_of(stateful_set)
+    return [pod for pod in pods if pod_ordinal(pod.name) not in ordinals and api_state.is_active(pod)]
+
+
+def _delete_condemned_pods(api_state: ApiState, stateful_set: StatefulSet) -> None:
+    for pod in condemned_pods(api_state, stateful_set):
+        if pod_key(pod) in api_state.uncreated_pods:
+            api_state.remove(pod)
+    pods = condemned_pods(api_state, stateful_set)
+    unavailable = {
+        pod_ordinal(pod.name)
+        for pod in api_state.pods_of(stateful_set)
+        if api_state.is_active(pod) and not api_state.is_available(pod)
+    }
+    ordinals = set(condemned_to_delete(stateful_set, [pod_ordinal(pod.name) for pod in pods], unavailable))
+    for pod in pods:
+        if pod_ordinal(pod.name) in ordinals:
+            api_state.remove(pod)
 
 
 def create_missing_pods(api_state: ApiState, workload: Workload, max_pods: int | None) -> None:

@@ -53,6 +53,7 @@ class Simulator:
             failed_domains, api_state.autoscaling = api_state.autoscaling.failed_domains, session.autoscaling
             api_state.fail_domains(failed_domains)
         api_state.session = session
+        api_state.configure(session)
         self.controllers = controllers or [controller_type() for controller_type in CONTROLLERS]
         self.make_loop: Callable[[Informer, ReportingOptions], SchedulerLoop] = InFlightLoop
         self.reporting = ReportingOptions()
@@ -73,6 +74,7 @@ class Simulator:
             options: The scheduler options.
             pending: Whether to schedule the pods that are already pending.
         """
+        api_state.configure(loaded_session)
         controllers = [controller_type() for controller_type in CONTROLLERS]
         for controller in controllers:
             controller.reconcile(api_state)

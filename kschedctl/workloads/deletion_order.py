@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from kschedctl.objects.go_semantics import parse_int
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.times import epoch_seconds
 from kschedctl.workloads.readiness import is_ready
 
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
@@ -17,28 +19,56 @@ _PHASE_RANKS = {"Pending": 0, "Unknown": 1}
 _RUNNING_RANK = 2
 
 
-def replica_deletion_order(pods: Iterable[Pod]) -> list[Pod]:
-    """Sort pods in the order that a ReplicaSet deletes them.
+def _no_rank(_name: str) -> int:
+    return 0
 
-    The criteria, in order: unassigned, earlier phase, not ready, lower deletion cost, more replicas on the
-    same node, newer. Time since becoming ready and restart counts are ignored.
+
+def replica_deletion_order(
+    pods: Iterable[Pod],
+    related_pods: Iterable[Pod] | None = None,
+    *,
+    now: float | None = None,
+    rank: Callable[[str], int] = _no_rank,
+) -> list[Pod]:
+    """Sort pods in the order that a ReplicaSet deletes them, as upstream ActivePodsWithRanks does.
+
+    The criteria, in order: unassigned, earlier phase, not ready, lower deletion cost, more related pods on the same
+    node, younger, lower UID. Snapshots lack the time since a pod became ready, so its start time stands in.
+
+    Args:
+        pods: The pods of one ReplicaSet.
+        related_pods: The active pods of all ReplicaSets of its Deployment. Defaults to `pods`.
+        now: The time in seconds since 1970. With it, ages with the same binary logarithm are equal.
+        rank: Breaks ties by pod name, ahead of the UID.
     """
     candidate_pods = list(pods)
-    pods_per_node = Counter(pod.spec.node_name for pod in candidate_pods)
-    newest_first = _newest_first(candidate_pods)
+    pods_per_node = Counter(pod.spec.node_name for pod in (candidate_pods if related_pods is None else related_pods))
     return sorted(
-        newest_first, key=lambda pod: (*_health_rank(pod), _deletion_cost(pod), -pods_per_node[pod.spec.node_name])
+        candidate_pods,
+        key=lambda pod: (
+            *_health_rank(pod),
+            _deletion_cost(pod),
+            -pods_per_node[pod.spec.node_name],
+            _age_rank(pod, now),
+            rank(pod.name),
+            pod.uid,
+        ),
     )
 
 
-def job_deletion_order(pods: Iterable[Pod]) -> list[Pod]:
-    """Sort pods in a Job's deletion order: as for a ReplicaSet, but without deletion cost and colocation."""
-    return sorted(_newest_first(pods), key=_health_rank)
+def job_deletion_order(pods: Iterable[Pod], rank: Callable[[str], int] = _no_rank) -> list[Pod]:
+    """Sort pods in a Job's deletion order, as upstream ActivePods does: by health, and then youngest first."""
+    return sorted(pods, key=lambda pod: (*_health_rank(pod), _age_rank(pod, None), rank(pod.name), pod.name))
 
 
-def _newest_first(pods: Iterable[Pod]) -> list[Pod]:
-    name_sorted_pods = sorted(pods, key=lambda pod: pod.name)
-    return sorted(name_sorted_pods, key=lambda pod: pod.metadata.creation_timestamp or "", reverse=True)
+def _age_rank(pod: Pod, now: float | None) -> float:
+    """Follow upstream logarithmicRankDiff, which counts nanoseconds. A simulated pod has no time and is youngest."""
+    timestamp = pod.status.start_time or pod.metadata.creation_timestamp
+    if not timestamp or (started_at := epoch_seconds(timestamp)) is None:
+        return -math.inf
+    if now is None:
+        return -started_at
+    return int(math.log2((now - started_at) * 1e9)) if now > started_at else -1
 
 
 def _health_rank(pod: Pod) -> tuple[bool, int, bool]:

@@ -36,8 +36,12 @@ def idle_reason(job: Job) -> str:
 
 
 def replaces_only_failed_pods(job: Job) -> bool:
-    """Return whether the Job waits for a pod to terminate fully before replacing it."""
-    return job.spec.pod_replacement_policy == "Failed"
+    """Return whether the Job waits for a pod to terminate fully before replacing it.
+
+    That is the default with a `podFailurePolicy`, as in upstream SetDefaults_Job.
+    """
+    policy = job.spec.pod_replacement_policy
+    return policy == "Failed" if policy else job.spec.pod_failure_policy is not None
 
 
 def fails_after_evictions(job: Job, eviction_count: int) -> bool:

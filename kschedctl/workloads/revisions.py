@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.go_semantics import parse_int
 from kschedctl.objects.pod import Pod
 from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
-from kschedctl.workloads.deletion_order import replica_deletion_order
 from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.replica_sets import is_owned_by_deployment, is_same_template
 from kschedctl.workloads.stateful_set import REVISION_LABEL, desired_ordinals, pod_ordinal
@@ -51,16 +52,24 @@ def outdated_pods(
 def remaining_rollout(
     workload: Workload, pods: Sequence[Pod], old_revision_pods: Sequence[Pod], desired_pods: Sequence[Pod]
 ) -> tuple[Sequence[Pod], Sequence[Pod]]:
-    """Return the `desired_pods` pods that have yet to be created, and the existing `pods` that cover the others."""
+    """Return the `desired_pods` that a rollout may yet create, and the existing `pods` that are up to date."""
     outdated_names = {pod.name for pod in old_revision_pods}
     updated_pods = [pod for pod in pods if pod.name not in outdated_names and not pod.is_terminating]
     if not updated_pods or isinstance(workload, Deployment):
-        return desired_pods[len(updated_pods) :], replica_deletion_order(updated_pods)[::-1][: len(desired_pods)]
+        return desired_pods, updated_pods
     slot_key: Callable[[Pod], str] = pinned_node if isinstance(workload, DaemonSet) else lambda pod: pod.name
     filled_slots = set(map(slot_key, updated_pods)) & set(map(slot_key, desired_pods))
-    return [p for p in desired_pods if slot_key(p) not in filled_slots], [
-        p for p in updated_pods if slot_key(p) in filled_slots
-    ]
+    revision = updated_pods[0].metadata.labels.get(REVISION_LABEL)
+    return (
+        [_with_revision(pod, revision) for pod in desired_pods if slot_key(pod) not in filled_slots],
+        [pod for pod in updated_pods if slot_key(pod) in filled_slots],
+    )
+
+
+def _with_revision(pod: Pod, revision: str | None) -> Pod:
+    """Replace the simulated revision label with the real one."""
+    labels = {**pod.metadata.labels, REVISION_LABEL: revision} if revision else pod.metadata.labels
+    return replace(pod, metadata=replace(pod.metadata, labels=labels))
 
 
 def _old_replica_sets(deployment: Deployment, replica_sets: Sequence[ReplicaSet]) -> set[str]:

@@ -93,9 +93,10 @@ class DaemonSetRollout(WorkloadRollout):
         if not self._is_on_delete:
             api_state.outdated_pods.update(map(pod_key, self._old_pods()))
 
-    def on_idle(self, api_state: ApiState) -> bool:
+    def step(self) -> bool:
         """Fix nodes that have a pod too many or too few, whatever the strategy. Otherwise replace the next batch."""
-        old_pods = self._old_pods()
+        api_state = self._api_state
+        old_pods = api_state.order.shuffled(self._old_pods(), name=lambda pod: pod.name)  # upstream iterates a map
         misscheduled_pods = (
             [] if self._has_started else [pod for pod in old_pods if not self._should_continue_running(pod)]
         )

@@ -5,71 +5,75 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.rollout import WorkloadRollout
-from kschedctl.workloads import replica_count
+from kschedctl.simulation.replica_sets import (
+    add_replicas,
+    get_pods_to_delete,
+    pods_by_replica_set,
+    replica_set_age_key,
+)
+from kschedctl.workloads.deployment import ReplicaSetSize, is_scaling_event, resolve_fenceposts, rollout_rolling, scale
 
-_DEFAULT_PERCENT = "25%"
-
-
-def resolve_fenceposts(workload: Deployment, replicas: int) -> tuple[int, int]:
-    """Resolve `maxSurge` and `maxUnavailable` to numbers, as upstream ResolveFenceposts does."""
-    rolling_update = workload.spec.strategy.rolling_update if workload.spec.strategy else None
-    max_surge = (
-        rolling_update.max_surge if rolling_update and rolling_update.max_surge is not None else _DEFAULT_PERCENT
-    )
-    max_unavailable = (
-        rolling_update.max_unavailable
-        if rolling_update and rolling_update.max_unavailable is not None
-        else _DEFAULT_PERCENT
-    )
-    rollout_limits = (
-        scaled_value(max_surge, replicas, round_up=True),
-        scaled_value(max_unavailable, replicas, round_up=False),
-    )
-    # If both round to zero, upstream allows one unavailable pod so that the rollout can proceed.
-    return rollout_limits if any(rollout_limits) else (0, 1)
+__all__ = ["DeploymentRollout", "resolve_fenceposts"]
 
 
 class DeploymentRollout(WorkloadRollout):
-    """Scales the old ReplicaSets down and the new one up."""
+    """Scales the old ReplicaSets down and the new one up. `previous` is the Deployment before it was applied."""
 
     def __init__(
-        self, api_state: ApiState, workload: Deployment, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
+        self,
+        api_state: ApiState,
+        workload: Deployment,
+        new_pods: Sequence[Pod],
+        updated_pods: Sequence[Pod] = (),
+        previous: Deployment | None = None,
     ) -> None:
         super().__init__(api_state, workload, new_pods, updated_pods)
-        replicas = replica_count(workload) or 0
-        max_surge, max_unavailable = resolve_fenceposts(workload, replicas)
-        replicas -= len(updated_pods)
-        self._max_pods, self._min_available = replicas + max_surge, replicas - max_unavailable
+        self._deployment, self._is_complete = workload, False
+        self._scaled_from = previous if previous and is_scaling_event(workload, previous) else None
         self._has_claims = any(v.persistent_volume_claim for v in workload.spec.template.spec.volumes)
 
-    def on_idle(self, api_state: ApiState) -> bool:
-        """Delete as many old pods as `maxUnavailable` allows, then create as many new ones as `maxSurge` allows."""
-        if not self._old_pod_keys and not self._pods_to_create:
+    def step(self) -> bool:
+        """Follow upstream syncDeployment: a changed `replicas` resizes the existing ReplicaSets before the rollout."""
+        if self._is_complete:
             return False
-        old_pods = self._old_pods()
-        unready_pods, ready_pods = self._split_by_readiness(old_pods)
-        started_count = sum(tracked_pod.placed for tracked_pod in self._created_pods) - len(
-            list(self._multi_attach_errors())
-        )
-        max_scale_down = len(ready_pods) + started_count - len(self._unready_updated_pods()) - self._min_available
+        api_state = self._api_state
+        replica_sets = [*pods_by_replica_set(api_state, self._old_pods()), self._updated_pods()]
+        sizes = [ReplicaSetSize(len(pods), len(self._split_by_readiness(pods)[1])) for pods in replica_sets]
+        *old_sets, new_set = sizes
+        new_set.available -= len(list(self._multi_attach_errors()))
+        if self._scaled_from is not None:
+            by_age = sorted(range(len(sizes)), key=lambda index: replica_set_age_key(api_state, replica_sets[index]))
+            scale(self._deployment, self._scaled_from, [sizes[index] for index in by_age])
+            self._scaled_from = None
+        rollout_rolling(self._deployment, new_set, old_sets)
+        self._is_complete = not any(old_set.replicas for old_set in old_sets)
+        has_changed = self._manage_replicas(replica_sets, [size.replicas for size in sizes])
+        self._step_count += has_changed
+        return has_changed
+
+    def _manage_replicas(self, replica_sets: Sequence[Sequence[Pod]], sizes: Sequence[int]) -> bool:
+        """Bring each ReplicaSet to its size, and return whether any changed. The last is the new one."""
+        related_pods = [pod for pods in replica_sets for pod in pods]
         pods_to_delete = [
-            *unready_pods[: max(max_scale_down + len(unready_pods), 0)],
-            *ready_pods[: max(max_scale_down, 0)],
+            pod
+            for pods, size in zip(replica_sets, sizes, strict=True)
+            for pod in get_pods_to_delete(self._api_state, pods, size, related_pods)
         ]
         self._delete_pods(pods_to_delete)
-        max_scale_up = max(self._max_pods - len(old_pods) + len(pods_to_delete) - len(self._created_pods), 0)
-        pods_created_now, self._pods_to_create = (
-            self._pods_to_create[:max_scale_up],
-            self._pods_to_create[max_scale_up:],
-        )
-        self._create_pods(pods_created_now)
-        self._step_count += bool(pods_created_now or pods_to_delete)
-        return bool(pods_created_now or pods_to_delete)
+        added_old_pods = {
+            tracked_pod.pod.name: tracked_pod.key
+            for pods, size in zip(replica_sets[:-1], sizes, strict=False)
+            for tracked_pod in add_replicas(self._api_state, pods, size)
+        }
+        self._old_pod_keys |= added_old_pods
+        missing_count = max(sizes[-1] - len(replica_sets[-1]), 0)
+        new_pods, self._pods_to_create = self._pods_to_create[:missing_count], self._pods_to_create[missing_count:]
+        self._create_pods(new_pods)
+        return bool(pods_to_delete or added_old_pods or new_pods)
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
         message = f"deleting the remaining {len(old_pods)} old pods would exceed maxUnavailable"

@@ -10,6 +10,7 @@ from kschedctl.simulation.controllers.fargate import FargateScheduler
 from kschedctl.simulation.controllers.helm import HelmController
 from kschedctl.simulation.controllers.horizontal_autoscaler import HorizontalAutoscaler
 from kschedctl.simulation.controllers.persistent_volume import PersistentVolumeController
+from kschedctl.simulation.controllers.stateful_set import StatefulSetClaimController
 from kschedctl.simulation.controllers.workloads import WorkloadController
 
 CONTROLLERS: Final[list[type[Controller]]] = [
@@ -17,6 +18,7 @@ CONTROLLERS: Final[list[type[Controller]]] = [
     HorizontalAutoscaler,
     HelmController,
     WorkloadController,
+    StatefulSetClaimController,
     PersistentVolumeController,
     FargateScheduler,
 ]

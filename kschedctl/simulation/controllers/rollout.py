@@ -54,9 +54,19 @@ class WorkloadRollout(Controller):
         self._stuck_pods: list[Pod] = []
         self._created_pods: dict[TrackedPod, None] = {}
         self._workload_key, self._step_count = workload_key(workload), 0
+        self._has_waited = False
         pods = replica_deletion_order(api_state.pods_of(workload))
         self._delete_pods([pod for pod in pods if pod.is_terminating])
         self._old_pod_keys = {pod.name: pod_key(pod) for pod in pods if not pod.is_terminating}
+
+    def on_idle(self, api_state: ApiState) -> bool:
+        """Take a step. By now, the pods that were starting when the workload was applied are ready."""
+        self._has_waited = True
+        return self.step()
+
+    def step(self) -> bool:
+        """Create and delete the pods that are due, and return whether there were any."""
+        raise NotImplementedError
 
     def result(self) -> RolloutResult:
         """Return the result so far."""
@@ -114,22 +124,21 @@ class WorkloadRollout(Controller):
             if pod_name not in self._updated_pod_names and (pod := api_state.pod(key))
         ]
 
+    def _updated_pods(self) -> list[Pod]:
+        """Return the active pods of the new revision. Call `_old_pods` first."""
+        keys = [self._old_pod_keys[name] for name in sorted(self._updated_pod_names) if name in self._old_pod_keys]
+        keys += [tracked_pod.key for tracked_pod in self._created_pods if not tracked_pod.withdrawn]
+        return [pod for key in keys if (pod := self._api_state.pod(key))]
+
     def _unready_updated_pods(self) -> list[Pod]:
-        """Return the `updated` pods, or their replacements, that are not ready. Call `_old_pods` first."""
-        updated_pod_keys = (
-            self._old_pod_keys[pod_name]
-            for pod_name in sorted(self._updated_pod_names)
-            if pod_name in self._old_pod_keys
-        )
-        return self._split_by_readiness(filter(None, map(self._api_state.pod, updated_pod_keys)))[0]
+        """Return the pods of the new revision that are not ready. Call `_old_pods` first."""
+        return self._split_by_readiness(self._updated_pods())[0]
 
     def _split_by_readiness(self, pods: Iterable[Pod]) -> tuple[list[Pod], list[Pod]]:
         """Split pods into those that are not ready and those that are."""
         unready_and_ready: tuple[list[Pod], list[Pod]] = ([], [])
         for pod in pods:
-            unready_and_ready[
-                bool(pod.spec.node_name) and is_ready(pod) and pod_key(pod) not in self._api_state.uncreated_pods
-            ].append(pod)
+            unready_and_ready[self._api_state.is_available(pod) and (self._has_waited or is_ready(pod))].append(pod)
         return unready_and_ready
 
     def _create_pods(self, pods: Iterable[Pod]) -> None:
@@ -148,7 +157,7 @@ class WorkloadRollout(Controller):
 class RecreateRollout(WorkloadRollout):
     """Deletes all old pods, and creates the new ones once they are gone."""
 
-    def on_idle(self, api_state: ApiState) -> bool:
+    def step(self) -> bool:
         """Take the next of the two steps."""
         self._step_count = 1
         if old_pods := self._old_pods():

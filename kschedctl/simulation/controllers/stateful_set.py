@@ -1,4 +1,4 @@
-"""The update strategies of a StatefulSet. `pod_creation` applies its `podManagementPolicy`."""
+"""The update strategies of a StatefulSet, and its PVCs. `pod_creation` creates its replicas in order."""
 
 from __future__ import annotations
 
@@ -6,15 +6,42 @@ from collections.abc import Sequence
 
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, WorkloadRollout
-from kschedctl.simulation.store import pod_key
-from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
-from kschedctl.workloads.stateful_set_update import update_partition, uses_on_delete_strategy
+from kschedctl.simulation.store import Key, pod_key
+from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set, pod_ordinal
+from kschedctl.workloads.stateful_set_update import (
+    condemned_to_delete,
+    replicas_to_update,
+    update_partition,
+    uses_on_delete_strategy,
+)
+
+
+class StatefulSetClaimController(Controller):
+    """Recreates the deleted PVC of an unbound replica, as upstream createMissingPersistentVolumeClaims does."""
+
+    def __init__(self) -> None:
+        self._deleted_claims: dict[Key, None] = {}
+
+    def reconcile(self, api_state: ApiState) -> None:
+        """Remember each deleted PVC until a replica that is not bound needs it."""
+        for (kind, key), old_object in api_state.watch.objects.items():
+            if kind is PersistentVolumeClaim and old_object and not api_state.find(kind, key[1], key[0]):
+                self._deleted_claims[key] = None
+        for pod in api_state.pods_on([""]) if self._deleted_claims else ():
+            owner = pod.metadata.controller
+            if owner and (stateful_set := api_state.find(StatefulSet, owner.name, pod.namespace)):
+                for claim in expand_stateful_set(stateful_set, [pod_ordinal(pod.name)]).others:
+                    if owner.kind == "StatefulSet" and (claim.namespace, claim.name) in self._deleted_claims:
+                        del self._deleted_claims[claim.namespace, claim.name]
+                        api_state.create(claim)
 
 
 class StatefulSetRollout(WorkloadRollout):
-    """Creates missing replicas, deletes surplus ones, and then replaces one at a time, highest ordinal first.
+    """Creates missing replicas, deletes surplus ones, and then replaces outdated ones, highest ordinal first.
 
     With the Recreate strategy, it first deletes all outdated replicas.
     """
@@ -27,36 +54,30 @@ class StatefulSetRollout(WorkloadRollout):
         self._new_pod_by_ordinal = {pod_ordinal(pod.name): pod for pod in new_pods}
         api_state.outdated_pods.update(map(pod_key, self._outdated_pods(self._old_pods())))
 
-    def on_idle(self, api_state: ApiState) -> bool:
-        """Take the next step, once all new pods are scheduled."""
-        old_pods = self._old_pods()
-        update_strategy = self._workload.spec.update_strategy
-        if (
-            update_strategy is not None
-            and update_strategy.type == "Recreate"
-            and (outdated_pods := self._outdated_pods(old_pods))
-        ):
-            self._delete_pods(outdated_pods)
+    def step(self) -> bool:
+        """Follow upstream updateStatefulSet."""
+        workload, old_pods = self._workload, self._old_pods()
+        outdated_pods = {pod_ordinal(pod.name): pod for pod in self._outdated_pods(old_pods)}
+        if outdated_pods and workload.spec.update_strategy and workload.spec.update_strategy.type == "Recreate":
+            self._delete_pods(outdated_pods.values())
             return True
         if missing_ordinals := sorted(self._new_pod_by_ordinal.keys() - {pod_ordinal(pod.name) for pod in old_pods}):
             self._step_count += len(missing_ordinals)
             self._create_pods([self._new_pod_by_ordinal.pop(ordinal) for ordinal in missing_ordinals])
             return True
-        outdated_pods = self._outdated_pods(old_pods)
-        if (
-            not outdated_pods
-            or self._blocking_reason(old_pods)
-            or self._unscheduled_pods()
-            or self._unready_updated_pods()
-        ):
+        if not outdated_pods or (creates_in_order(workload) and self._stuck_pods):
             return False
-        pod = max(
-            outdated_pods, key=lambda p: (pod_ordinal(p.name) not in self._desired_ordinals, pod_ordinal(p.name))
-        )
-        self._step_count += 1
-        self._delete_pods([pod])
-        self._create_pods(filter(None, [self._new_pod_by_ordinal.pop(pod_ordinal(pod.name), None)]))
-        return True
+        unready_pods = [*self._split_by_readiness(old_pods)[0], *self._unready_updated_pods()]
+        unavailable = {pod_ordinal(pod.name) for pod in (*unready_pods, *(t.pod for t in self._unscheduled_pods()))}
+        if condemned := [ordinal for ordinal in outdated_pods if ordinal not in self._desired_ordinals]:
+            ordinals = condemned_to_delete(workload, condemned, unavailable)
+        else:
+            has_gate = self._api_state.is_gate_enabled("MaxUnavailableStatefulSet")
+            ordinals = replicas_to_update(workload, outdated_pods.keys(), unavailable, has_max_unavailable=has_gate)
+        self._delete_pods([outdated_pods[ordinal] for ordinal in ordinals])
+        self._create_pods(filter(None, [self._new_pod_by_ordinal.pop(ordinal, None) for ordinal in sorted(ordinals)]))
+        self._step_count += bool(ordinals)
+        return bool(ordinals)
 
     def _outdated_pods(self, old_pods: Sequence[Pod]) -> list[Pod]:
         return [
@@ -66,13 +87,12 @@ class StatefulSetRollout(WorkloadRollout):
         ]
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
-        unready_pods = [
-            pod for pod in self._split_by_readiness(old_pods)[0] if pod_ordinal(pod.name) in self._desired_ordinals
-        ]
-        if not unready_pods or not creates_in_order(self._workload) or not self._outdated_pods(old_pods):
+        if not self._outdated_pods(old_pods):
             return ""
-        first_unready_pod = min(unready_pods, key=lambda pod: pod_ordinal(pod.name))
-        return f"{first_unready_pod.full_name}: not ready, and OrderedReady waits for it"
+        if not (unready_pods := self._split_by_readiness(old_pods)[0]):
+            return super()._blocking_reason(old_pods)
+        effect = "OrderedReady waits for it" if creates_in_order(self._workload) else "it counts toward maxUnavailable"
+        return f"{min(unready_pods, key=lambda pod: pod_ordinal(pod.name)).full_name}: not ready, and {effect}"
 
     def _kept_reason(self) -> str:
         return (

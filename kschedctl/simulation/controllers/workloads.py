@@ -15,8 +15,10 @@ from kschedctl.simulation.controllers.deployment import DeploymentRollout
 from kschedctl.simulation.controllers.rollout import RecreateRollout, WorkloadRollout
 from kschedctl.simulation.controllers.stateful_set import StatefulSetRollout
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.replicas import create_expansion, create_missing_pods, delete_surplus_pods
-from kschedctl.workloads import Expansion, Workload, expand
+from kschedctl.simulation.replica_sets import scale_proportionally
+from kschedctl.simulation.replicas import condemned_pods, create_expansion, create_missing_pods, delete_surplus_pods
+from kschedctl.workloads import Expansion, Workload, WorkloadKey, expand, workload_key
+from kschedctl.workloads.deployment import is_rolling_update
 from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.revisions import remaining_rollout
 from kschedctl.workloads.stateful_set import expand_missing_replicas, pod_ordinal
@@ -33,6 +35,7 @@ class WorkloadController(Controller):
 
     def __init__(self) -> None:
         self.rollouts: list[WorkloadRollout] = []
+        self._shrinking_sets: dict[WorkloadKey, None] = {}
 
     def reconcile(self, api_state: ApiState) -> None:
         """Create missing pods, and take the first step of each new rollout."""
@@ -45,16 +48,36 @@ class WorkloadController(Controller):
         earlier_rollout_count = len(self.rollouts)
         for key in scaled_workloads:
             if key not in applied_workloads and (workload := api_state.ownership.workload(key)) is not None:
-                create_missing_pods(api_state, workload, _max_pods(api_state, workload))
+                self._finish_scaling(api_state, workload)
         for key, applied_workload in applied_workloads.items():
             if (workload := api_state.ownership.workload(key)) is not None:
                 self._sync_applied_workload(api_state, workload, applied_workload)
         for rollout in self.rollouts[earlier_rollout_count:]:
-            rollout.on_idle(api_state)
+            rollout.step()
 
     def on_idle(self, api_state: ApiState) -> bool:
-        """Advance every rollout by one step."""
-        return sum(rollout.on_idle(api_state) for rollout in self.rollouts) > 0
+        """Advance every rollout by one step, and retry the StatefulSets whose scale-down had to wait."""
+        removed_count = len(api_state.removed_pods)
+        for key in list(self._shrinking_sets):
+            self._retry_scale_down(api_state, key)
+        return sum(rollout.on_idle(api_state) for rollout in self.rollouts) > 0 or (
+            len(api_state.removed_pods) > removed_count
+        )
+
+    def _finish_scaling(self, api_state: ApiState, workload: Workload) -> None:
+        create_missing_pods(api_state, workload, _max_pods(api_state, workload))
+        if isinstance(workload, StatefulSet) and condemned_pods(api_state, workload):
+            self._shrinking_sets[workload_key(workload)] = None
+
+    def _retry_scale_down(self, api_state: ApiState, key: WorkloadKey) -> None:
+        note = f"{key}: not scaled down, as OrderedReady waits for a replica that is not ready"
+        api_state.notes[:] = [other_note for other_note in api_state.notes if other_note != note]
+        if isinstance(workload := api_state.ownership.workload(key), StatefulSet):
+            delete_surplus_pods(api_state, workload)
+            if condemned_pods(api_state, workload):
+                api_state.notes.append(note)
+                return
+        del self._shrinking_sets[key]
 
     def _sync_applied_workload(
         self, api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload
@@ -65,8 +88,9 @@ class WorkloadController(Controller):
             else pods_left_to_roll(api_state, workload, applied_workload)
         )
         if not old_pods and _is_scale_only(workload, applied_workload):
-            delete_surplus_pods(api_state, workload)
-            create_missing_pods(api_state, workload, _max_pods(api_state, workload))
+            if not (is_paused(workload) and scale_proportionally(api_state, workload, applied_workload.before)):
+                delete_surplus_pods(api_state, workload)
+                self._finish_scaling(api_state, workload)
             return
         expansion = _expand_applied_workload(api_state, workload, applied_workload, old_pods)
         create_expansion(
@@ -74,15 +98,20 @@ class WorkloadController(Controller):
         )
         if old_pods:
             new_pods, updated_pods = remaining_rollout(workload, api_state.pods_of(workload), old_pods, expansion.pods)
-            self.rollouts.append(_new_rollout(api_state, workload, new_pods, updated_pods))
+            self.rollouts.append(_new_rollout(api_state, workload, new_pods, updated_pods, applied_workload.before))
 
 
 def _new_rollout(
-    api_state: ApiState, workload: Workload, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
+    api_state: ApiState,
+    workload: Workload,
+    new_pods: Sequence[Pod],
+    updated_pods: Sequence[Pod] = (),
+    previous: Workload | None = None,
 ) -> WorkloadRollout:
     match workload:
-        case Deployment() if workload.spec.strategy is None or workload.spec.strategy.type != "Recreate":
-            return DeploymentRollout(api_state, workload, new_pods, updated_pods)
+        case Deployment() if is_rolling_update(workload):
+            previous = previous if isinstance(previous, Deployment) else None
+            return DeploymentRollout(api_state, workload, new_pods, updated_pods, previous)
         case StatefulSet():
             return StatefulSetRollout(api_state, workload, new_pods, updated_pods)
         case DaemonSet():
