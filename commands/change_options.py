@@ -69,9 +69,14 @@ class ChangeOptions(Struct, frozen=True):
         Texts, _change_option("patch", "Apply JSON merge patches, matched by kind and metadata.name.")
     ] = None
     fail_mode: Annotated[
-        FailMode,
-        typer.Option("--fail-mode", help="Whether failed nodes are deleted (gone) or stay tainted as unreachable."),
-    ] = FailMode.GONE
+        FailMode | None,
+        typer.Option(
+            "--fail-mode",
+            help="Whether failed nodes are deleted (gone) or stay tainted as unreachable. By default they are "
+            "deleted, and a result that depends on it is uncertain.",
+            show_default=False,
+        ),
+    ] = None
     rollout: Annotated[
         RolloutMode,
         typer.Option(
@@ -126,7 +131,12 @@ class ChangeOptions(Struct, frozen=True):
     def _context(self, namespace: str | None) -> ChangeContext:
         from kschedctl.whatif.changes.change_context import ChangeContext
 
-        return ChangeContext(fail_mode=self.fail_mode, rollout=self.rollout, namespace=namespace)
+        return ChangeContext(
+            fail_mode=self.fail_mode or FailMode.GONE,
+            rollout=self.rollout,
+            namespace=namespace,
+            is_fail_mode_assumed=self.fail_mode is None,
+        )
 
 
 def _change_kind(field_name: str) -> str:

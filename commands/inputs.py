@@ -222,7 +222,11 @@ def read_scheduler_config(options: SchedulerOptions) -> WrittenScheduler:
 def scheduling_options(options: SchedulerOptions, *, every_failure: bool = False) -> SchedulingOptions:
     """Return the settings for choices that kube-scheduler makes at random."""
     return SchedulingOptions(
-        tie_break=options.tie_break, sampling=options.sampling, seed=options.seed, every_failure=every_failure
+        tie_break=options.tie_break,
+        sampling=options.sampling,
+        seed=options.seed,
+        every_failure=every_failure,
+        orders=options.orders,
     )
 
 

@@ -258,6 +258,18 @@ class SchedulerOptions(Struct, frozen=True):
         TieBreak, typer.Option("--tie-break", help="How to choose among nodes tied for the highest score.")
     ] = TieBreak.UPSTREAM
     seed: Annotated[int, typer.Option("--seed", metavar="N", help="Random seed.")] = 0
+    orders: Annotated[
+        int | None,
+        typer.Option(
+            "--orders",
+            metavar="N",
+            min=1,
+            max=1000,
+            help="Simulate a tight release, drain or failure in this many orders of events. 1 turns the repeats off. "
+            "Defaults to 10, or to fewer for a large simulation.",
+            show_default=False,
+        ),
+    ] = None
     sampling: Annotated[
         Sampling,
         typer.Option(

@@ -172,7 +172,8 @@ def plan(
             "headroom": [parse_headroom(argument_text) for argument_text in spare.headroom or []],
             "survive_nodes": failure_counts["nodes"],
             "survive_zones": failure_counts["zones"],
-            "fail_mode": changes.fail_mode,
+            "fail_mode": changes.fail_mode or FailMode.GONE,
+            "is_fail_mode_assumed": changes.fail_mode is None,
         }
         plan_report = _run_plan(
             loaded_cluster, shared_args, prices, shrink_options, observer, ignore_pending=ignore_pending
@@ -188,6 +189,7 @@ class _SharedRequestArgs(SimulationFields):
     survive_nodes: int
     survive_zones: int
     fail_mode: FailMode
+    is_fail_mode_assumed: bool
 
 
 def _run_plan(

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
     from kschedctl.whatif.evaluation.candidates import PodCandidates
     from kschedctl.whatif.manifests import ManifestSet
+    from kschedctl.whatif.orders import OrderComparison
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
     from kschedctl.whatif.scenarios.check_results import ExpectationResult
     from kschedctl.whatif.scenarios.scenario import DrainableExpectation, Expectations
@@ -290,6 +291,20 @@ class DrainedNodes(Subject, frozen=True):
     skip_wait_seconds: int = 0
 
 
+class RepeatedQuestion(Subject, frozen=True):
+    """What asking a question again under other assumptions has shown.
+
+    Attributes:
+        comparison: The orders of events, if they disagree.
+        fix: A change with which all of them pass, if one was found.
+        problem_if_unreachable: Why it fails if failed nodes stay unreachable, although the user chose no fail mode.
+    """
+
+    comparison: OrderComparison | None = None
+    fix: str = ""
+    problem_if_unreachable: str = ""
+
+
 class UpgradedPools(Subject, frozen=True):
     """The end of a node pool upgrade."""
 
@@ -384,7 +399,10 @@ class CheckedScenario(Subject, frozen=True):
             else []
         )
         failure_tolerance = FailureTolerance(
-            scenario_expectations.survives_nodes, scenario_expectations.survives_zones, scenario_expectations.fail_mode
+            scenario_expectations.survives_nodes,
+            scenario_expectations.survives_zones,
+            scenario_expectations.fail_mode,
+            scenario_expectations.is_fail_mode_assumed,
         )
         yield Disruptions(self.cluster, self.result, failure_tolerance, drains)
 

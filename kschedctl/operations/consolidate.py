@@ -44,6 +44,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
         survive_zones: How many simultaneous zone failures the remaining cluster must survive.
         most_walks: The maximum number of removal orders to try.
         fail_mode: What happens to the nodes that fail.
+        is_fail_mode_assumed: Report it if the result does not hold in the other fail mode.
     """
 
     catalogue: str | None = None
@@ -53,6 +54,7 @@ class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
     survive_zones: int = 0
     most_walks: int = DEFAULT_MAX_REMOVAL_ORDERS
     fail_mode: FailMode = FailMode.GONE
+    is_fail_mode_assumed: bool = False
 
 
 def consolidate(
@@ -90,7 +92,9 @@ def consolidate(
         question.headroom,
         () if catalog is None else catalog.shapes,
         question.keep,
-        FailureTolerance(question.survive_nodes, question.survive_zones, question.fail_mode),
+        FailureTolerance(
+            question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
+        ),
         question.most_walks,
     )
     explain_decision = make_explainer(prepared_simulation.head, every_failure=True)

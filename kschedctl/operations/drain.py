@@ -21,12 +21,14 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_suggestions, inspector
 from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.orders import repeat_question
 from kschedctl.operations.pod_group_fixes import with_group_fixes
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.drain.scale_down import scale_down_report
 from kschedctl.reports.upgrade.build import with_upgrade
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.targets import parse_selector
@@ -37,6 +39,8 @@ from kschedctl.whatif.disruption.scale_down.check_nodes import check_scale_down
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.disruption.upgrade_search import simulate_upgrade
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.simulate import SimulationSpec
 
 
 class DrainQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -76,7 +80,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     report_header, options, spec = (
         prepared_simulation.head,
         prepared_simulation.scheduling,
-        prepared_simulation.plan(record_events=question.timeline),
+        prepared_simulation.plan(record_events=question.timeline, measures_slack=cluster.options.orders != 1),
     )
     drain_options = DrainOptions(
         question.force,
@@ -85,7 +89,13 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         None if question.grace_period < 0 else question.grace_period,
     )
 
-    def run_drain(base_session: Session, *, find_surge: bool = False) -> tuple[DrainSimulation, int | None]:
+    def run_drain(
+        base_session: Session,
+        options: SchedulingOptions = options,
+        spec: SimulationSpec = spec,
+        *,
+        find_surge: bool = False,
+    ) -> tuple[DrainSimulation, int | None]:
         if question.upgrade is None:
             drain_result = drain_nodes(
                 base_session,
@@ -119,6 +129,9 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     report_header = prepared_simulation.checked(
         settled_cluster,
         DrainedNodes(drain_result, question.timeout, question.skip_wait_for_delete_timeout),
+        repeat_question(
+            Question(lambda *arguments: run_drain(*arguments)[0]), cluster.session, options, spec, drain_result
+        ),
         *([UpgradedPools(drain_result)] if isinstance(drain_result, UpgradeSimulation) else []),
     )
     report = drain_report(

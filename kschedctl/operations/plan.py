@@ -46,6 +46,7 @@ class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
         max_cost: The maximum hourly cost, or None for no limit.
         most_trials: The maximum number of node mixes to simulate.
         fail_mode: What happens to the nodes that fail.
+        is_fail_mode_assumed: Report it if the result does not hold in the other fail mode.
     """
 
     catalogue: str
@@ -55,6 +56,7 @@ class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
     max_cost: float | None = None
     most_trials: int = 200
     fail_mode: FailMode = FailMode.GONE
+    is_fail_mode_assumed: bool = False
 
 
 def plan(
@@ -110,7 +112,9 @@ def plan(
             place=Place(file=instance_types_file.path),
             hint="Save it again without --max-items or --no-paginate.",
         )
-    failure_tolerance = FailureTolerance(question.survive_nodes, question.survive_zones, question.fail_mode)
+    failure_tolerance = FailureTolerance(
+        question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
+    )
     report_header = prepared_simulation.checked(
         prepared_simulation.settled(node_plan.simulation, Effects(new_nodes=bool(node_templates), changes=True)),
         PlannedNodes(cluster.input, node_plan.simulation),

@@ -22,6 +22,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_suggestions, inspector
 from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.orders import repeat_question
 from kschedctl.operations.pod_group_fixes import with_group_fixes
 from kschedctl.operations.prepared import PreparedSimulation, head_of
 from kschedctl.operations.rollout_notes import spread_notes, surge_steps
@@ -31,6 +32,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.scheduler.arrivals import load_arrivals
 from kschedctl.simulation.scheduler.replay import ReplaySettings
 from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.simulate import simulate as run_plan
 
@@ -88,15 +90,21 @@ def simulate_with_report(
     stdin: BinaryIO | None = None,
     *,
     will_drain: bool = False,
+    repeats: bool = True,
 ) -> SimulationRun:
     """Like `simulate`, but take loaded manifests and also return the raw result.
 
-    Set `will_drain` if the caller will drain nodes afterward, to include the caveats for that.
+    Set `will_drain` if the caller will drain nodes afterward, to include the caveats for that. Unset `repeats` if
+    it has another idea of success, and so compares the orders of events itself.
     """
     prepared_simulation, wants_detail = PreparedSimulation(cluster, question, manifest_set), question.detail
     options, spec = (
         scheduling_options(cluster, question),
-        replace(simulation_spec(question, manifest_set, stdin), count_excess_pods=True),
+        replace(
+            simulation_spec(question, manifest_set, stdin),
+            count_excess_pods=True,
+            measures_slack=cluster.options.orders != 1,
+        ),
     )
     simulation_result = run_plan(
         cluster.session,
@@ -110,7 +118,10 @@ def simulate_with_report(
     settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=will_drain))
     report = simulation_report(
         simulation_result,
-        prepared_simulation.checked(settled_cluster),
+        prepared_simulation.checked(
+            settled_cluster,
+            *([repeat_question(Question(), cluster.session, options, spec, simulation_result)] if repeats else []),
+        ),
         changes=prepared_simulation.change_texts,
         rollout=str(question.rollout),
         locations=manifest_set.workload_locations,

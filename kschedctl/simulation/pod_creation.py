@@ -214,6 +214,11 @@ class PodCreation:
                 return
 
     @property
+    def had_contention(self) -> bool:
+        """Whether a pod had to wait for quota, or for a kubelet to admit it."""
+        return bool(self._quota_delay_reasons or self._over_quota_pods or self._quota_freed_by or self._rejected_pods)
+
+    @property
     def notes(self) -> list[str]:
         """Remarks on workloads that a quota delayed but did not block."""
         blocked_workloads = {

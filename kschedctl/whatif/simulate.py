@@ -158,6 +158,11 @@ class SimulationResult:
         """The rollouts that cannot continue."""
         return [rollout for rollout in self.rollouts if rollout.stuck]
 
+    @property
+    def obstacle(self) -> str:
+        """Why it does not succeed although every pod is scheduled."""
+        return next((f"the rollout of {r.workload} stops: {r.stuck}" for r in self.stuck_rollouts), "")
+
 
 def simulate(
     base_session: Session,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import count
 from typing import Final
 
@@ -29,10 +29,25 @@ _ACCELERATORS: Final = ("nvidia.com/gpu", "amd.com/gpu", "habana.ai/gaudi", "aws
 _EBS_ZONE: Final = "topology.ebs.csi.aws.com/zone"
 
 
-def launch_claim(claim: PlannedClaim, class_types: NodeClassTypes) -> NewNode:
-    """Return the node of a new NodeClaim, after its startup taints are removed. `pods` is left empty."""
+def launch_claim(
+    claim: PlannedClaim, class_types: NodeClassTypes, rank: Callable[[str], int] | None = None
+) -> NewNode:
+    """Return the node of a new NodeClaim, after its startup taints are removed. `pods` is left empty.
+
+    Of the zones that the claim allows at the same price, the one with the lowest `rank` is used.
+    """
     pool, requirements = claim.template.pool, claim.labels.requirements
     instance_type, offering = _choose_offering(claim)
+    if rank is not None:
+        equal_offerings = (
+            other
+            for other in instance_type.offerings
+            if replace(other, zone=offering.zone) == offering
+            and class_types.table.cheapest_offerings(
+                claim.options, intersect(requirements, [(ZONE, single_value(other.zone))])
+            )
+        )
+        offering = min([offering, *equal_offerings], key=lambda other: rank(other.zone))
     labels = {
         **dict(_chosen_labels(requirements, instance_type)),
         **class_types.table.offering_labels(offering.zone, offering.capacity_type),

@@ -20,8 +20,8 @@ UPGRADE_ASSUMED = register(
     "upgrade-assumed",
     Stage.EVICT,
     Weight.UNKNOWN,
-    "A node pool upgrade was simulated in one node order, and assumes that new nodes start.",
-    "one node order was simulated",
+    "A node pool upgrade was not simulated in every node order, and assumes that new nodes start.",
+    "not every node order was simulated",
 )
 UPGRADE_RESTRICTED = register(
     "upgrade-restricted",
@@ -43,9 +43,7 @@ UPGRADE_TIMEOUT = register(
 def upgrade_assumptions(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     """Report what the simulation assumes, and the drains that may outlast the platform's timeout."""
     upgrade_simulation = upgraded_pools.result
-    yield UPGRADE_ASSUMED.finding(
-        "only one of the possible node orders was simulated; cloud quota and stock are unknown"
-    )
+    yield UPGRADE_ASSUMED.finding("not every possible node order was simulated; cloud quota and stock are unknown")
     yield from map(UPGRADE_RESTRICTED.finding, _upgrade_restrictions(upgrade_simulation))
     for step_number, step in enumerate(upgrade_simulation.steps, 1):
         timeout = step.pool.strategy.drain_timeout

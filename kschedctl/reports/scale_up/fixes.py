@@ -11,7 +11,7 @@ from kschedctl.advice import kubectl
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
 from kschedctl.advice.json_patch import add_op
 from kschedctl.advice.risk import Risk
-from kschedctl.autoscaling.results import AutoscalerName, pool_title
+from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.suggest.build import object_fix_report
 from kschedctl.reports.suggest.model import SuggestionReport
@@ -71,11 +71,9 @@ def _nodes_of_selected_pods(scale_up_outcome: ScaleUpOutcome, is_selected: Calla
 
 
 def _raise_limits_step(limits: Sequence[RaisedLimit], scale_up_outcome: ScaleUpOutcome) -> FixStep:
-    raise_phrases, patches = [], []
+    patches = []
     for raised_limit in limits:
-        limit_name = "maximum size"
         if raised_limit.autoscaler is AutoscalerName.KARPENTER:
-            limit_name = f"{raised_limit.limit.resource} limit"
             node_pool_reference = Reference("NodePool", "", raised_limit.pool, group="karpenter.sh")
             patches.append(
                 ObjectPatch(
@@ -83,13 +81,9 @@ def _raise_limits_step(limits: Sequence[RaisedLimit], scale_up_outcome: ScaleUpO
                     (add_op(raised_limit.new_value, "spec", "limits", raised_limit.limit.resource),),
                 )
             )
-        raise_phrases.append(
-            f"the {limit_name} of {pool_title(raised_limit.autoscaler, raised_limit.pool)} from "
-            f"{raised_limit.limit.maximum} to {raised_limit.new_value}"
-        )
     return FixStep(
         "pool-limit",
-        f"Raise {' and '.join(raise_phrases)}",
+        f"Raise {' and '.join(limit.description for limit in limits)}",
         tuple(patches),
         command=" && ".join(kubectl.patch(patch.target, patch.operations) for patch in patches),
         note=f"costs rise, with {plural(len(scale_up_outcome.scale_up.nodes), 'new node')} in total",

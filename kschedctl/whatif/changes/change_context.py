@@ -23,12 +23,14 @@ class ChangeContext(Struct, frozen=True):
         fail_mode: What happens to the nodes that fail.
         rollout: What happens to the running pods of patched workloads.
         namespace: The namespace for references that have none.
+        is_fail_mode_assumed: Whether the user left `fail_mode` open.
     """
 
     directory: Path | None = None
     fail_mode: FailMode = FailMode.GONE
     rollout: RolloutMode = RolloutMode.ROLLING
     namespace: str | None = None
+    is_fail_mode_assumed: bool = False
 
     def qualify_reference(self, object_reference: str) -> str:
         """Prefix `KIND/NAME` with the namespace, if one is set."""

@@ -42,7 +42,7 @@ def parse_fail_domain(argument_text: str, change_context: ChangeContext) -> list
     if not equals_sign or not label_value:
         raise MalformedChangeError(f"missing value for label {label_key}" if label_key else "missing label")
     _check_label(label_key, label_value)
-    return [FailDomain(label_key, label_value, change_context.fail_mode)]
+    return [FailDomain(label_key, label_value, change_context.fail_mode, change_context.is_fail_mode_assumed)]
 
 
 def parse_add_node(argument_text: str, change_context: ChangeContext) -> list[Change]:

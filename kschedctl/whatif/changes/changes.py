@@ -111,11 +111,12 @@ class RemoveNode(Change):
 
 @dataclass(frozen=True, slots=True)
 class FailDomain(Change):
-    """Fail all nodes with a label value, such as a zone."""
+    """Fail all nodes with a label value, such as a zone. With `is_mode_assumed`, the other mode is checked too."""
 
     key: str
     value: str
     mode: FailMode = FailMode.GONE
+    is_mode_assumed: bool = field(default=False, compare=False, repr=False)
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""

@@ -134,6 +134,15 @@ class DrainSimulation(SimulationResult):
         return not (self.unmanaged_pods or self.pdb_blocked_pods or self.unscheduled or self.returning_pods)
 
     @property
+    def obstacle(self) -> str:
+        """See `SimulationResult.obstacle`."""
+        if returning_pods := self.returning_pods:
+            return f"{returning_pods[0].name} returns to a drained node"
+        if blocking_pdbs := self.blocking_pdbs:
+            return f"PodDisruptionBudget {blocking_pdbs[0].pdb_name} blocks the drain: {blocking_pdbs[0].status_text}"
+        return "the drain does not finish"
+
+    @property
     def blocking_pdbs(self) -> list[BlockingPdb]:
         """The PDBs that block the drain."""
         blocked_by_pdb: dict[str, tuple[PdbState, list[PodOnDrainedNode]]] = {}

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from itertools import combinations
-from math import comb
+from math import comb, inf
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -15,12 +15,17 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.scheduler.loop import ReportingOptions
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
+from kschedctl.whatif.orders import slack_of
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 
 _MAX_TRIALS = 20_000
 _PROGRESS_INTERVAL = 16
@@ -47,6 +52,7 @@ class FatalFailure(Struct, frozen=True):
         skip_reason: Why the failure could not be simulated, if it could not.
         autoscaler_assumptions: What autoscalers assumed, which a worker process must pass back.
         nodes: The failed nodes.
+        slack: How far the pods were from not fitting, if that was measured.
     """
 
     failed: tuple[str, ...]
@@ -54,14 +60,21 @@ class FatalFailure(Struct, frozen=True):
     skip_reason: str = ""
     autoscaler_assumptions: tuple[str, ...] = ()
     nodes: tuple[str, ...] = ()
+    slack: float = inf
+
+    @property
+    def zones(self) -> tuple[str, ...]:
+        """The failed zones, if it is a zone failure."""
+        return () if self.failed == self.nodes else self.failed
 
 
 class FailureTolerance(Struct, frozen=True):
-    """How many nodes or zones may fail at once, and how."""
+    """How many nodes or zones may fail at once, and how. `is_mode_assumed` is set if the user left that open."""
 
     nodes: int = 0
     zones: int = 0
     mode: FailMode = FailMode.GONE
+    is_mode_assumed: bool = False
 
     @property
     def is_required(self) -> bool:
@@ -69,9 +82,15 @@ class FailureTolerance(Struct, frozen=True):
         return bool(self.nodes or self.zones)
 
     def fatal_failures(
-        self, simulator: Simulator, observer: Observer = SILENT, workers: Workers = IN_PROCESS
+        self,
+        simulator: Simulator,
+        observer: Observer = SILENT,
+        workers: Workers = IN_PROCESS,
+        on_survived: Callable[[FatalFailure], None] | None = None,
     ) -> Iterator[FatalFailure]:
         """Yield the zone failures that a settled cluster does not survive, or if there are none the node failures.
+
+        `on_survived` receives the other failures, with their slack.
 
         Raises:
             UsageError: There are too many combinations to try.
@@ -81,7 +100,7 @@ class FailureTolerance(Struct, frozen=True):
         has_fatal_failure = False
         for failure_unit, simultaneous_failures in ((FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)):
             for failure in (
-                self._simulate_failures(simulator, failure_unit, simultaneous_failures, observer, workers)
+                self._simulate_failures(simulator, failure_unit, simultaneous_failures, observer, workers, on_survived)
                 if simultaneous_failures and not has_fatal_failure
                 else ()
             ):
@@ -92,9 +111,33 @@ class FailureTolerance(Struct, frozen=True):
         """Repeat a failure to record its pods' reasons, which the search skips for speed."""
         if failure.skip_reason or simulator.reporting.inspect is None:
             return failure
-        zones = () if failure.failed == failure.nodes else failure.failed
-        pending_pods = unscheduled_after_node_loss(simulator, failure.nodes, self.mode, zones, explain=True)
+        pending_pods = unscheduled_after_node_loss(simulator, failure.nodes, self.mode, failure.zones, explain=True)
         return replace(failure, pending=pending_pods or failure.pending)
+
+    def fatal_only_if_unreachable(self, simulator: Simulator) -> FatalFailure | None:
+        """Return a failure that the cluster survives if the Node objects are deleted, but not if they stay.
+
+        A failure is tried only if it displaces a kind of pod for which the modes can differ, and which no earlier
+        trial has displaced.
+        """
+        cluster = simulator.session.cluster
+        for failure_unit, count in ((FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)):
+            nodes_by_domain, tried = _nodes_by_domain(simulator, failure_unit), set[object]()
+            for failed in combinations(sorted(nodes_by_domain), count) if count else ():
+                nodes = tuple(node for domain in failed for node in nodes_by_domain[domain])
+                pods = (cluster.pods.records[i] for n in nodes for i in cluster.usage.pods[cluster.nodes.row_of[n]])
+                sensitive = {pod.pod_class.index for pod in pods if _may_depend_on_mode(simulator, pod)}
+                if not sensitive or (failure_unit is FailureUnit.NODES and sensitive <= tried):
+                    continue
+                tried |= sensitive
+                failure = FatalFailure(failed, (), nodes=nodes)
+                if pending := unscheduled_after_node_loss(
+                    simulator, nodes, FailMode.UNREACHABLE, failure.zones, explain=True
+                ):
+                    # If it is fatal in both modes, the answer is no in any case.
+                    is_fatal_anyway = unscheduled_after_node_loss(simulator, nodes, FailMode.GONE, failure.zones)
+                    return None if is_fatal_anyway else replace(failure, pending=pending)
+        return None
 
     def _simulate_failures(
         self,
@@ -103,12 +146,9 @@ class FailureTolerance(Struct, frozen=True):
         simultaneous_failures: int,
         observer: Observer,
         workers: Workers,
+        on_survived: Callable[[FatalFailure], None] | None,
     ) -> Iterator[FatalFailure]:
-        nodes_by_domain: dict[str, list[str]] = {}
-        for node in simulator.api_state.nodes:
-            domain_name = node.name if failure_unit is FailureUnit.NODES else node.metadata.first_label(ZONE_KEYS)
-            if domain_name is not None:
-                nodes_by_domain.setdefault(domain_name, []).append(node.name)
+        nodes_by_domain = _nodes_by_domain(simulator, failure_unit)
         if not (combination_count := comb(len(nodes_by_domain), simultaneous_failures)):
             lacks_zone_labels = failure_unit is FailureUnit.ZONES and not nodes_by_domain
             skip_reason = (
@@ -133,7 +173,7 @@ class FailureTolerance(Struct, frozen=True):
             )
         failure_results = parallel_map(
             _simulate_failure,
-            (simulator, nodes_by_domain, self.mode, failure_unit),
+            (simulator, nodes_by_domain, self.mode, failure_unit, on_survived is not None),
             list(combinations(sorted(nodes_by_domain), simultaneous_failures)),
             workers,
         )
@@ -146,6 +186,8 @@ class FailureTolerance(Struct, frozen=True):
                 yield failure
             elif failure.pending:
                 worker_failures.append(failure)
+            elif on_survived is not None:
+                on_survived(failure)
         yield from sorted(worker_failures, key=lambda failure: failure.failed)
 
 
@@ -163,30 +205,78 @@ def unscheduled_after_node_loss(
     """
     with simulator.fork() as forked_simulator:
         forked_simulator.reporting = ReportingOptions(simulator.reporting.inspect if explain else None)
-        forked_simulator.api_state.fail_domains(
-            (zone_label_key, zone) for zone in zones for zone_label_key in ZONE_KEYS
-        )
-        remove_nodes(
-            forked_simulator.api_state,
-            [node for node_name in nodes if (node := forked_simulator.api_state.find(Node, node_name))],
-            fail_mode,
-        )
-        forked_simulator.settle()
-        if explain:
-            forked_simulator.explain(forked_simulator.newly_unscheduled)
-        return tuple(sorted(forked_simulator.newly_unscheduled, key=lambda tracked_pod: not tracked_pod.pending))
+        return _lose_nodes(forked_simulator, nodes, fail_mode, zones, explain=explain)
+
+
+def simulate_node_loss(
+    failure: FatalFailure, fail_mode: FailMode, session: Session, options: SchedulingOptions, spec: SimulationSpec
+) -> SimulationResult:
+    """Settle a copy of a cluster, then let nodes fail. The result covers only the failure."""
+    simulator = start_simulator(session, options, replace(spec, measures_slack=False))
+    simulator.settle()
+    nodes_by_zone = _nodes_by_domain(simulator, FailureUnit.ZONES)
+    nodes = [node for zone in failure.zones for node in nodes_by_zone.get(zone, ())] or failure.nodes
+    with simulator.fork() as forked_simulator:
+        forked_simulator.keep()
+        if spec.measures_slack:
+            forked_simulator.measure_slack()
+        _lose_nodes(forked_simulator, nodes, fail_mode, failure.zones, explain=True)
+    return SimulationResult(simulator, replace(spec, ignore_pending=True), session)
+
+
+def _lose_nodes(
+    simulator: Simulator, nodes: Iterable[str], fail_mode: FailMode, zones: Iterable[str], *, explain: bool = False
+) -> tuple[TrackedPod, ...]:
+    api_state = simulator.api_state
+    api_state.fail_domains((zone_label_key, zone) for zone in zones for zone_label_key in ZONE_KEYS)
+    remove_nodes(api_state, [node for node_name in nodes if (node := api_state.find(Node, node_name))], fail_mode)
+    simulator.settle()
+    if explain:
+        simulator.explain(simulator.newly_unscheduled)
+    return tuple(sorted(simulator.newly_unscheduled, key=lambda tracked_pod: not tracked_pod.pending))
+
+
+def _nodes_by_domain(simulator: Simulator, failure_unit: FailureUnit) -> dict[str, list[str]]:
+    nodes_by_domain: dict[str, list[str]] = {}
+    for node in simulator.api_state.nodes:
+        domain_name = node.name if failure_unit is FailureUnit.NODES else node.metadata.first_label(ZONE_KEYS)
+        if domain_name is not None:
+            nodes_by_domain.setdefault(domain_name, []).append(node.name)
+    return nodes_by_domain
+
+
+def _may_depend_on_mode(simulator: Simulator, pod: PodRecord) -> bool:
+    """Return whether a pod that stays terminating, or a node that stays, can keep this pod from being replaced."""
+    spec, controller = pod.pod_class.spec, pod.pod_class.controller
+    if controller is None or controller.kind in ("DaemonSet", "Node"):
+        return False
+    affinities = (spec.affinity.pod_affinity, spec.affinity.pod_anti_affinity) if spec.affinity else ()
+    return bool(
+        controller.kind != "ReplicaSet"
+        or spec.resource_claims
+        or spec.pod_group
+        or any(volume.persistent_volume_claim for volume in spec.volumes)
+        or any(affinity and affinity.required for affinity in affinities)
+        or any(constraint.when_unsatisfiable == "DoNotSchedule" for constraint in spec.topology_spread_constraints)
+        or simulator.session.autoscaling.enabled
+    )
 
 
 def _simulate_failure(
-    shared_args: tuple[Simulator, Mapping[str, Sequence[str]], FailMode, FailureUnit], failed_domains: tuple[str, ...]
+    shared_args: tuple[Simulator, Mapping[str, Sequence[str]], FailMode, FailureUnit, bool],
+    failed_domains: tuple[str, ...],
 ) -> FatalFailure:
-    simulator, nodes_by_domain, fail_mode, failure_unit = shared_args
+    simulator, nodes_by_domain, fail_mode, failure_unit, measures_slack = shared_args
     zones = failed_domains if failure_unit is FailureUnit.ZONES else ()
     nodes = tuple(node for domain_name in failed_domains for node in nodes_by_domain[domain_name])
-    unscheduled_pods = unscheduled_after_node_loss(simulator, nodes, fail_mode, zones)
+    with simulator.fork() as forked_simulator:
+        if measures_slack:
+            forked_simulator.measure_slack()
+        unscheduled_pods = _lose_nodes(forked_simulator, nodes, fail_mode, zones)
     return FatalFailure(
         failed_domains,
         unscheduled_pods,
         autoscaler_assumptions=tuple(simulator.api_state.scale_up.unmodeled),
         nodes=nodes,
+        slack=slack_of(forked_simulator),
     )

@@ -96,6 +96,8 @@ class UpgradeTrials(Struct, frozen=True):
     def _run(self, upgrade_settings: UpgradeSettings, first_zone: int) -> UpgradeSimulation:
         platform = self.base_session.mutator.platform.name if self.base_session.mutator else ""
         with self.start_simulator() as simulator:
+            if self.spec.measures_slack:
+                simulator.measure_slack()
             pools = upgrade_pools(find_nodes_to_drain(simulator.api_state, *self.targets), platform, upgrade_settings)
             if simulator.api_state.all(NodePool):
                 from kschedctl.whatif.disruption.upgrade_karpenter import limit_surge_to_node_pool
@@ -121,8 +123,8 @@ def simulate_upgrade(
     *,
     find_surge: bool,
     drain_options: DrainOptions,
-    make_inspector: Callable[[Session], DecisionInspector],
-    observer: Observer,
+    make_inspector: Callable[[Session], DecisionInspector] | None = None,
+    observer: Observer = SILENT,
 ) -> tuple[UpgradeSimulation, int | None]:
     """Upgrade nodes in a copy of a cluster. Return the result and, with `find_surge`, the smallest surge that works.
 
@@ -138,7 +140,9 @@ def simulate_upgrade(
         simulator = start_simulator(
             base_session, options, spec
         )  # not a fork, because the report reads the final state
-        simulator.reporting = ReportingOptions(make_inspector(simulator.session), record_events=spec.record_events)
+        simulator.reporting = ReportingOptions(
+            make_inspector(simulator.session) if make_inspector else None, record_events=spec.record_events
+        )
         return nullcontext(simulator)
 
     upgrade_trials = UpgradeTrials(start_trial, spec, base_session, targets, drain_options, observer)

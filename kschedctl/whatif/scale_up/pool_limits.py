@@ -8,7 +8,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import AutoscalerName, PoolLimit
+from kschedctl.autoscaling.results import AutoscalerName, PoolLimit, pool_title
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.simulation.controllers.node_autoscalers import MAX_NEW_NODES
@@ -28,6 +28,12 @@ class RaisedLimit(Struct, frozen=True):
     existing_usage: Quantity
     new_value: str
 
+    @property
+    def description(self) -> str:
+        """The limit with its old and new value, to follow "raise"."""
+        name = f"{self.limit.resource} limit" if self.autoscaler is AutoscalerName.KARPENTER else "maximum size"
+        return f"the {name} of {pool_title(self.autoscaler, self.pool)} from {self.limit.maximum} to {self.new_value}"
+
 
 def raise_limits(
     settings: AutoscalingSettings, outcome: ScaleUpOutcome, rerun: Rerun
@@ -43,7 +49,7 @@ def raise_limits(
         if reached_limits.keys() <= lifted_limits.keys():
             break
         lifted_limits = reached_limits | lifted_limits
-        unlimited_outcome = rerun(_with_limits(settings, lifted_limits.values()))
+        unlimited_outcome = rerun(with_limits(settings, lifted_limits.values()))
     raised_limits = [
         replace(raised_limit, new_value=_round_up_quantity(needed_amount))
         for raised_limit in lifted_limits.values()
@@ -56,7 +62,7 @@ def raise_limits(
     ]
     if not raised_limits:
         return None
-    verified_outcome = rerun(_with_limits(settings, raised_limits))
+    verified_outcome = rerun(with_limits(settings, raised_limits))
     return (raised_limits, verified_outcome) if len(verified_outcome.scheduled) > len(outcome.scheduled) else None
 
 
@@ -87,7 +93,8 @@ def _round_up_quantity(amount: Quantity) -> str:
     return f"{-(-whole_units // _GIB)}Gi" if whole_units >= _GIB else str(whole_units)
 
 
-def _with_limits(settings: AutoscalingSettings, limits: Iterable[RaisedLimit]) -> AutoscalingSettings:
+def with_limits(settings: AutoscalingSettings, limits: Iterable[RaisedLimit]) -> AutoscalingSettings:
+    """Return the settings with these limits in place of the pools' own."""
     max_sizes: dict[str, int] = {}
     pool_limits: dict[str, dict[str, str]] = {}
     for raised_limit in limits:

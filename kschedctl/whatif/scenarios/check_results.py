@@ -8,6 +8,7 @@ from kschedctl.errors import Place
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
+from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
@@ -55,6 +56,7 @@ class ExpectationResult(Struct, frozen=True):
         smallest_surge: The smallest surge with which a failed upgrade works, if any.
         next_steps: The fixes that were searched for after the check.
         with_new_nodes: A simulation with the nodes that it added, which has caveats of its own.
+        tight_trials: The drains or failures that it passed narrowly, to repeat in other orders.
     """
 
     rule: ExpectationRule
@@ -65,6 +67,7 @@ class ExpectationResult(Struct, frozen=True):
     smallest_surge: int | None = None
     next_steps: tuple[str, ...] = ()
     with_new_nodes: SimulationResult | None = None
+    tight_trials: tuple[Question, ...] = ()
 
     @property
     def passed(self) -> bool:

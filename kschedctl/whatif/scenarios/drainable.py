@@ -3,22 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.observer import SILENT, Observer
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.targets import ALL_NODES, find_nodes_to_drain
-from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation
+from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation, drain
+from kschedctl.whatif.orders import Question, slack_of, tightest
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.values import DrainableExpectation
-from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey, workload_key
 
 _MAX_NAMES = 4
@@ -36,7 +41,7 @@ class _DrainBlocker(Struct):
 
     def to_finding(self) -> Violation:
         """Convert to a finding that points at the PDB, if there is one."""
-        nodes = [node for drain in self.drains for node in drain]
+        nodes = [node for batch in self.drains for node in batch]
         violation_text = f"{format_names(nodes, _MAX_NAMES)} cannot be drained: {self.reason}"
         violation = Violation(
             violation_text,
@@ -64,19 +69,37 @@ def check_drainable(
     simulation_result.api_state.commit_claims()  # once, not in every fork
     pdbs = {pdb.full_name: pdb for pdb in simulation_result.api_state.all(PodDisruptionBudget)}
     blockers_by_reason: dict[str, _DrainBlocker] = {}
+    trials: list[tuple[float, Question]] = []
     for done_count, node_batch in enumerate(node_batches):
         observer.progress("drains", done_count, len(node_batches))
         with simulation_result.simulator.fork() as forked_simulator:
+            forked_simulator.measure_slack()
             drain_result = DrainSimulation(
                 forked_simulator, simulation_result.spec, simulation_result.session, node_batch
             )
+        # A node that an autoscaler has added may have another name in another order.
+        if all(simulation_result.api_state.loaded.find(Node, name) for name in node_batch):
+            title = f"the drain of {format_names(node_batch, _MAX_NAMES)}"
+            trials.append((slack_of(forked_simulator), Question(partial(_drain, node_batch), title=title)))
         for blocker in _blockers(drain_result, pdbs):
             existing_blocker = blockers_by_reason.setdefault(blocker.reason, blocker)
             existing_blocker.drains.append(node_batch)
     violations = [blocker.to_finding() for blocker in [*blockers_by_reason.values()][:_MAX_FINDINGS]]
     if (omitted_count := len(blockers_by_reason) - _MAX_FINDINGS) > 0:
         violations.append(Violation(f"{plural(omitted_count, 'more drain blocker')} not shown"))
-    return ExpectationResult(ExpectationRule.DRAINABLE, _title(expectation, nodes), ("drainable",), tuple(violations))
+    return ExpectationResult(
+        ExpectationRule.DRAINABLE,
+        _title(expectation, nodes),
+        ("drainable",),
+        tuple(violations),
+        tight_trials=tightest(trials),
+    )
+
+
+def _drain(
+    nodes: Sequence[str], session: Session, options: SchedulingOptions, spec: SimulationSpec
+) -> DrainSimulation:
+    return drain(session, options, nodes, spec=spec)
 
 
 def drain_findings(drain_result: DrainSimulation, nodes: list[str]) -> list[Violation]:

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError, Place
 from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
@@ -181,6 +182,7 @@ def scenario_from_document(document: Document, directory: Path) -> Scenario:
     context = ChangeContext(
         directory=directory,
         fail_mode=FailMode(raw_scenario.get("failMode", FailMode.GONE)),
+        is_fail_mode_assumed="failMode" not in raw_scenario,
         rollout=RolloutMode(raw_scenario.get("rollout", RolloutMode.ROLLING)),
         namespace=raw_scenario.get("namespace"),
     )
@@ -220,7 +222,7 @@ def _parse_expectations(raw_expectations: Mapping[str, Any], context: ChangeCont
     for expectation in expectation_types().values():
         if expectation.key in raw_expectations:
             expectations = expectation.add_to(expectations, raw_expectations[expectation.key], context)
-    return expectations
+    return replace(expectations, is_fail_mode_assumed=context.is_fail_mode_assumed and "survives" in raw_expectations)
 
 
 def _change_argument_text(change_argument: str | Mapping[str, Any]) -> str:

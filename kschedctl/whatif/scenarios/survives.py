@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -11,7 +12,13 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import group_by_reason, pod_count
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit, FatalFailure
+from kschedctl.whatif.disruption.failure_tolerance import (
+    FailureTolerance,
+    FailureUnit,
+    FatalFailure,
+    simulate_node_loss,
+)
+from kschedctl.whatif.orders import Question, tightest
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
@@ -38,7 +45,10 @@ def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) 
         else f"any {simultaneous_failures} {failure_unit}"
     )
     title = f"survives the loss of {loss_text} ({failure_tolerance.mode.assumption})"
-    fatal_failures = failure_tolerance.fatal_failures(context.result.simulator, context.observer, context.workers)
+    survived: list[FatalFailure] = []
+    fatal_failures = failure_tolerance.fatal_failures(
+        context.result.simulator, context.observer, context.workers, survived.append
+    )
     failures = list(islice(fatal_failures, _MAX_FAILURES + 1))
     explained_failures = (
         failure_tolerance.explain_failure(context.result.simulator, failure) for failure in failures[:_MAX_FAILURES]
@@ -50,7 +60,19 @@ def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) 
     ]
     if len(failures) > _MAX_FAILURES:
         violations.append(Violation(f"more than {_MAX_FAILURES} failures leave pods unscheduled"))
-    return ExpectationResult(ExpectationRule.SURVIVES, title, ("survives", failure_unit.value), tuple(violations))
+    tight_trials = tightest(
+        (
+            failure.slack,
+            Question(
+                partial(simulate_node_loss, failure, failure_tolerance.mode),
+                title=f"the loss of {' and '.join(failure.failed)}",
+            ),
+        )
+        for failure in survived
+    )
+    return ExpectationResult(
+        ExpectationRule.SURVIVES, title, ("survives", failure_unit.value), tuple(violations), tight_trials=tight_trials
+    )
 
 
 def _failure_finding(failure: FatalFailure, failure_unit: str) -> Violation:

@@ -9,15 +9,19 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.controllers.node_drainer import DrainOptions
+from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.targets import ALL_NODES
-from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
+from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials, simulate_upgrade
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
+from kschedctl.whatif.orders import Question, slack_of, tightest
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.drainable import drain_findings
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.values import UpgradableExpectation
-from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 
 _MAX_FINDINGS: Final = 20
 _COUNT_OR_PERCENT: Final = [
@@ -57,6 +61,18 @@ def check_upgradable(
         if (omitted_count := len(blockers) - _MAX_FINDINGS) > 0:
             violations.append(Violation(f"{plural(omitted_count, 'more blocker')} not shown"))
     title = f"{'every node pool' if expectation.nodes == ALL_NODES else expectation.nodes} can be upgraded"
+
+    def upgrade(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
+        return simulate_upgrade(
+            session,
+            options,
+            spec,
+            [expectation.nodes],
+            upgrade_settings,
+            find_surge=False,
+            drain_options=DrainOptions(),
+        )[0]
+
     return ExpectationResult(
         ExpectationRule.UPGRADABLE,
         title,
@@ -64,6 +80,7 @@ def check_upgradable(
         tuple(violations),
         upgrade=upgrade_result,
         smallest_surge=smallest_surge,
+        tight_trials=tightest([(slack_of(upgrade_result.simulator), Question(upgrade, title="the upgrade"))]),
     )
 
 

@@ -100,6 +100,7 @@ class Expectations(Struct, frozen=True):
         upgradable: The node pools that must be upgradable.
         max_new_nodes: The maximum number of nodes that autoscalers may add.
         by_key: The values of the expectations that have no attribute, because only their check reads them.
+        is_fail_mode_assumed: Whether the scenario left `fail_mode` open.
     """
 
     schedulable: str | tuple[str, ...] = ()
@@ -119,6 +120,7 @@ class Expectations(Struct, frozen=True):
     upgradable: UpgradableExpectation | None = None
     max_new_nodes: int | None = None
     by_key: Mapping[str, Any] = field(default_factory=dict)
+    is_fail_mode_assumed: bool = False
 
     @property
     def evicts_pods(self) -> bool:

@@ -1,0 +1,136 @@
+"""Checks for results that depend on a race, or on a fail mode that the user did not choose."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Final
+
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import CheckedScenario, Disruptions, DrainedNodes, RepeatedQuestion, UpgradedPools
+from kschedctl.objects.node import Taint
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.well_known import CORDON_TAINT
+from kschedctl.simulation.stages import Stage
+
+if TYPE_CHECKING:
+    from kschedctl.objects.pod import Pod
+    from kschedctl.simulation.api_state import ApiState
+    from kschedctl.whatif.disruption.drain import DrainSimulation
+
+ORDER_DEPENDENT = register(
+    "order-dependent",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "The result differs between orders of events, an autoscaler's random choices or the zones of Immediate volumes.",
+    "it depends on the order of events",
+)
+FAIL_MODE_ASSUMED = register(
+    "fail-mode-assumed",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "No fail mode was chosen, and the pods are rescheduled only if the Node objects of failed nodes are deleted.",
+    "only if the failed Node objects are deleted",
+    "To see the fixes, set the fail mode to unreachable (--fail-mode, or failMode in a scenario). "
+    "If something deletes failed nodes, set it to gone",
+)
+POD_MAY_RETURN = register(
+    "pod-may-return",
+    Stage.EVICT,
+    Weight.UNKNOWN,
+    "An evicted pod tolerates the cordon, so its replacement may be scheduled on the drained node.",
+    "{} may return to a drained node",
+    f"Narrow its tolerations so that none matches {CORDON_TAINT}:NoSchedule",
+)
+
+_CORDON: Final = Taint(key=CORDON_TAINT, effect="NoSchedule")
+
+
+@runs_on(RepeatedQuestion)
+def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
+    """Report a question that fails in some orders, or with nodes that stay unreachable."""
+    if repeats.problem_if_unreachable:
+        yield FAIL_MODE_ASSUMED.finding(f"if the failed nodes stay unreachable, {repeats.problem_if_unreachable}")
+    if (comparison := repeats.comparison) is None:
+        return
+    total, failure = len(comparison.orders), comparison.failure
+    open_classes = list(failure.result.api_state.immediate_volumes.open_classes) if failure.result else []
+    sentences = [
+        f"{comparison.question.title} fits in {total - len(comparison.failed_orders)} of {total} orders".lstrip(),
+        f"In one, {failure.problem}",
+    ]
+    if open_classes:
+        sentences.append(f"StorageClass {format_names(open_classes)} picks a zone without knowing the pod (Immediate)")
+    if repeats.fix:
+        sentences.append(f"To fit in all {total}, {repeats.fix} (verified by simulation)")
+    elif not comparison.spare_runs:
+        sentences.append("To search for a fix, set --orders")
+    workloads = {tracked_pod.workload for tracked_pod in failure.result.unscheduled} if failure.result else ()
+    yield ORDER_DEPENDENT.finding(". ".join(sentences), sorted(workloads))
+
+
+@runs_on(Disruptions)
+def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
+    """Report a failure that the cluster survives only in the default mode."""
+    if not disruptions.survival.is_mode_assumed or disruptions.cluster.options.orders == 1:
+        return
+    if failure := disruptions.survival.fatal_only_if_unreachable(disruptions.result.simulator):
+        from kschedctl.whatif.orders import describe_unscheduled
+
+        yield FAIL_MODE_ASSUMED.finding(
+            f"if {' and '.join(failure.failed)} stays unreachable, {describe_unscheduled(failure.pending)}",
+            sorted({tracked_pod.workload for tracked_pod in failure.pending}),
+        )
+
+
+@runs_on(DrainedNodes)
+def may_return_in_drain(drained_nodes: DrainedNodes) -> Iterator[Finding]:
+    """Name the evicted pods that tolerate the cordon. Where their replacements go is a race."""
+    from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
+
+    drain = drained_nodes.result
+    if not isinstance(drain, UpgradeSimulation):
+        yield from _may_return_after(drain, (drained_pod.pod for drained_pod in drain.pods if drained_pod.task))
+
+
+@runs_on(UpgradedPools)
+def may_return_in_upgrade(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
+    """Like `may_return_in_drain`, for the platforms that do not simply delete the node with such a pod."""
+    steps = (
+        step
+        for step in upgraded_pools.result.steps
+        if step.pool.strategy.needs_empty_node or step.pool.strategy.in_place
+    )
+    yield from _may_return_after(
+        upgraded_pools.result, (drained_pod.pod for step in steps for drained_pod in step.pods if drained_pod.task)
+    )
+
+
+@runs_on(CheckedScenario)
+def may_return_if_drained(scenario: CheckedScenario) -> Iterator[Finding]:
+    """Like `may_return_in_drain`, for a `drainable` expectation that holds."""
+    drainable, api_state = scenario.expectations.drainable, scenario.result.api_state
+    if drainable is None or not all(outcome.passed for outcome in scenario.outcomes if outcome.rule == "drainable"):
+        return
+    from kschedctl.simulation.controllers.node_drainer import DrainAction, drain_action
+    from kschedctl.whatif.changes.targets import find_nodes_to_drain
+
+    pods = api_state.pods_on(node.name for node in find_nodes_to_drain(api_state, drainable.nodes))
+    yield from _may_return(api_state, (pod for pod in pods if drain_action(pod, force=False) is DrainAction.EVICT))
+
+
+def _may_return_after(drain: DrainSimulation, evicted_pods: Iterable[Pod]) -> Iterator[Finding]:
+    if drain.succeeds:
+        yield from _may_return(drain.api_state, evicted_pods)
+
+
+def _may_return(api_state: ApiState, evicted_pods: Iterable[Pod]) -> Iterator[Finding]:
+    if workloads := sorted(
+        {api_state.workload_of(pod) for pod in evicted_pods if is_tolerated(pod.spec.tolerations, _CORDON)}
+    ):
+        yield POD_MAY_RETURN.finding(
+            f"pods of {format_names(list(map(str, workloads)))} tolerate {CORDON_TAINT}, so the scheduler may put "
+            "their replacements on the node that is being drained",
+            workloads,
+        )

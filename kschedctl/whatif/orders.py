@@ -1,0 +1,186 @@
+"""Repeat a tight simulation in other orders of events, and compare the results.
+
+A real cluster applies, evicts and schedules concurrently. One simulation shows only one of its possible courses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from heapq import nsmallest
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.errors import EndlessError
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+
+DEFAULT_ORDERS: Final = 10
+ENOUGH_SLACK: Final = 5
+"""The `SlackMeter.slack` from which a success is not repeated."""
+_MIN_ORDERS: Final = 3
+_MAX_TRIALS: Final = 3
+_FAILURES_TO_GIVE_UP: Final = 4
+"""A question that fails in this many orders, and passes in none, is a plain no."""
+_MAX_NODES_FOR_RANDOM_TIES: Final = 100
+"""Random ties need every node's score for every pod. Among many nodes, another arrival order varies them enough."""
+
+# Costs are estimated in scheduling cycles and not timed, so that the number of orders is the same on every machine.
+_PODS_PER_CYCLE_AT_START: Final = 20
+_CYCLES_PER_COMMAND: Final = 1500
+
+
+class Question(Struct, frozen=True):
+    """Something that passes or fails in each order.
+
+    Attributes:
+        run: Simulates it.
+        problem: Describes why a result fails. Empty if it passes.
+        title: Names it, if it is only a part of what the user asked.
+    """
+
+    run: Callable[[Session, SchedulingOptions, SimulationSpec], SimulationResult] = simulate
+    problem: Callable[[SimulationResult], str] = lambda result: describe_failure(result)
+    title: str = ""
+
+
+class Attempt(Struct, frozen=True):
+    """A question's result in one order. `result` is None if the cluster does not converge."""
+
+    order: EventOrder
+    result: SimulationResult | None
+    problem: str
+
+
+class OrderComparison(Struct, frozen=True):
+    """A question that passes in some orders and fails in others.
+
+    Attributes:
+        question: The question.
+        orders: The orders that were tried.
+        failed_orders: Those in which it fails.
+        success: The result of the first order in which it passes.
+        failure: The first order in which it fails.
+        spare_runs: How many more simulations a search for a fix may take.
+    """
+
+    question: Question
+    orders: list[EventOrder]
+    failed_orders: list[EventOrder]
+    success: SimulationResult
+    failure: Attempt
+    spare_runs: int
+
+
+def describe_failure(result: SimulationResult) -> str:
+    """Return the first reason why a simulation does not succeed, or nothing if it does."""
+    if result.succeeds:
+        return ""
+    if unscheduled := result.unscheduled:
+        return describe_unscheduled(unscheduled)
+    return result.obstacle
+
+
+def describe_unscheduled(tracked_pods: Sequence[TrackedPod]) -> str:
+    """Name the workloads that are short of pods, with the first pod's reason."""
+    workloads = format_names(list(dict.fromkeys(str(tracked_pod.workload) for tracked_pod in tracked_pods)), 2)
+    return f"{plural(pod_count(tracked_pods), 'pod')} of {workloads} cannot start: {tracked_pods[0].cause}"
+
+
+def is_worth_repeating(result: SimulationResult, *, passes: bool) -> bool:
+    """Return whether a result, simulated with `measures_slack`, could be different in another order."""
+    api_state, meter = result.api_state, result.simulator.informer.meter
+    new_pods = [tracked_pod for tracked_pod in result.tasks if tracked_pod.placed or not tracked_pod.was_pending]
+    if meter is None or not new_pods:
+        return False
+    if not passes:
+        # No order makes up for a large shortfall, or for pods that were pending before.
+        unscheduled = [tracked_pod for tracked_pod in result.unscheduled if not tracked_pod.was_pending]
+        if pod_count(unscheduled) > max(4, len(new_pods) // 50) or len(unscheduled) < len(result.unscheduled):
+            return False
+    has_choices = result.rollouts or api_state.scale_up.nodes or api_state.immediate_volumes.open_classes
+    if len(new_pods) == 1 and not has_choices:
+        return False
+    return slack_of(result.simulator) < ENOUGH_SLACK
+
+
+def slack_of(simulator: Simulator) -> float:
+    """Return the measured slack, or 0 if something other than the scheduler had a say in where pods went."""
+    api_state, informer = simulator.api_state, simulator.informer
+    if api_state.immediate_volumes.open_classes or api_state.scale_up.nodes or informer.pod_creation.had_contention:
+        return 0
+    return simulator.measure_slack().slack
+
+
+def tightest(slack_by_question: Iterable[tuple[float, Question]]) -> tuple[Question, ...]:
+    """Return the few trials of a check that came closest to failing, if any came close."""
+    tight = ((slack, question) for slack, question in slack_by_question if slack < ENOUGH_SLACK)
+    return tuple(question for _, question in nsmallest(_MAX_TRIALS, tight, key=lambda pair: (pair[0], pair[1].title)))
+
+
+def can_repeat(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> bool:
+    """Return whether other orders apply. A replay or a single pass has its own, and extenders would get new calls."""
+    return options.orders != 1 and spec.replay is None and not spec.single_pass and session.scheduler.transport is None
+
+
+def compare_orders(
+    question: Question, session: Session, options: SchedulingOptions, spec: SimulationSpec, first: SimulationResult
+) -> OrderComparison | None:
+    """Repeat a question whose result in the order of the input is `first`. Return None if all orders agree."""
+    first_attempt = Attempt(spec.order, first, question.problem(first))
+    if not (can_repeat(session, options, spec) and is_worth_repeating(first, passes=not first_attempt.problem)):
+        return None
+    affordable_runs = _affordable_runs(first, session)
+    count = options.orders or min(DEFAULT_ORDERS, max(_MIN_ORDERS, 1 + affordable_runs))
+    orders = [spec.order, *(EventOrder(abs(options.seed) + number) for number in range(1, count))]
+    success, failure = (None, first_attempt) if first_attempt.problem else (first, None)
+    failed_orders = [spec.order] if failure else []
+    for attempt in attempts(question, session, options, spec, orders[1:]):
+        if attempt.problem:
+            failure = failure or attempt
+            failed_orders.append(attempt.order)
+        else:
+            success = success or attempt.result
+        if success is None and options.orders is None and len(failed_orders) == _FAILURES_TO_GIVE_UP:
+            break
+    if success is None or failure is None:
+        return None
+    # Only a question that has turned out to depend on the order pays for more than the repeats.
+    spare_runs = 4 * count if options.orders or affordable_runs >= DEFAULT_ORDERS else 0
+    return OrderComparison(question, orders, failed_orders, success, failure, spare_runs)
+
+
+def attempts(
+    question: Question, session: Session, options: SchedulingOptions, spec: SimulationSpec, orders: list[EventOrder]
+) -> Iterator[Attempt]:
+    """Ask a question in each order, without what only a report needs."""
+    options = replace(options, every_failure=False, score_single=False, reuse=True, timings=None)
+    varies_ties = (
+        options.tie_break is TieBreak.UPSTREAM and session.cluster.nodes.count <= _MAX_NODES_FOR_RANDOM_TIES
+    ) or options.tie_break is TieBreak.RANDOM
+    for order in orders:
+        order_options = (
+            replace(options, tie_break=TieBreak.RANDOM, seed=order.seed) if order.seed and varies_ties else options
+        )
+        try:
+            result = question.run(
+                session, order_options, replace(spec, order=order, record_events=False, measures_slack=False)
+            )
+        except EndlessError as error:
+            yield Attempt(order, None, error.message)
+        else:
+            yield Attempt(order, result, question.problem(result))
+
+
+def _affordable_runs(first: SimulationResult, session: Session) -> int:
+    """Return how many repeats cost about twice as much as the command without them."""
+    meter = first.simulator.informer.meter
+    start_cycles = len(session.loaded_pods) // _PODS_PER_CYCLE_AT_START
+    run_cycles = 1 + start_cycles + (meter.cycles if meter else 0)
+    return 2 * (_CYCLES_PER_COMMAND + start_cycles + run_cycles) // run_cycles
