@@ -56,14 +56,15 @@ def disagreeing_repeats(repeats: RepeatedQuestion) -> Iterator[Finding]:
         return
     total, failure = len(comparison.orders), comparison.failure
     open_classes = list(failure.result.api_state.immediate_volumes.open_classes) if failure.result else []
+    subject = f"{comparison.question.title} succeeds" if comparison.question.title else "fits"
     sentences = [
-        f"{comparison.question.title} fits in {total - len(comparison.failed_orders)} of {total} orders".lstrip(),
-        f"In one, {failure.problem}",
+        f"{subject} in {total - len(comparison.failed_orders)} of {total} orders of events",
+        f"In another, {failure.problem}",
     ]
     if open_classes:
         sentences.append(f"StorageClass {format_names(open_classes)} picks a zone without knowing the pod (Immediate)")
     if repeats.fix:
-        sentences.append(f"To fit in all {total}, {repeats.fix} (verified by simulation)")
+        sentences.append(f"To pass in all {total}, {repeats.fix} (verified by simulation)")
     elif not comparison.spare_runs:
         sentences.append("To search for a fix, set --orders")
     workloads = {tracked_pod.workload for tracked_pod in failure.result.unscheduled} if failure.result else ()
