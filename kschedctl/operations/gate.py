@@ -26,6 +26,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.manifests import read_manifests
 from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.scenario_orders import repeat_scenario
 from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.operations.simulate import (
     SimulationQuestion,
@@ -187,7 +188,9 @@ def _run_scenario(
         observer=observer,
     )
     expectations = scenario.expectations
-    simulation_run = simulate_with_report(cluster, question, manifest_set, will_drain=expectations.evicts_pods)
+    simulation_run = simulate_with_report(
+        cluster, question, manifest_set, will_drain=expectations.evicts_pods, repeats=False
+    )
     scenario_inputs = ScenarioInputs(
         cluster.session, scheduling_options(cluster, question), simulation_spec(question, manifest_set)
     )
@@ -197,6 +200,7 @@ def _run_scenario(
     cluster_summary = cluster.checked(
         simulation_run.report.cluster,
         CheckedScenario(cluster.input, simulation_run.result, expectations, check_results, unused_paths),
+        *repeat_scenario(scenario_inputs, expectations, manifest_set, simulation_run.result, check_results),
     )
     if any(violation.drained for check_result in check_results for violation in check_result.findings):
         from kschedctl.operations.blocked_drains import with_drain_advice  # slow to import

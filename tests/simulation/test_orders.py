@@ -10,7 +10,7 @@ SMALL, LARGE = m.deployment("small", 1, m.pod_spec(1000)), m.deployment("large",
 UNEVEN = [m.node("big", cpu=4000), m.node("little", cpu=1500)]
 """The small pod prefers the big node, and then leaves too little for the large pod."""
 ROOMY = [m.node("big", cpu=8000), m.node("little", cpu=1500)]
-STRICT = "--strict-caveats --kubernetes-version 1.36"
+STRICT = "--strict-caveats --allow-caveat no-pods --kubernetes-version 1.36"
 
 
 def on_nodes(deployment, *nodes):
@@ -26,7 +26,7 @@ def finding(report, code):
 
 
 def codes(report):
-    return {item["code"] for item in report["findings"] if item["weight"] == "unknown"} - {"kind-absent"}
+    return {item["code"] for item in report["findings"] if item["weight"] == "unknown"} - {"kind-absent", "no-pods"}
 
 
 def test_release_that_fits_in_one_order_is_unknown_and_its_fix_holds(ask):
