@@ -46,7 +46,7 @@ from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, replica_count, workload_key
-from kschedctl.workloads.helm_hooks import ignored_hooks
+from kschedctl.workloads.release import ignored_hooks
 from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
 from kschedctl.workloads.workload import groups_named_by
 

@@ -37,6 +37,7 @@ from kschedctl.workloads import Workload, WorkloadKey, with_generated_claims
 from kschedctl.workloads.claim_cleanup import owned_generated_claims, released_claims
 from kschedctl.workloads.limits import check_generated_pod_count
 from kschedctl.workloads.readiness import is_ready, is_starting, revision_of, unready_revisions
+from kschedctl.workloads.release import ReleaseStep
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 
 OVERDUE_TIMESTAMP: Final = "1970-01-01T00:00:00Z"
@@ -110,7 +111,7 @@ class ApiState(Store):
             whether the spec comes from a pod that was admitted before.
         outdated_pods: Pods that a rollout will replace. They are not recreated from their old template.
         deployed: Applied workloads to reconcile.
-        release_steps: The steps of a Helm release that have not started: single hooks, and the release itself.
+        release_steps: The steps of a release that have not started.
         scaled_workloads: Scaled workloads to reconcile, as an ordered set.
         replica_mode: The bound that autoscaled workloads are to be moved to.
         ignored_scaling: Why requested replica counts were not simulated.
@@ -159,7 +160,7 @@ class ApiState(Store):
         self.tracked_by_key: dict[Key, TrackedPod] = {}
         self.outdated_pods: set[Key] = set()
         self.deployed: dict[WorkloadKey, AppliedWorkload] = {}
-        self.release_steps: list[list[TopLevel]] = []
+        self.release_steps: list[ReleaseStep] = []
         self.scaled_workloads: dict[WorkloadKey, None] = {}
         self.replica_mode = ReplicaMode.CURRENT
         self.ignored_scaling: list[str] = []

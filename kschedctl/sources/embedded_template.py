@@ -9,6 +9,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kschedctl.objects.meta import TopLevel
+from kschedctl.products.deploy_tools import DEPLOY_ANNOTATIONS
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.typed_decoding import describe
 from kschedctl.sources.untyped_data import mapping_at
@@ -92,7 +93,7 @@ class EmbeddedTemplate(Struct, frozen=True):
             UNMODELED_UPDATE: "\n".join(self.unmodeled_update),
             ELASTIC: "true" if self.elastic else "",
             TEMPLATE_FROM: self.template_from,
-            **{key: mapping_at(metadata, "annotations").get(key) for key in ("helm.sh/hook", "helm.sh/hook-weight")},
+            **{key: mapping_at(metadata, "annotations").get(key) for key in sorted(DEPLOY_ANNOTATIONS)},
         }
         return {
             "apiVersion": "apps/v1",

@@ -15,7 +15,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.bulk.pod_limit import has_hooked_workload, max_pods_to_create
-from kschedctl.simulation.controllers.helm import install_release
+from kschedctl.simulation.controllers.release import install_release
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
@@ -45,6 +45,7 @@ class SimulationSpec(Struct, frozen=True):
         count_excess_pods: Only count the equivalent pods that exceed the pod limits of all nodes together.
         min_pods_per_workload: Create at least this many pods of each workload even so.
         ignore_pending: Keep pods that were already pending out of the verdict. They are still scheduled.
+        pruned: Manifests of the previous revision whose live objects the deploy tool deletes.
         order: Decides the races and random choices.
         measures_slack: Measure how close the pods come to not fitting.
     """
@@ -59,6 +60,7 @@ class SimulationSpec(Struct, frozen=True):
     count_excess_pods: bool = False
     min_pods_per_workload: int = 0
     ignore_pending: bool = False
+    pruned: Sequence[TopLevel] = ()
     order: EventOrder = EventOrder()
     measures_slack: bool = False
 
@@ -220,16 +222,26 @@ def start_simulator(
 
 
 def build_api_state(
-    objects: Sequence[TopLevel], spec: SimulationSpec, configuration: SchedulerConfiguration | None = None
+    objects: Sequence[TopLevel],
+    spec: SimulationSpec,
+    configuration: SchedulerConfiguration | None = None,
+    *,
+    runs_in_phases: bool = True,
 ) -> ApiState:
     """Return the objects after a plan's manifests and changes, before any controller has reconciled them.
 
-    `spec.counts` applies only with a `configuration`.
+    `spec.counts` applies only with a `configuration`. Without `runs_in_phases`, hooks and sync waves start together.
     """
     api_state = ApiState(objects)
     api_state.order = spec.order
     # A replay is not idle until its end, so it cannot wait for hooks.
-    install_release(api_state, spec.manifests, spec.rollout, runs_in_phases=spec.replay is None)
+    install_release(
+        api_state,
+        spec.manifests,
+        spec.rollout,
+        pruned=spec.pruned,
+        runs_in_phases=runs_in_phases and spec.replay is None,
+    )
     for change in spec.changes:
         change.apply(api_state)
     if (

@@ -9,7 +9,7 @@ from typing import Final
 
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods, SettledCluster
+from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -20,8 +20,6 @@ from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, Scal
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.helm_hooks import HelmRelease
-from kschedctl.workloads.workload import user_facing_key
 
 # Deploy tools differ in whether they reject unknown fields or drop them, and the cluster may know newer ones.
 UNKNOWN_FIELDS = register(
@@ -47,13 +45,6 @@ CLUSTER_CHANGED = register(
     Stage.APPLY,
     Weight.NOTE,
     "The manifests also add or replace cluster objects, such as nodes.",
-)
-HOOKS_NOT_PHASED = register(
-    "hooks-not-phased",
-    Stage.APPLY,
-    Weight.UNKNOWN,
-    "A queue replay started Helm hooks together with the release.",
-    "Helm hooks ran out of order",
 )
 
 _MAX_FIELDS: Final = 4
@@ -142,25 +133,3 @@ def _millibyte_requests(pods: Iterable[PodRecord]) -> dict[tuple[str, str, str, 
         for container in (*pod_record.pod.spec.init_containers, *pod_record.pod.spec.containers)
         if re.fullmatch("[1-9][0-9]{0,4}m", request := str(container.resources.requests.get("memory")))
     }
-
-
-@runs_on(SettledCluster)
-def unphased_hooks(settled_cluster: SettledCluster) -> Iterator[Finding]:
-    """Name the Helm hooks whose pods a queue replay started out of phase."""
-    spec = settled_cluster.result.spec
-    if spec.replay is None:
-        return
-    helm_release = HelmRelease(spec.manifests, settled_cluster.cluster.objects)
-    if hook_keys := sorted(
-        {
-            user_facing_key(hook_object)
-            for hook_object in (*helm_release.pre_hooks, *helm_release.post_hooks)
-            if isinstance(hook_object, (Pod, *WORKLOAD_TYPES))
-        },
-        key=str,
-    ):
-        yield HOOKS_NOT_PHASED.finding(
-            "a queue replay starts Helm hooks together with the release, not before or after it: "
-            f"{format_names(list(map(str, hook_keys)))}",
-            hook_keys,
-        )

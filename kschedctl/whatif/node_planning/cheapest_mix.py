@@ -39,7 +39,7 @@ from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequ
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.controllers import is_daemon_set_pod
-from kschedctl.workloads.helm_hooks import runs_to_completion
+from kschedctl.workloads.release import Release
 
 _NO_DEFICIT: Final = (0, 0)
 _TOLERANCE: Final = 1e-5
@@ -147,7 +147,8 @@ class _MixSearch:
             and all(reason.code is not NoScaleUpCode.LIMIT for reason in tracked_pod.no_scale_up_reasons)
         }
         # A hook frees its resources when it ends, so it does not raise the lower bound.
-        run_once_workloads = {workload_key(obj) for obj in requirements.spec.manifests if runs_to_completion(obj)}
+        release = Release(requirements.spec.manifests, base_session.objects)
+        run_once_workloads = {workload_key(obj) for step in release.steps for obj in step.finishing}
         long_running_mask = class_fits_somewhere & np.array(
             [tracked_pods[0].workload not in run_once_workloads for tracked_pods in pods_by_class], bool
         )

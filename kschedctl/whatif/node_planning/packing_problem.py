@@ -40,7 +40,7 @@ from kschedctl.whatif.simulate import SimulationSpec, build_api_state
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_recreated, is_static_pod
 from kschedctl.workloads.daemon_set import daemon_pod_spec, expand_daemon_set, pinned_node, should_run_on
-from kschedctl.workloads.helm_hooks import is_hook
+from kschedctl.workloads.release import is_hook
 
 
 class NodeTypeInZone(Struct, frozen=True):
@@ -93,7 +93,11 @@ class SampleCluster:
             True,
         )
         manifests = [obj for obj in spec.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOAD_TYPES)))]
-        api_state = build_api_state(base_session.objects, SimulationSpec(manifests, spec.rollout, spec.changes))
+        api_state = build_api_state(
+            base_session.objects,
+            SimulationSpec(manifests, spec.rollout, spec.changes, pruned=spec.pruned),
+            runs_in_phases=False,
+        )
         rolling_workloads = (
             api_state.ownership.workload(key)
             for key, applied_workload in api_state.deployed.items()

@@ -1,0 +1,235 @@
+"""Apply and prune manifests step by step, as their deploy tool does."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from kschedctl.objects.apps import CronJob, Job
+from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, ResourceQuota
+from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
+from kschedctl.objects.kinds import object_key
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.products.deploy_tools import Phase
+from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.apply import apply_object, delete_old_pods, delete_workload
+from kschedctl.simulation.controllers.controller import Controller
+from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.pvc_binding import resolve_storage_class
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, expand, workload_key
+from kschedctl.workloads.release import Release, ReleaseStep, is_hook
+from kschedctl.workloads.workload import user_facing_key
+
+_APPLIED_IN_THEIR_STEP: Final = (
+    Pod,
+    PersistentVolumeClaim,
+    ResourceClaim,
+    ResourceClaimTemplate,
+    PriorityClass,
+    ResourceQuota,
+    LimitRange,
+)
+"""Other kinds are stored at once, so that changes can refer to them."""
+_TIMINGS: Final = {Phase.PRE: "before", Phase.MAIN: "alongside", Phase.POST: "after"}
+
+
+def install_release(
+    api_state: ApiState,
+    manifests: Sequence[TopLevel],
+    rollout_mode: RolloutMode,
+    *,
+    pruned: Sequence[TopLevel] = (),
+    runs_in_phases: bool = True,
+) -> None:
+    """Apply manifests and delete the objects of `pruned`. `ReleaseController` orders that if `runs_in_phases`."""
+    release = Release(manifests, _lazy_objects(api_state), pruned)
+    api_state.notes += _notes(release, runs_in_phases=runs_in_phases)
+    if runs_in_phases and (len(release.steps) > 1 or any(step.finishing for step in release.steps)):
+        api_state.release_steps = list(release.steps)
+    else:
+        _prune(api_state, [obj for step in release.steps for obj in step.pruned])
+    for obj in {id(obj): obj for step in release.steps for obj in step.objects}.values():
+        is_recreated = isinstance(obj, WORKLOAD_TYPES) and release.recreates(obj)
+        if is_recreated and isinstance(obj, Job) and (old_job := api_state.ownership.workload(workload_key(obj))):
+            delete_workload(api_state, old_job)
+        if not (api_state.release_steps and isinstance(obj, _APPLIED_IN_THEIR_STEP)):
+            is_rolling = rollout_mode is RolloutMode.ROLLING
+            apply_object(api_state, obj, RolloutMode.RECREATE if is_recreated and is_rolling else rollout_mode)
+
+
+def _lazy_objects(api_state: ApiState) -> Iterator[TopLevel]:
+    yield from api_state.objects
+
+
+def _notes(release: Release, *, runs_in_phases: bool) -> Iterator[str]:
+    objects_by_text = {
+        f"{release.tool.name} hooks not part of this release": release.skipped_hooks,
+        "not applied, as an annotation excludes them": release.skipped[len(release.skipped_hooks) :],
+    }
+    for phase, timing in _TIMINGS.items():
+        text = f"{release.tool.name} hooks that run {timing if runs_in_phases else 'alongside'} the release"
+        yield from _note(text, _pods_and_workloads(release.hooks_in(phase)))
+    for text, objects in objects_by_text.items():
+        yield from _note(text, _pods_and_workloads(objects))
+    yield from _note("not pruned, as an annotation keeps them", release.kept)
+
+
+def _note(text: str, objects: Sequence[TopLevel]) -> Iterator[str]:
+    if objects:
+        yield f"{text}: {format_names(list(dict.fromkeys(str(user_facing_key(obj)) for obj in objects)))}"
+
+
+def _pods_and_workloads(objects: Iterable[TopLevel]) -> list[TopLevel]:
+    return [obj for obj in objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))]
+
+
+def _prune(api_state: ApiState, manifests: Iterable[TopLevel]) -> None:
+    """Delete the live objects of manifests, with what they control or contain."""
+    for manifest in manifests:
+        namespace, name = object_key(manifest)
+        live_object = api_state.find(type(manifest), name, namespace)
+        if (owner_key := user_facing_key(manifest)) != workload_key(manifest):  # it stands for a custom resource
+            workloads = [obj for obj in _workloads(api_state) if user_facing_key(obj) == owner_key]
+            _delete(api_state, [*workloads, *api_state.descendant_pods(owner_key)])
+        elif isinstance(live_object, Namespace):
+            workloads = [obj for obj in _workloads(api_state) if obj.namespace == name]
+            _delete(api_state, [*workloads, *api_state.pods_in(name), live_object])
+        elif live_object is not None:
+            _delete(api_state, [live_object])
+
+
+def _workloads(api_state: ApiState) -> list[TopLevel]:
+    return [obj for kind in WORKLOAD_TYPES for obj in api_state.all(kind)]
+
+
+def _delete(api_state: ApiState, objects: Iterable[TopLevel]) -> None:
+    for obj in objects:
+        if api_state.find(type(obj), *reversed(object_key(obj))) is None:
+            continue  # it went with its owner
+        if isinstance(obj, WORKLOAD_TYPES):
+            delete_workload(api_state, obj)
+        elif isinstance(obj, Pod):
+            api_state.remove(obj)
+        elif isinstance(obj, Node):
+            remove_nodes(api_state, [obj])
+        else:
+            api_state.drop(obj)
+
+
+class ReleaseController(Controller):
+    """Starts each of `ApiState.release_steps` when the one before it is done. It must precede `WorkloadController`.
+
+    Attributes:
+        blocker: What keeps the remaining steps from starting, if anything does.
+    """
+
+    def __init__(self) -> None:
+        self.blocker: BlockReason | None = None
+        self._deferred_workloads: dict[WorkloadKey, AppliedWorkload] = {}
+        self._step: ReleaseStep | None = None
+        self._awaited: dict[WorkloadKey, TopLevel] = {}
+        self._finishing: set[WorkloadKey] = set()
+        self._blocked_pods: list[TrackedPod] = []
+        self._last_progress: tuple[int, ...] = ()
+
+    def reconcile(self, api_state: ApiState) -> None:
+        """Hold back the workloads of later steps, and start the next step if it is due."""
+        if api_state.deployed or api_state.scaled_workloads:
+            for key in (workload_key(obj) for step in api_state.release_steps for obj in step.objects):
+                if key in api_state.deployed:
+                    self._deferred_workloads[key] = api_state.deployed.pop(key)
+                api_state.scaled_workloads.pop(key, None)
+        if self._step is None and api_state.release_steps:
+            self._start(api_state, api_state.release_steps.pop(0))
+
+    def _start(self, api_state: ApiState, step: ReleaseStep) -> None:
+        self._step, self._last_progress = step, ()
+        _prune(api_state, step.pruned)
+        keys = {id(obj): user_facing_key(obj) for obj in step.objects}
+        for obj in step.objects:
+            key = workload_key(obj)
+            if isinstance(obj, _APPLIED_IN_THEIR_STEP):
+                apply_object(api_state, obj)
+                if isinstance(obj, Pod):  # its name may be generated
+                    keys[id(obj)] = next(reversed(api_state.tracked_pods)).workload
+            elif key in self._deferred_workloads and (workload := api_state.ownership.workload(key)) is not None:
+                applied_workload = api_state.deployed[key] = self._deferred_workloads[key]
+                if applied_workload.rollout is RolloutMode.RECREATE:
+                    delete_old_pods(api_state, workload)
+        self._awaited = {keys[id(obj)]: obj for obj in step.awaited if not isinstance(obj, CronJob)}
+        self._finishing = {keys[id(obj)] for obj in step.finishing}
+
+    def on_idle(self, api_state: ApiState) -> bool:
+        """Complete the step's Jobs, and end it once it is healthy. Until then, later steps' pods are not created."""
+        if (step := self._step) is None:
+            return False
+        while self._blocked_pods:
+            api_state.tracked_pods.pop(self._blocked_pods.pop(), None)
+        tracked_pods = [pod for pod in api_state.tracked_by_key.values() if pod.workload in self._awaited]
+        finished_pods = [pod for pod in tracked_pods if pod.placed and pod.workload in self._finishing]
+        for pod in filter(None, (api_state.pod(tracked_pod.key) for tracked_pod in finished_pods)):
+            api_state.finish_pod(pod)
+        if finished_pods or not api_state.release_steps:
+            return bool(finished_pods)
+        # As with `helm --wait`, continue only after a whole round in which no rollout advanced.
+        progress = (
+            len(api_state.tracked_pods),
+            sum(tracked_pod.placed for tracked_pod in api_state.tracked_pods),
+            len(api_state.outdated_pods),
+        )
+        if progress != self._last_progress:
+            self._last_progress = progress
+            return True
+        unhealthy_keys = [pod.workload for pod in tracked_pods if not (pod.placed or pod.was_pending)]
+        if (blocker_key := next(iter(unhealthy_keys or self._unbound_claims(api_state)), None)) is None:
+            self._step = self.blocker = None
+            return True
+        self.blocker = _block_reason(step, blocker_key, self._awaited[blocker_key])
+        self._blocked_pods = list(self._later_pods(api_state, self.blocker))
+        api_state.tracked_pods.update(dict.fromkeys(self._blocked_pods))
+        return False
+
+    def _unbound_claims(self, api_state: ApiState) -> Iterator[WorkloadKey]:
+        """Yield the step's PVCs that wait for a first pod, if later steps have objects in their namespace.
+
+        Objects in other namespaces more likely belong to another application, which does not wait for them.
+        """
+        claim_keys = [key for key, obj in self._awaited.items() if isinstance(obj, PersistentVolumeClaim)]
+        if not claim_keys:
+            return
+        api_state.commit_claims()
+        namespaces = {obj.namespace for step in api_state.release_steps for obj in step.objects}
+        for key in claim_keys:
+            claim = api_state.find(PersistentVolumeClaim, key.name, key.namespace)
+            if claim is not None and not claim.spec.volume_name and key.namespace in namespaces:
+                storage_class = resolve_storage_class(api_state, claim)
+                if storage_class is not None and storage_class.volume_binding_mode == "WaitForFirstConsumer":
+                    yield key
+
+    def _later_pods(self, api_state: ApiState, reason: BlockReason) -> Iterator[TrackedPod]:
+        later_objects = {id(obj): obj for step in api_state.release_steps for obj in step.objects}
+        for obj in later_objects.values():
+            if user_facing_key(obj) in self._awaited:
+                continue  # a hook of two phases
+            pods: Sequence[Pod] = [obj] if isinstance(obj, Pod) else []
+            if (applied_workload := self._deferred_workloads.get(workload_key(obj))) and (
+                workload := api_state.ownership.workload(workload_key(obj))
+            ):
+                keeps_pods = applied_workload.rollout is RolloutMode.ROLLING and not applied_workload.rolls
+                pods = expand(workload, nodes=api_state.nodes, taken=api_state.pod_names_in(obj.namespace)).pods
+                pods = pods[len(api_state.pods_of(workload)) if keeps_pods else 0 :]
+            for pod in pods:
+                yield TrackedPod(pod, None, user_facing_key(obj), PodOrigin.NEW, blocked=reason)
+
+
+def _block_reason(step: ReleaseStep, key: WorkloadKey, obj: TopLevel) -> BlockReason:
+    code = BlockCode.SYNC_WAVE if step.tool.has_waves else BlockCode.HELM_HOOK
+    text = f"{step.tool.name} hook {key}" if is_hook(obj) else f"{key} in {step.tool.name} sync wave {step.wave}"
+    return BlockReason(Stage.APPLY, code, key, text)

@@ -1,0 +1,210 @@
+"""Argo CD's and Flux's annotations order, replace and prune a release as Helm's do."""
+
+import pytest
+from msgspec.structs import replace
+
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.whatif.manifests import load_manifests
+from tests.builders import node, pod
+from tests.simulation.files import caveats
+from tests.simulation.test_helm_hooks import CLUSTER, RUNNING, SIMULATE, as_pod, scheduled, template, web
+
+ARGO = "argocd.argoproj.io/"
+FLUX = "kustomize.toolkit.fluxcd.io/"
+COMPLETE = {"status": {"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]}}
+
+
+def annotated(obj, annotations):
+    metadata = obj["metadata"]
+    return obj | {"metadata": metadata | {"annotations": metadata.get("annotations", {}) | annotations}}
+
+
+def wave(obj, number):
+    return annotated(obj, {f"{ARGO}sync-wave": str(number)})
+
+
+def job(cpu, name="migrate", **spec):
+    job_spec = {"template": template(name, cpu, restartPolicy="Never", **spec)}
+    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": job_spec}
+
+
+def hook(events, cpu, name="migrate", **spec):
+    return annotated(job(cpu, name, **spec), {f"{ARGO}hook": events})
+
+
+def deployment(name, replicas, cpu="1", **pod_spec):
+    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}}
+    return web() | {"metadata": {"name": name}, "spec": spec | {"template": template(name, cpu, **pod_spec)}}
+
+
+def blockers(report):
+    return {w["name"]: (w["blockedBy"]["code"], w["blockedBy"]["name"]) for w in report["workloads"] if w["blockedBy"]}
+
+
+@pytest.mark.parametrize("form", [dict, as_pod])
+@pytest.mark.parametrize(
+    ("events", "expected"),
+    [("PreSync", 1), ("Sync", 0), ("PostSync", 0), ("PostSync, PreSync", 1)],
+)
+def test_presync_hook_must_fit_alongside_the_old_pods(ask, form, events, expected):
+    assert ask(SIMULATE, cluster=RUNNING, chart=[web(cpu="100m"), form(hook(events, "3"))])[0] == expected
+
+
+@pytest.mark.parametrize("events", ["Skip", "SyncFail", "PostDelete", "PreDelete", "presync"])
+@pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate -f"])
+def test_hook_that_a_sync_does_not_run_is_ignored(ask, events, command):
+    chart = [web(), hook(events, "9")]
+    assert ask(f"{command} chart.json -c cluster.json --strict-caveats", cluster=CLUSTER, chart=chart)[0] == 0
+
+
+@pytest.mark.parametrize(("marker", "expected"), [(f"{ARGO}tracking-id", 1), ("meta.helm.sh/release-name", 0)])
+def test_live_objects_show_which_tool_runs_helm_hooks(ask, marker, expected):
+    cluster = [annotated(obj, {marker: "web"}) if obj["kind"] == "Deployment" else obj for obj in RUNNING]
+    install_hook = annotated(job("9"), {"helm.sh/hook": "pre-install"})
+    assert ask(SIMULATE, cluster=cluster, chart=[wave(web(), 0), install_hook])[0] == expected
+
+
+def test_unhealthy_wave_blocks_later_waves(ask):
+    chart = [wave(deployment("c", 1), 10), wave(deployment("b", 1, "9"), 2), deployment("a", 1), hook("PostSync", "1")]
+    code, report = ask(SIMULATE, cluster=CLUSTER, chart=chart)
+    assert (code, scheduled(report)["a"]) == (1, 1)
+    assert blockers(report) == {"b": ("unschedulable", None), "c": ("sync-wave", "b"), "migrate": ("sync-wave", "b")}
+
+
+@pytest.mark.parametrize(("number", "expected"), [(-1, 1), (0, 0), (1, 0)])
+def test_wave_cannot_use_the_capacity_that_a_later_wave_frees(ask, number, expected):
+    chart = [web(1), wave(deployment("api", 2), number)]
+    assert ask(SIMULATE, cluster=RUNNING, chart=chart)[0] == expected
+
+
+@pytest.mark.parametrize(("number", "expected"), [(-1, 0), (0, 1)])
+def test_job_of_an_earlier_wave_frees_its_resources(ask, number, expected):
+    assert ask(SIMULATE, cluster=CLUSTER, chart=[web(), wave(job("3"), number)])[0] == expected
+
+
+def test_pending_pod_of_an_unchanged_workload_blocks_no_wave(ask):
+    owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "big-1"}
+    pending = pod("big-1-a", cpu="9", owner=owner, labels={"app": "big", "pod-template-hash": "1"})
+    big = deployment("big", 1, "9")
+    assert (
+        ask("gate -f chart.json -c cluster.json", cluster=[*CLUSTER, big, pending], chart=[big, wave(web(), 1)])[0]
+        == 0
+    )
+
+
+def storage_class(mode):
+    header = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "disk"}}
+    return header | {"provisioner": "example.com/disk", "volumeBindingMode": mode}
+
+
+CLAIM = {
+    "apiVersion": "v1",
+    "kind": "PersistentVolumeClaim",
+    "metadata": {"name": "data"},
+    "spec": {
+        "accessModes": ["ReadWriteOnce"],
+        "storageClassName": "disk",
+        "resources": {"requests": {"storage": "1Gi"}},
+    },
+}
+VOLUMES = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+
+
+@pytest.mark.parametrize(
+    ("mode", "number", "expected"),
+    [("WaitForFirstConsumer", -1, 1), ("WaitForFirstConsumer", 0, 0), ("Immediate", -1, 0), ("Immediate", 1, 1)],
+)
+def test_pvc_must_bind_in_its_wave(ask, mode, number, expected):
+    chart = [wave(CLAIM, number), deployment("db", 1, volumes=VOLUMES), hook("PostSync", "1")]
+    code, report = ask(SIMULATE, cluster=[*CLUSTER, storage_class(mode)], chart=chart)
+    assert (code, "wave-deadlock" in caveats(report)) == (expected, (mode, number) == ("WaitForFirstConsumer", -1))
+
+
+def test_deadlock_fails_a_release_without_new_pods(ask):
+    cluster = [*RUNNING, storage_class("WaitForFirstConsumer")]
+    assert ask(SIMULATE, cluster=cluster, chart=[wave(CLAIM, -1), web()])[0] == 1
+
+
+def quota(pods):
+    return {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": {"hard": {"pods": pods}}}
+
+
+@pytest.mark.parametrize(("events", "expected"), [("PreSync", 1), ("PostSync", 0)])
+def test_quota_is_raised_in_its_own_step(ask, events, expected):
+    assert ask(SIMULATE, cluster=[*RUNNING, quota("3")], chart=[web(), quota("9"), hook(events, "1")])[0] == expected
+
+
+def test_limit_range_applies_to_the_pods_of_its_step(ask):
+    limits = {
+        "limits": [{"type": "Container", "defaultRequest": {"example.com/x": "1"}, "default": {"example.com/x": "1"}}]
+    }
+    limit_range = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "small"}, "spec": limits}
+    report = ask(SIMULATE, cluster=CLUSTER, chart=[web(), limit_range, hook("PreSync", "1")])[1]
+    assert (scheduled(report)["migrate"], set(blockers(report))) == (1, {"web"})
+
+
+def test_waves_in_a_replay_are_a_caveat(ask):
+    chart = [web(1), wave(deployment("api", 1), 1)]
+    assert caveats(ask(f"{SIMULATE} --queue replay", cluster=CLUSTER, chart=chart)[1]) == ["hooks-not-phased"]
+
+
+OLD = [*CLUSTER, deployment("old", 3)] + [
+    pod(f"old-1-{i}", "n1", cpu="1", owner=owner, labels={"app": "old", "pod-template-hash": "1"})
+    for owner in [{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "old-1"}]
+    for i in range(3)
+]
+
+
+@pytest.fixture
+def prune(ask, monkeypatch):
+    """Simulate a chart, with manifests that only the previous revision had."""
+
+    def run(pruned, chart, cluster=OLD):
+        ask("explain chart.json -c cluster.json", cluster=[node("n1")], chart=[web()], base=pruned)
+        objects, plan = load_manifests(["base.json"]).objects, SimulationOptions.plan
+        monkeypatch.setattr(SimulationOptions, "plan", lambda *a, **k: replace(plan(*a, **k), pruned=objects))
+        return ask(SIMULATE, cluster=cluster, chart=chart)
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("annotations", "expected"),
+    [
+        ({}, 0),
+        ({"helm.sh/resource-policy": "keep"}, 1),
+        ({f"{FLUX}prune": "Disabled"}, 1),
+        ({f"{ARGO}sync-options": "Validate=false, Prune=false"}, 1),
+        ({f"{ARGO}sync-options": "Delete=false"}, 0),
+        ({f"{ARGO}sync-options": "PruneLast=true"}, 1),
+        ({f"{ARGO}sync-wave": "1"}, 1),
+        ({f"{ARGO}sync-wave": "-1"}, 0),
+        ({"helm.sh/hook": "pre-install"}, 1),
+    ],
+)
+def test_pruned_workload_frees_capacity_unless_it_is_kept_or_pruned_later(prune, annotations, expected):
+    assert prune([annotated(deployment("old", 3), annotations)], [web()])[0] == expected
+
+
+def test_argo_cd_prunes_what_helm_would_keep(prune):
+    cluster = [annotated(obj, {f"{ARGO}tracking-id": "app"}) for obj in OLD]
+    assert prune([annotated(deployment("old", 3), {"helm.sh/resource-policy": "keep"})], [web()], cluster)[0] == 0
+
+
+def test_waves_are_pruned_in_reverse(prune):
+    assert prune([wave(deployment("old", 3), 1), wave(deployment("gone", 1), -1)], [web()])[0] == 0
+
+
+@pytest.mark.parametrize(("events", "expected"), [("pre-install", 1), ("post-install", 0)])
+def test_pre_hook_runs_before_pruning(prune, events, expected):
+    chart = [web(1), annotated(job("2"), {"helm.sh/hook": events})]
+    assert prune([deployment("old", 3)], chart)[0] == expected
+
+
+@pytest.mark.parametrize(("namespace", "expected"), [("shop", (0, [])), ("default", (1, ["namespace-pruned"]))])
+def test_pruned_namespace_takes_its_pods_unless_the_release_uses_it(prune, namespace, expected):
+    namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": n}} for n in ("default", "shop")]
+    code, report = prune(
+        namespaces[:1], [web() | {"metadata": {"name": "web", "namespace": namespace}}], [*OLD, *namespaces]
+    )
+    assert (code, caveats(report)) == expected
