@@ -27,6 +27,8 @@ def readmit(pod: Pod, template: PodSpec | None, context: AdmissionContext) -> Po
         name = "" if template is not None and not template.priority_class_name else spec.priority_class_name
         spec = replace(spec, priority_class_name=name, priority=None, preemption_policy=None)
         problems += priority_problems(spec, context)
+    elif not (spec.priority_class_name or spec.priority) and context.default_priority_class is not None:
+        spec = replace(spec, priority=None, preemption_policy=None)  # the pod predates the global default
     if limit_ranges := context.limit_ranges.get(pod.namespace):
         # A value above today's default may come from a webhook, so it is lowered only if it would be rejected.
         for allow_lowering in (False, True):

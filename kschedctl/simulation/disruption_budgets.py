@@ -7,7 +7,10 @@ from collections.abc import Container, Iterable, Mapping
 from msgspec import Struct
 
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
+from kschedctl.objects.extensions import CustomResourceDefinition
 from kschedctl.objects.int_or_percent import scaled_value
+from kschedctl.objects.kinds import is_upstream_group
+from kschedctl.objects.meta import OwnerReference
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import NOTHING, Selector, SelectorError, parse_label_selector
 from kschedctl.simulation.api_state import ApiState
@@ -206,6 +209,18 @@ def is_healthy(pod: Pod) -> bool:
     return bool(pod.spec.node_name) and is_ready(pod)
 
 
+def has_scale_subresource(store: Store, owner: OwnerReference) -> bool | None:
+    """Return whether upstream getScaleController can read a controller's replicas, or None if no CRD says."""
+    if is_upstream_group(owner.api_version):
+        return owner.kind not in ("Job", "DaemonSet")
+    definitions = store.index(CustomResourceDefinition, _defined_kind)[owner.api_version.partition("/")[0], owner.kind]
+    return any(definition.has_scale for definition in definitions.values()) if definitions else None
+
+
+def _defined_kind(definition: CustomResourceDefinition) -> tuple[str, str]:
+    return definition.spec.group, definition.spec.names.kind
+
+
 def _required_label(pdb: PodDisruptionBudget) -> tuple[str, tuple[str, str] | None]:
     labels = pdb.spec.selector.match_labels if pdb.spec.selector else {}
     return pdb.namespace, max(labels.items(), default=None)
@@ -250,7 +265,9 @@ class _PodCounts:
             )
             if not pod.is_terminal and selector.matches(pod.metadata.labels):
                 pod_counts.total += sign
-                pod_counts._healthy_count += sign * is_healthy(pod)
+                pod_counts._healthy_count += sign * (
+                    store.is_available(pod) if isinstance(store, ApiState) else is_healthy(pod)
+                )
                 owner = pod.metadata.owner_references, pod.metadata.labels.get(HASH_LABEL)
                 pod_counts._pod_count_by_owner[owner] = (
                     pod,
@@ -285,7 +302,7 @@ class _PodCounts:
             if not pod_count or pod.metadata.controller is None:
                 continue
             owner_key = store.ownership.scale_owner(pod)
-            if owner_key.kind in ("Job", "DaemonSet"):
+            if has_scale_subresource(store, pod.metadata.controller) is False:
                 return 0
             workload = store.ownership.workload(owner_key)
             replicas = None if workload is None else replica_count(workload)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable
+from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.context import AdmissionContext
@@ -25,9 +26,11 @@ from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.workloads import WorkloadKey, workload_key
-from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replacement_pods import controller_template_spec
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
+
+_UNCAPPED_BACKOFF_KINDS: Final = ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet")
+"""Their controllers wait up to 1000 seconds between attempts. That of a Job waits a minute at most."""
 
 
 class PodCreation:
@@ -52,6 +55,7 @@ class PodCreation:
         self._hook_blocked_pods: dict[TrackedPod, None] = {}
         self._over_quota_pods: dict[str, list[TrackedPod]] = {}
         self._quota_delay_reasons: dict[WorkloadKey, str] = {}
+        self._backed_off_workloads: set[WorkloadKey] = set()
         self._quota_freed_by: dict[str, dict[WorkloadKey, None]] = {}
         """For each namespace, the workloads whose pods terminated while others waited for quota."""
         self._rejected_pods: list[TrackedPod] = []
@@ -200,6 +204,12 @@ class PodCreation:
 
     def on_idle(self) -> bool:
         """Retry the pods that a kubelet, a StatefulSet or a hook holds back. Return whether one was created."""
+        self._backed_off_workloads.update(
+            tracked_pod.workload
+            for tracked_pods in self._over_quota_pods.values()
+            for tracked_pod in tracked_pods
+            if tracked_pod.origin is PodOrigin.NEW and tracked_pod.workload.kind in _UNCAPPED_BACKOFF_KINDS
+        )
         rejected_pods, self._rejected_pods = self._rejected_pods, []
         waiting_pods, self._waiting_replicas = ([*self._waiting_replicas.values(), *self._take_blocked_by_hook()], {})
         self.create([], [*rejected_pods, *waiting_pods])
@@ -220,15 +230,23 @@ class PodCreation:
 
     @property
     def notes(self) -> list[str]:
-        """Remarks on workloads that a quota delayed but did not block."""
+        """Remarks on workloads that a quota delayed only until terminating pods were gone."""
+        return [
+            f"{workload} is delayed, but not blocked, by {block_reason}: {self._quota_wait_text(workload)}"
+            for workload, block_reason in self._quota_delays().items()
+            if workload not in self._backed_off_workloads
+        ]
+
+    @property
+    def quota_backoffs(self) -> dict[WorkloadKey, str]:
+        """The reason for each workload that got its pods only after a quota had rejected them for a whole step."""
+        return {key: reason for key, reason in self._quota_delays().items() if key in self._backed_off_workloads}
+
+    def _quota_delays(self) -> dict[WorkloadKey, str]:
         blocked_workloads = {
             tracked_pod.workload for tracked_pods in self._over_quota_pods.values() for tracked_pod in tracked_pods
         }
-        return [
-            f"{workload} is delayed, but not blocked, by {block_reason}: {self._quota_wait_text(workload)}"
-            for workload, block_reason in self._quota_delay_reasons.items()
-            if workload not in blocked_workloads
-        ]
+        return {key: reason for key, reason in self._quota_delay_reasons.items() if key not in blocked_workloads}
 
     def _quota_wait_text(self, workload: WorkloadKey) -> str:
         quota_freeing_owners = list(self._quota_freed_by.get(workload.namespace, ()))
@@ -263,10 +281,7 @@ class PodCreation:
         replicas = self._replica_keys_by_owner[key]
         while replicas:
             first_unready_pod = api_state.pod(replicas[0])
-            if first_unready_pod and (
-                replicas[0] in api_state.uncreated_pods
-                or not (first_unready_pod.spec.node_name and is_ready(first_unready_pod))
-            ):
+            if first_unready_pod and not api_state.is_available(first_unready_pod):
                 return first_unready_pod
             replicas.popleft()
         return None

@@ -116,7 +116,7 @@ def test_pod_without_limit_required_by_quota_is_not_created(asked, effects):
         pytest.param(
             {"maxSurge": 1, "maxUnavailable": 1},
             0,
-            "is delayed, but not blocked, by ResourceQuota default/q",
+            "a quota may stall Deployment/web",
             id="a surge that comes later",
         ),
         pytest.param({"maxSurge": 0, "maxUnavailable": 1}, 0, "steps: 2 updated", id="no surge"),

@@ -1,4 +1,4 @@
-"""Checks for rollouts that the simulated change does not start, but that would get stuck."""
+"""Checks for rollouts that complete in the simulation or do not start in it, but that may get stuck."""
 
 from __future__ import annotations
 
@@ -39,6 +39,25 @@ ROLLOUT_MAY_BE_STUCK = register(
     "A rollout would get stuck, and the input does not show whether one starts.",
     "a rollout may get stuck",
 )
+QUOTA_BACKOFF = register(
+    "quota-backoff",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "A ResourceQuota rejects a workload's pods for so long that its controller may retry only after many minutes.",
+    "a quota may stall {}",
+    "Raise the ResourceQuota to cover the surge pods, or roll out with maxSurge: 0",
+)
+
+
+@runs_on(SettledCluster)
+def quota_backoffs(settled_cluster: SettledCluster) -> Iterator[Finding]:
+    """Name the workloads whose failed attempts add up. The simulation itself retries as soon as quota is free."""
+    for key, reason in settled_cluster.result.simulator.informer.pod_creation.quota_backoffs.items():
+        yield QUOTA_BACKOFF.finding(
+            f"{key} is rejected repeatedly by {reason}. Its controller does not watch quotas and doubles its wait "
+            "after each failure, up to 1000 seconds, so its last pod may be created after the rollout's deadline",
+            [key],
+        )
 
 
 @runs_on(SettledCluster)

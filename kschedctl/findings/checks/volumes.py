@@ -1,4 +1,4 @@
-"""Checks for volumes that may not attach to the node of a scheduled pod."""
+"""Checks for volumes that may not bind, or not attach to the node of a scheduled pod."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from kschedctl.objects.storage import CsiNode
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.multi_attach import ClaimUsers, requires_attachment
+from kschedctl.scheduler.volumes.unscheduled_claims import claim_awaiting_scheduler
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, is_unreachable, tolerates_forever
 from kschedctl.simulation.replacement import running_pod
@@ -36,6 +37,35 @@ VOLUME_LIMITS_UNKNOWN = register(
     "A plan puts pods with PVCs on new nodes whose attachment limits are unknown.",
     "volume limits were not checked",
 )
+PVC_NEVER_BOUND = register(
+    "pvc-never-bound",
+    Stage.START,
+    Weight.BLOCKER,
+    "A pod sets `nodeName`, so the scheduler never selects a node for its WaitForFirstConsumer PVC.",
+    "{} would never be bound",
+    "Replace nodeName with a nodeSelector on kubernetes.io/hostname",
+)
+
+
+@runs_on(CreatedPods)
+def claims_without_scheduler(created: CreatedPods) -> Iterator[Finding]:
+    """Yield one finding per PVC that only pods with a `nodeName` use."""
+    finding_by_claim: dict[tuple[str, str], Finding] = {}
+    for pod_record in created.pods:
+        if claim := claim_awaiting_scheduler(created.session.cluster, pod_record):
+            source_pod, simulator = pod_record.pod.source, created.simulator
+            workloads = [simulator.api_state.workload_of(source_pod)] if simulator and source_pod else []
+            finding_by_claim.setdefault((pod_record.namespace, claim), _never_bound(pod_record, claim, workloads))
+    yield from finding_by_claim.values()
+
+
+def _never_bound(pod_record: PodRecord, claim: str, workloads: Sequence[WorkloadKey]) -> Finding:
+    return PVC_NEVER_BOUND.finding(
+        f"{pod_record.full_name} sets nodeName and bypasses the scheduler, so its PVC {claim}, which has "
+        "volumeBindingMode WaitForFirstConsumer, stays Pending and the pod never starts",
+        [WorkloadKey("PersistentVolumeClaim", pod_record.namespace, claim)],
+        blocks=workloads,
+    )
 
 
 @runs_on(CreatedPods)
