@@ -59,15 +59,22 @@ def conformance(
     """Check kschedctl against recorded kube-scheduler decisions.
 
     A decision agrees if its outcome, filter results, scores, ties, event text and preemption all match.
-    Recorded Karpenter provisioning passes are checked too.
+    Recorded Karpenter provisioning passes and Kueue admissions are checked too.
 
     Exit codes: 0 at least --min percent agree, 1 fewer agree, 2 error.
     """
-    from kschedctl.conformance.golden_files import BUNDLED_GOLDEN_DIR, BUNDLED_KARPENTER_CASES, golden_files
+    from kschedctl.conformance.golden_files import (
+        BUNDLED_GOLDEN_DIR,
+        BUNDLED_KARPENTER_CASES,
+        BUNDLED_KUEUE_CASES,
+        golden_files,
+    )
 
     from .output import display_options, emit_chunks, writer_for
 
-    case_files = golden_files(files or [str(BUNDLED_GOLDEN_DIR), str(BUNDLED_KARPENTER_CASES)])
+    case_files = golden_files(
+        files or [str(BUNDLED_GOLDEN_DIR), str(BUNDLED_KARPENTER_CASES), str(BUNDLED_KUEUE_CASES)]
+    )
     if emit:
         _emit_results(case_files)
         return ExitCode.YES

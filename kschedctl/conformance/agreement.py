@@ -74,6 +74,7 @@ class Agreement(Struct):
         differences: The pods that differ, in order.
         cases: The number of cases replayed.
         karpenter_cases: How many of them record Karpenter rather than kube-scheduler.
+        kueue_cases: Likewise for Kueue.
     """
 
     total: Tally = field(default_factory=Tally)
@@ -84,6 +85,7 @@ class Agreement(Struct):
     differences: list[PodDifference] = field(default_factory=list)
     cases: int = 0
     karpenter_cases: int = 0
+    kueue_cases: int = 0
 
     def add(self, category: str, case_result: CaseResult) -> None:
         """Count one case. Cases without golden results are skipped."""
@@ -92,6 +94,7 @@ class Agreement(Struct):
             return
         self.cases += 1
         self.karpenter_cases += case_result.case.karpenter is not None
+        self.kueue_cases += case_result.case.kueue is not None
         tallies = (self.total, self.categories.setdefault(category, Tally()))
         other_values = case_result.other_values
         unexpected_keys = (
@@ -124,7 +127,7 @@ class Agreement(Struct):
                     tally.agreeing += 1
                 continue
             kind, name = expectation_key
-            if case_result.case.karpenter and expected_value and actual_value:
+            if (case_result.case.karpenter or case_result.case.kueue) and expected_value and actual_value:
                 kind, expected_value, actual_value = next(
                     (fact, expected_value[fact], actual_value[fact])
                     for fact in expected_value
@@ -162,6 +165,7 @@ class Agreement(Struct):
         return ConformanceReport(
             cases=self.cases,
             karpenter_cases=self.karpenter_cases,
+            kueue_cases=self.kueue_cases,
             **self.total.counts(),
             categories=[CategoryCounts(category=name, **tally.counts()) for name, tally in self.categories.items()],
             fields=dict(self.fields.most_common()),

@@ -13,6 +13,7 @@ from kschedctl.conformance.golden_files import GoldenFile
 from kschedctl.conformance.golden_format import GoldenResult
 from kschedctl.conformance.karpenter import replay_karpenter
 from kschedctl.conformance.karpenter_facts import extract_facts, group_by_decision
+from kschedctl.conformance.kueue import replay_kueue
 from kschedctl.conformance.replay import replay
 from kschedctl.conformance.scenario import GoldenCase
 from kschedctl.errors import KschedError, UnsupportedError
@@ -50,7 +51,7 @@ class CaseResult(Struct, frozen=True):
     @property
     def output(self) -> dict[str, Any]:
         """The result in the golden format."""
-        results = {} if self.case.karpenter else {"results": self.results}
+        results = {} if self.case.karpenter or self.case.kueue else {"results": self.results}
         return {"name": self.case.name, **results, **self.extra_output}
 
     @property
@@ -60,6 +61,8 @@ class CaseResult(Struct, frozen=True):
             return group_by_decision(
                 karpenter_scenario.stable_fact_keys, extract_facts(karpenter_scenario.objects, self.extra_output)
             )
+        if self.case.kueue:
+            return dict(self.case.kueue.decisions(self.extra_output.get("workloads", {})))
         return other_expectations(self.extra_output)
 
 
@@ -81,6 +84,8 @@ def replay_case(golden_case: GoldenCase) -> CaseResult:
     try:
         if golden_case.karpenter is not None:
             return CaseResult(golden_case, (), extra_output=replay_karpenter(golden_case.karpenter))
+        if golden_case.kueue is not None:
+            return CaseResult(golden_case, (), extra_output=replay_kueue(golden_case.kueue))
         if golden_case.scenario is None:
             return CaseResult(golden_case, (), ReplayFailure.UNSUPPORTED, golden_case.unsupported_reason)
         replay_output = replay(golden_case.scenario)

@@ -19,6 +19,7 @@ from kschedctl.sources.content import STDIN
 BUNDLED_GOLDEN_DIR: Final = Path(__file__).parent / "golden"
 """The golden cases of kube-scheduler that come with the program."""
 BUNDLED_KARPENTER_CASES: Final = Path(__file__).parent / "karpenter.jsonl.gz"
+BUNDLED_KUEUE_CASES: Final = Path(__file__).parent / "kueue.jsonl.gz"
 
 _SUFFIXES: Final = (".jsonl.gz", ".jsonl")
 _GZIP_MAGIC: Final = b"\x1f\x8b"

@@ -64,3 +64,4 @@ class ConformanceReport(ReportObject, frozen=True, kw_only=True):
     failures: Annotated[list[CaseFailure], doc("Why cases have no results.")]
     differences: Annotated[list[PodDifference], doc("The first pods that differ, up to the --show limit.")]
     karpenter_cases: Annotated[int, doc("Cases that record Karpenter rather than kube-scheduler.")] = 0
+    kueue_cases: Annotated[int, doc("Cases that record Kueue. Each Workload counts as one pod.")] = 0

@@ -16,9 +16,11 @@ from kschedctl.conformance.compare import ExpectationKey, check_shape, other_exp
 from kschedctl.conformance.golden_format import GoldenResult
 from kschedctl.conformance.karpenter import KarpenterScenario, RecordedSettings
 from kschedctl.conformance.karpenter_facts import group_by_decision, stable_facts
+from kschedctl.conformance.kueue import KueueScenario
 from kschedctl.conformance.timeline import TimelineScenario, parse_timeline_scenario
 from kschedctl.errors import InputError, Place, UnsupportedError
 from kschedctl.objects.kinds import KIND_BY_GVK
+from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -69,6 +71,7 @@ class GoldenCase(Struct, frozen=True):
         other_expectations: Other expectations. Each counts as one pod in the totals.
         unsupported_reason: Why `scenario` is None.
         karpenter: The input, in place of `scenario`, if the case records a pass of Karpenter.
+        kueue: Likewise, if it records Kueue's admission.
     """
 
     name: str
@@ -77,6 +80,7 @@ class GoldenCase(Struct, frozen=True):
     other_expectations: Mapping[ExpectationKey, Any]
     unsupported_reason: str = ""
     karpenter: KarpenterScenario | None = None
+    kueue: KueueScenario | None = None
 
 
 def read_cases(path: Path) -> Iterator[GoldenCase]:
@@ -114,6 +118,8 @@ def _describe_parse_error(error: Exception) -> str:
 def _parse_case(raw_case: Mapping[str, Any]) -> GoldenCase:
     if isinstance(raw_case, dict) and "instanceTypes" in raw_case.get("scenario", raw_case):
         return _parse_karpenter_case(raw_case)
+    if isinstance(raw_case, dict) and _has_only_queues(raw_case.get("scenario", raw_case)):
+        return _parse_kueue_case(raw_case)
     scenario, expected_output = raw_case["scenario"], raw_case.get("expected") or {}
     expected_results = None if expected_output.get("error") else tuple(expected_output.get("results") or ())
     for expected_result in expected_results or ():
@@ -125,6 +131,18 @@ def _parse_case(raw_case: Mapping[str, Any]) -> GoldenCase:
         return GoldenCase(scenario["name"], _parse_scenario(scenario), expected_results, extra_expectations)
     except UnsupportedError as error:
         return GoldenCase(scenario["name"], None, expected_results, extra_expectations, str(error))
+
+
+def _has_only_queues(scenario: Mapping[str, Any]) -> bool:
+    raw_objects = () if "pods" in scenario else scenario.get("objects") or ()
+    return any(raw_object["apiVersion"].startswith(KUEUE_GROUP) for raw_object in raw_objects)
+
+
+def _parse_kueue_case(raw_case: Mapping[str, Any]) -> GoldenCase:
+    """Read a recorded run, or a bare scenario."""
+    scenario, workloads = raw_case.get("scenario", raw_case), raw_case.get("expected", {}).get("workloads", {})
+    kueue = KueueScenario(tuple(map(_parse_object, scenario["objects"])), workloads, raw_case.get("varies") or {})
+    return GoldenCase(scenario["name"], None, () if workloads else None, kueue.decisions(workloads), kueue=kueue)
 
 
 def _parse_karpenter_case(raw_case: Mapping[str, Any]) -> GoldenCase:

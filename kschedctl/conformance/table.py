@@ -48,11 +48,10 @@ def _verdict_line(report: ConformanceReport, display_options: DisplayOptions) ->
     agreeing_text = "all" if all_agree else f"{report.agreeing:,}"
     percent_suffix = "" if all_agree else f" ({report.percent:.2f}%)"
     counts_text = f"{agreeing_text} of {report.pods:,} pods in {report.cases:,} cases"
-    reference_phrase = "kube-scheduler does"
-    if report.karpenter_cases:
-        reference_phrase = (
-            "Karpenter does" if report.karpenter_cases == report.cases else "kube-scheduler and Karpenter do"
-        )
+    other_cases = {"Karpenter": report.karpenter_cases, "Kueue": report.kueue_cases}
+    cases = {"kube-scheduler": report.cases - sum(other_cases.values()), **other_cases}
+    *others, last = [program for program, count in cases.items() if count] or ["kube-scheduler"]
+    reference_phrase = f"{', '.join(others)} and {last} do" if others else f"{last} does"
     return f"{verdict_mark} {counts_text} decided as {reference_phrase}{percent_suffix}"
 
 

@@ -45,11 +45,11 @@ class QueueManager:
         workloads: The unfinished Workloads by namespace and name.
         changed: Those that were added, admitted or evicted since the caller last cleared it, as an ordered set.
         evicted: Likewise, those that lost their quota.
-        endless: The victims that are preempted and admitted again without end. Their cohorts were stopped there.
+        endless: The victims that are preempted and admitted again without end. They are taken out of the queues.
     """
 
     def __init__(self, objects: ObjectLister, *, may_preempt: bool = True) -> None:
-        self._objects, self.may_preempt = objects, may_preempt
+        self.objects, self.may_preempt = objects, may_preempt
         self.flavors = {flavor.name: flavor for flavor in objects.all(ResourceFlavor)}
         self.queues = build_queues(objects.all(ClusterQueue), objects.all(Cohort), self.flavors)
         self.pending = {queue: PendingQueue() for queue in self.queues.values()}
@@ -99,34 +99,32 @@ class QueueManager:
 
     def local_queue(self, source: KueueWorkload) -> LocalQueue | None:
         """Return the LocalQueue that a Workload names, if it exists."""
-        return self._objects.find(LocalQueue, source.spec.queue_name, source.namespace)
+        return self.objects.find(LocalQueue, source.spec.queue_name, source.namespace)
 
     def settle(self) -> None:
         """Run cycles until nothing changes. Trees share no quota, so each runs by itself."""
         while self._unsettled:
             root = next(iter(self._unsettled))
-            while self._run_until_idle(root) and self._unsettled[root]:
+            self._run_until_idle(root)
+            while self._unsettled[root]:
                 self._unsettled[root] = False
                 for queue in self._active_queues[root]:
                     self.pending[queue].retry_inadmissible()
+                self._run_until_idle(root)
             del self._unsettled[root]
 
-    def _run_until_idle(self, root: QuotaNode) -> bool:
-        """Run cycles until the queues are empty or their heads repeat themselves. Return False if that never happens."""
+    def _run_until_idle(self, root: QuotaNode) -> None:
+        """Run cycles until the queues are empty or their heads repeat themselves."""
         queues = [(queue, self.pending[queue]) for queue in self._active_queues[root]]
         seen_states: set[object] = set()
-        endless_count = len(self.endless)
         while heads := [(queue, pending.pop()) for queue, pending in queues if pending]:
             if self._schedule(heads):
                 seen_states.clear()
-                if len(self.endless) > endless_count:
-                    return False
                 continue
             state = tuple((head, head.waiting, *head.last_tried.items()) for _, head in heads)
             if state in seen_states:
                 break
             seen_states.add(state)
-        return True
 
     def _schedule(self, heads: list[tuple[QueueNode, WorkloadInfo]]) -> bool:
         """Run one cycle, and return whether a workload was admitted, preempted or set aside."""
@@ -149,7 +147,7 @@ class QueueManager:
 
     def _nominate(self, workload: WorkloadInfo, queue: QueueNode) -> Assignment:
         name = workload.source.namespace
-        namespace = self._objects.find(Namespace, name)
+        namespace = self.objects.find(Namespace, name)
         labels = {**(namespace.metadata.labels if namespace else {}), "kubernetes.io/metadata.name": name}
         if not queue.namespace_selector.matches(labels):
             return Assignment(has_flavors=False, waiting=Waiting(WaitCode.NAMESPACE_MISMATCH))
@@ -206,7 +204,9 @@ class QueueManager:
         local_queue = self.local_queue(workload.source)
         workload.cluster_queue = local_queue.spec.cluster_queue if local_queue else ""
         workload.last_tried, queue = {}, self.queues.get(workload.cluster_queue)
-        if not workload.source.spec.active:
+        if workload in self.endless:
+            workload.waiting = Waiting(WaitCode.ENDLESS_PREEMPTION)
+        elif not workload.source.spec.active:
             workload.waiting = Waiting(WaitCode.DEACTIVATED)
         elif local_queue is None:
             workload.waiting = Waiting(WaitCode.NO_LOCAL_QUEUE)

@@ -46,7 +46,9 @@ def classical_preemptions(
         for workload in _preemptible(preemptor, queue, policy.within_cluster_queue, contested)
     ]
     by_hierarchy, by_priority = _candidates_in_cohort(preemptor, queue, requests, contested)
-    candidates = [target for group in (by_hierarchy, by_priority, own) for target in sorted(group, key=_candidate_order)]
+    candidates = [
+        target for group in (by_hierarchy, by_priority, own) for target in sorted(group, key=_candidate_order)
+    ]
     must_not_borrow = policy.borrow_within_cohort.policy == "Never"
     attempts: tuple[bool, ...]
     if len(candidates) == len(own) or (

@@ -30,6 +30,13 @@ class WaitCode(StrEnum):
     """It fits, but the head of another ClusterQueue in the cohort reserves the quota."""
     BEHIND_HEAD = "BehindHead"
     """It has not been tried since it was queued."""
+    ENDLESS_PREEMPTION = "EndlessPreemption"
+    """Kueue would admit and preempt it forever."""
+
+    @property
+    def depends_on_requests(self) -> bool:
+        """Whether other requests could end the wait."""
+        return self in (WaitCode.UNCOVERED_RESOURCE, WaitCode.EXCEEDS_MAXIMUM, WaitCode.QUOTA_IN_USE)
 
     @property
     def is_temporary(self) -> bool:

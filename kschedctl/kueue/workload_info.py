@@ -11,13 +11,16 @@ from msgspec.structs import replace
 
 from kschedctl.kueue.pod_resources import Amounts, PodResources, to_amounts
 from kschedctl.kueue.waiting import WaitCode, Waiting
-from kschedctl.objects.kueue import KueueAdmission, KueueWorkload, PodSetAssignment, TimedCondition
+from kschedctl.objects.kueue import KueueAdmission, KueueWorkload, PodSetAssignment
+from kschedctl.objects.meta import TimedCondition
 from kschedctl.objects.pod import PodSpec
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
+from kschedctl.objects.times import epoch_seconds
 
 FlavorResource = tuple[str, str]
 Usage = dict[FlavorResource, int]
 
+_LATEST_TIME: Final = 2**37
+"""A time in the seventh millennium, so that the clock can advance and still be printed."""
 NOT_TRIED: Final = Waiting(WaitCode.BEHIND_HEAD)
 
 
@@ -68,7 +71,9 @@ class WorkloadInfo:
         self.uid = source.metadata.uid or source.full_name
         eviction = source.condition("Evicted")
         restarts_wait = eviction is not None and eviction.reason in ("PodsReadyTimeout", "AdmissionCheck")
-        queued_time = eviction.last_transition_time if eviction and restarts_wait else source.metadata.creation_timestamp
+        queued_time = (
+            eviction.last_transition_time if eviction and restarts_wait else source.metadata.creation_timestamp
+        )
         self.queued_at = to_seconds(queued_time, now)
         self.cluster_queue = ""
         self.assigned: list[AssignedPodSet] | None = None
@@ -137,8 +142,7 @@ def total_usage(pod_sets: list[AssignedPodSet]) -> Usage:
 
 def to_seconds(timestamp: str | None, default: int) -> int:
     """Parse a time to seconds since 1970."""
-    nanoseconds = parse_start_time(timestamp)
-    return default if nanoseconds == NO_START_TIME else nanoseconds // 10**9
+    return min(int(epoch_seconds(timestamp) or default), _LATEST_TIME)
 
 
 def _to_timestamp(seconds: int) -> str:

@@ -12,6 +12,7 @@ from kschedctl.objects import (
     dra,
     extensions,
     karpenter,
+    kueue,
     platforms,
     pod_groups,
     storage,
@@ -32,6 +33,8 @@ class RedactedName(Enum):
     """Not at all, because new pods and PVCs refer to the name, or because it is fixed."""
     LABEL_VALUE = auto()
     """Like a label value, because nodes refer to the object by label."""
+    QUEUE = auto()
+    """Like the value of Kueue's queue label."""
     NAMESPACE = auto()
     NODE = auto()
     VOLUME = auto()
@@ -92,6 +95,29 @@ _E71F75C = (0, 1, 0, 1)
 _SPREADING_EFFECT = "default topology spreading cannot use their selectors"
 _VOLUMES_EFFECT = "results for pods with volumes may be wrong"
 _DEVICES_EFFECT = "results for pods that request devices may be wrong"
+
+
+def _kueue_kind(
+    type_: type[TopLevel],
+    plural: str,
+    *short_names: str,
+    namespaced: bool = False,
+    redacted_as: RedactedName = RedactedName.OBJECT,
+) -> Kind:
+    return Kind(
+        type_,
+        kueue.KUEUE_GROUP,
+        type_.__name__.removeprefix("Kueue"),
+        plural,
+        namespaced,
+        ("v1beta2", "v1beta1"),
+        auxiliary=True,
+        short_names=short_names,
+        if_missing="Kueue's admission is not simulated",
+        redacted_as=redacted_as,
+        stored_since=(0, 4, 0),
+    )
+
 
 KINDS: tuple[Kind, ...] = (
     Kind(
@@ -490,6 +516,12 @@ KINDS: tuple[Kind, ...] = (
         if_missing="assuming that autoscalers keep no spare capacity",
         stored_since=(0, 2, 0),
     ),
+    _kueue_kind(kueue.ResourceFlavor, "resourceflavors", "rf"),
+    _kueue_kind(kueue.Cohort, "cohorts"),
+    _kueue_kind(kueue.ClusterQueue, "clusterqueues", "cq"),
+    _kueue_kind(kueue.LocalQueue, "localqueues", "lq", namespaced=True, redacted_as=RedactedName.QUEUE),
+    _kueue_kind(kueue.WorkloadPriorityClass, "workloadpriorityclasses", redacted_as=RedactedName.KEPT),
+    _kueue_kind(kueue.KueueWorkload, "workloads", "kwl", namespaced=True),
 )
 """If two groups have a kind of the same name, the name alone means the earlier one."""
 

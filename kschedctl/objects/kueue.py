@@ -4,13 +4,13 @@ from typing import Final
 
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.meta import (
-    Condition,
     Int32,
     KubeObject,
     LabelSelector,
     OpaqueField,
     RawQuantity,
     ResourceList,
+    TimedCondition,
     TopLevel,
 )
 from kschedctl.objects.node import Taint
@@ -23,7 +23,9 @@ POD_SET_LABEL: Final = f"{KUEUE_GROUP}/podset"
 POD_GROUP_LABEL: Final = f"{KUEUE_GROUP}/pod-group-name"
 POD_GROUP_SIZE: Final = f"{KUEUE_GROUP}/pod-group-total-count"
 MIN_PARALLELISM: Final = f"{KUEUE_GROUP}/job-min-parallelism"
-ADMISSION_GATE: Final = f"{KUEUE_GROUP}/admission"
+TOPOLOGY_ANNOTATIONS: Final = tuple(
+    f"{KUEUE_GROUP}/podset-{level}-topology" for level in ("required", "preferred", "slice-required")
+)
 DEFAULT_QUEUE: Final = "default"
 """The LocalQueue that takes the new workloads of its namespace that name no queue."""
 
@@ -123,6 +125,7 @@ class QuotaHolderStatus(KubeObject, frozen=True):
     """`status` of a ClusterQueue or Cohort. Kueue sets `fairSharing` only if that feature is on."""
 
     fair_sharing: OpaqueField | None = None
+    reserving_workloads: Int32 = 0
 
 
 class ClusterQueueSpec(KubeObject, frozen=True):
@@ -239,12 +242,6 @@ class AdmissionCheckState(KubeObject, frozen=True):
 
     name: str = ""
     state: str = ""
-
-
-class TimedCondition(Condition, frozen=True):
-    """A condition whose time matters."""
-
-    last_transition_time: str | None = None
 
 
 class KueueWorkloadStatus(KubeObject, frozen=True):

@@ -23,6 +23,7 @@ from kschedctl.workloads import WORKLOAD_TYPES, Workload, generated_names, repli
 from kschedctl.workloads.helm_hooks import is_hook
 from kschedctl.workloads.job import idle_reason
 from kschedctl.workloads.paused_deployments import is_paused, with_effective_template
+from kschedctl.workloads.queued_jobs import with_default_queue
 from kschedctl.workloads.replica_sets import is_same_template, template_changed, with_rollback_template
 from kschedctl.workloads.revisions import outdated_pods
 from kschedctl.workloads.workload import ReplicatedWorkload, pod_template, user_facing_key
@@ -107,7 +108,7 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
         old_workload = with_rollback_template(
             old_workload, pod_template(workload), api_state.replica_sets_of(old_workload)
         )
-    workload = _with_live_state(workload, old_workload)
+    workload = with_default_queue(_with_live_state(workload, old_workload), old_workload, api_state.find)
     display_key, pods = user_facing_key(workload), _old_pods(api_state, workload)
     if rollout_mode is RolloutMode.ROLLING and (
         display_key != workload_key(workload) or _needs_recreating(workload, old_workload)

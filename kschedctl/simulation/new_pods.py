@@ -12,6 +12,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.registry import hook_controllers
 from kschedctl.simulation.pod_hooks import PodHooks
 from kschedctl.simulation.session import Session
@@ -23,36 +24,50 @@ class NewPods:
     """Passes new pods through the controllers' hooks, as `PodCreation` does in a simulation.
 
     The controllers see the session's objects and bound pods, and the earlier pods of this instance. What they
-    write is discarded. Pods that no hook selects cost nothing.
+    write is discarded. Pods that no hook selects cost nothing. See `Controller.begin_trial` for `max_copies`.
     """
 
-    def __init__(self, session: Session) -> None:
-        self._session, self._controllers = session, hook_controllers()
+    def __init__(self, session: Session, max_copies: int = 0) -> None:
+        self._session, self._controllers, self._max_copies = session, hook_controllers(), max_copies
         self._tracked_pods: dict[tuple[str, str], TrackedPod] = {}
 
     @cached_property
     def _api_state(self) -> ApiState:
         api_state = ApiState.of_cache(self._session.cluster)
-        api_state.session = self._session
+        api_state.session, api_state.autoscaling = self._session, self._session.autoscaling
         return api_state
 
     @cached_property
-    def _pod_hooks(self) -> PodHooks:
+    def controllers(self) -> list[Controller]:
+        """The controllers that have hooks, with what they have decided so far."""
         controllers = [controller_type() for controller_type in self._controllers]
         for controller in controllers:
+            controller.begin_trial(self._max_copies)
             controller.reconcile(self._api_state)
-        return PodHooks(self._api_state, controllers)
+        return controllers
+
+    @cached_property
+    def _pod_hooks(self) -> PodHooks:
+        return PodHooks(self._api_state, self.controllers)
 
     def selects(self, pod: AdmittedPod) -> bool:
         """Return whether a hook applies to a pod. Shortcuts that treat its copies alike must then fall back."""
-        return any(controller.selects(pod.metadata) for controller in self._controllers)
+        objects = self._session.cluster.objects
+        return any(controller.selects_in(pod.metadata, objects) for controller in self._controllers)
 
     def enter(self, pods: Sequence[Pod]) -> list[PodRecord | AdmissionRejection | BlockedDecision]:
-        """Admit pods that are created together, and add them to the pod table, unbound."""
+        """Admit pods that are created together, and add them to the pod table, unbound.
+
+        Pods that a controller preempts for them leave their nodes, so call this in a fork.
+        """
         candidate_records = [self._session.add_candidate(pod) for pod in pods]
         admission_results = iter(
             self.admit([pod_record for pod_record in candidate_records if isinstance(pod_record, PodRecord)])
         )
+        cluster = self._session.cluster
+        for eviction in self._api_state.evictions if self._tracked_pods else ():
+            if cluster.pods.node[eviction.record.id] >= 0:
+                cluster.remove(eviction.record.id)
         return [
             next(admission_results) if isinstance(pod_record, PodRecord) else pod_record
             for pod_record in candidate_records

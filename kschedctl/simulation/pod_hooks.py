@@ -22,7 +22,7 @@ class PodHook(Protocol):
     """The methods of `Controller` that decide about new pods."""
 
     @classmethod
-    def selects(cls, metadata: ObjectMeta) -> bool:
+    def selects_in(cls, metadata: ObjectMeta, objects: ApiState) -> bool:
         """Return whether `admit_pod` applies."""
 
     def admit_pod(self, pod: Pod, world: ApiState) -> Pod | BlockReason:
@@ -43,7 +43,7 @@ class PodHooks:
 
     def selects(self, pod: AdmittedPod) -> bool:
         """Return whether any hook applies to a pod."""
-        return bool(self._hooks) and any(hook.selects(pod.metadata) for hook in self._hooks)
+        return any(hook.selects_in(pod.metadata, self._api_state) for hook in self._hooks)
 
     def admit(self, pod: AdmittedPod) -> AdmittedPod | BlockReason:
         """Return the pod with the hooks' changes, or the first refusal or hold. Its text names the blocker."""
@@ -51,9 +51,9 @@ class PodHooks:
         assert session is not None
         original_pod = current_pod = to_api_pod(pod)
         for hook in self._hooks:
-            hook_result = (
-                hook.admit_pod(current_pod, self._api_state) if hook.selects(current_pod.metadata) else current_pod
-            )
+            if not hook.selects_in(current_pod.metadata, self._api_state):
+                continue
+            hook_result = hook.admit_pod(current_pod, self._api_state)
             if isinstance(hook_result, BlockReason):
                 return _with_blocker_in_text(hook_result, hook_result.blocker or type(hook).__name__)
             current_pod = hook_result

@@ -111,6 +111,10 @@ class Store:
         """Return the objects of a kind in order of creation."""
         return list((self._all_pods() if kind is Pod else self._objects_by_kind[kind]).values())  # type: ignore[arg-type]
 
+    def has_any(self, kind: type[TopLevel]) -> bool:
+        """Return whether there is an object of a kind other than Pod."""
+        return bool(self._objects_by_kind.get(kind))
+
     def find(self, kind: type[T], name: str, namespace: str = "") -> T | None:
         """Return an object, or None."""
         return (self._all_pods() if kind is Pod else self._objects_by_kind[kind]).get((namespace, name))  # type: ignore[return-value]

@@ -10,6 +10,7 @@ from kschedctl.errors import KschedError
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
 from kschedctl.objects.karpenter import Ec2NodeClass, NodeClaim, NodePool
 from kschedctl.objects.kinds import Kind
+from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import AksScheduler, OpenShiftScheduler
 from kschedctl.objects.workload_autoscalers import (
@@ -68,6 +69,7 @@ def malformed_note(raw_object: Any, kind: Kind, error: SchemaMismatchError) -> N
 def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
     """Yield the invalid values of a decoded object."""
     from kschedctl.sources.karpenter_validation import karpenter_problems
+    from kschedctl.sources.kueue_validation import kueue_problems
 
     match obj:
         case HorizontalPodAutoscaler(spec=hpa):
@@ -90,6 +92,8 @@ def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
                 yield from _policy_problems(policy, "resourcePolicy", "containerPolicies", index)
         case NodePool() | NodeClaim() | Ec2NodeClass():
             yield from karpenter_problems(obj)
+        case _ if obj.api_version.startswith(KUEUE_GROUP):
+            yield from kueue_problems(obj)
         case OpenShiftScheduler():
             yield from _check_enum(obj.spec.profile, _OPENSHIFT_PROFILES, "profile")
         case AksScheduler() if obj.spec.raw_config and not embedded_configuration(obj.spec.raw_config):

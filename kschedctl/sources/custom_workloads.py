@@ -16,13 +16,14 @@ from typing import Any, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.objects.kueue import QUEUE_LABEL
+from kschedctl.products.queue_integrations import queue_integration
 from kschedctl.sources.embedded_template import EmbeddedTemplate, parse_pod_count
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.registry import OPERATORS
 from kschedctl.sources.untyped_data import value_at
 
-_KUEUE_QUEUE = "kueue.x-k8s.io/queue-name"
 _HEADER_HINT = "Start the file with apiVersion: kschedctl.dev/v1alpha1 and kind: PodTemplates."
 
 
@@ -76,12 +77,13 @@ class _BatchConventions(Struct, frozen=True):
         spec = CustomField(raw_resource)["spec"]
         run_policy, kueue_label_paths = (
             spec["runPolicy"],
-            CustomField(raw_resource)["metadata"]["labels"].paths_in_use(_KUEUE_QUEUE),
+            CustomField(raw_resource)["metadata"]["labels"].paths_in_use(QUEUE_LABEL),
         )
         # Kueue resumes the jobs in its queues.
         is_suspended = (spec["suspend"] or run_policy["suspend"]).flag() and not kueue_label_paths
+        is_admitted_whole = queue_integration(str(raw_resource.get("apiVersion")), str(raw_resource.get("kind")))
         unmodeled_paths = (
-            *kueue_label_paths,
+            *(() if is_admitted_whole else kueue_label_paths),
             *run_policy.paths_in_use("schedulingPolicy"),
             *spec.paths_in_use("elasticPolicy"),
         )

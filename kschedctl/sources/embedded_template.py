@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from kschedctl.objects.kueue import PRIORITY_CLASS_LABEL, QUEUE_LABEL
 from kschedctl.objects.meta import TopLevel
 from kschedctl.products.deploy_tools import DEPLOY_ANNOTATIONS
 from kschedctl.sources.line_map import FieldPath
@@ -95,12 +96,14 @@ class EmbeddedTemplate(Struct, frozen=True):
             TEMPLATE_FROM: self.template_from,
             **{key: mapping_at(metadata, "annotations").get(key) for key in sorted(DEPLOY_ANNOTATIONS)},
         }
+        labels = {key: mapping_at(metadata, "labels").get(key) for key in (QUEUE_LABEL, PRIORITY_CLASS_LABEL)}
         return {
             "apiVersion": "apps/v1",
             "kind": "ReplicaSet",
             "metadata": {
                 "name": workload_name,
                 "namespace": metadata.get("namespace"),
+                "labels": {key: value for key, value in labels.items() if value},
                 "annotations": {key: value for key, value in annotations.items() if value},
                 "ownerReferences": [owner_reference],
             },

@@ -7,6 +7,7 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED
+from kschedctl.objects.kueue import MIN_PARALLELISM, POD_GROUP_SIZE, TOPOLOGY_ANNOTATIONS
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP_ANNOTATION
 from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS
 from kschedctl.products.platforms import AUTOPILOT_ANNOTATION
@@ -34,6 +35,7 @@ KEPT_ANNOTATIONS = frozenset(
         *NODE_SELECTOR_ANNOTATIONS,
         *INJECTION_ANNOTATIONS,
         AUTOPILOT_ANNOTATION,
+        *(MIN_PARALLELISM, POD_GROUP_SIZE, *TOPOLOGY_ANNOTATIONS),
         *(switch.key for switch in SCALING_SWITCHES),
         KEDA_PAUSED_REPLICAS,
         "scheduler.alpha.kubernetes.io/tolerationsWhitelist",

@@ -222,6 +222,8 @@ def _reduce_timed_condition(condition: TimedCondition) -> TimedCondition:
     """Keep the message and times only if the condition reports a problem."""
     if (condition.status == "True") == (condition.type in _FAILURE_CONDITIONS or condition.type.endswith("Error")):
         return replace(condition, message=bounded(condition.message))
+    if condition.type == "QuotaReserved":  # Kueue preempts the Workloads that were admitted last
+        return replace(condition, message="")
     return TimedCondition(type=condition.type, status=condition.status, reason=condition.reason)
 
 

@@ -9,6 +9,7 @@ from itertools import islice
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import CronJob, Job
+from kschedctl.objects.kueue import is_queued
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
 from kschedctl.workloads.limits import split_pod_count
@@ -27,7 +28,7 @@ _SUCCESS_CONDITIONS = frozenset({"Complete", "SuccessCriteriaMet"})
 
 def idle_reason(job: Job) -> str:
     """Return why a Job runs no pods, or an empty string if it is active."""
-    if job.spec.suspend:
+    if job.spec.suspend and not is_queued(job):  # Kueue resumes it, and holds its pods until then
         return "it is suspended"
     true_conditions = {condition.type for condition in job.status.conditions if condition.status == "True"}
     if true_conditions & _FAILURE_CONDITIONS:

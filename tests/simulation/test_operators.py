@@ -196,7 +196,7 @@ def test_applying_a_custom_resource_replaces_its_running_pods(ask, name, running
         spark({"kubernetes.executor.podTemplateFile": "/pod.yaml"}),
         postgres(plugins=[{"name": "backup"}]),
         prometheus(hostNetwork=True),
-        job_set(suspend=True) | {"metadata": {"name": "x", "labels": {"kueue.x-k8s.io/queue-name": "q"}}},
+        prometheus() | {"metadata": {"name": "x", "labels": {"kueue.x-k8s.io/queue-name": "q"}}},
     ],
 )
 def test_unsimulated_custom_resource_field_is_a_caveat(ask, resource):

@@ -16,7 +16,7 @@ class Notes(list):
 
 
 @pytest.mark.parametrize(
-    ("api_version", "lists_versions"), [("kueue.x-k8s.io/v1beta1", False), ("scheduling.k8s.io/v9", True)]
+    ("api_version", "lists_versions"), [("queues.example.com/v1beta1", False), ("scheduling.k8s.io/v9", True)]
 )
 def test_skipped_object_lists_the_supported_versions_of_its_own_kind(tmp_path, api_version, lists_versions):
     path, notes = tmp_path / "workload.json", Notes()

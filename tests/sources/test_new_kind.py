@@ -1,4 +1,4 @@
-"""Follow the recipe for a new kind in a copy of the package: add Kueue's Workload beside the built-in one."""
+"""Follow the recipe for a new kind in a copy of the package: add a second Workload beside the built-in one."""
 
 import json
 import os
@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-GROUP = "kueue.x-k8s.io"
+GROUP = "queues.example.com"
 
 TYPES = """
 from kschedctl.objects.meta import Condition, KubeObject, TopLevel
@@ -19,7 +19,7 @@ from kschedctl.objects.pod import PodTemplateSpec
 class PodSet(KubeObject, frozen=True):
     template: PodTemplateSpec = PodTemplateSpec()
 
-class KueueWorkloadSpec(KubeObject, frozen=True):
+class ToyWorkloadSpec(KubeObject, frozen=True):
     queue_name: str = ""
     priority_class_source: str = ""
     node_name: str = ""
@@ -27,22 +27,22 @@ class KueueWorkloadSpec(KubeObject, frozen=True):
 
     unread_fields = "active"
 
-class KueueWorkloadStatus(KubeObject, frozen=True):
+class ToyWorkloadStatus(KubeObject, frozen=True):
     conditions: tuple[Condition, ...] = ()
 
-class KueueWorkload(TopLevel, frozen=True):
-    spec: KueueWorkloadSpec = KueueWorkloadSpec()
-    status: KueueWorkloadStatus = KueueWorkloadStatus()
+class ToyWorkload(TopLevel, frozen=True):
+    spec: ToyWorkloadSpec = ToyWorkloadSpec()
+    status: ToyWorkloadStatus = ToyWorkloadStatus()
 """
 KIND = f"""
-Kind(kueue.KueueWorkload, "{GROUP}", "Workload", "workloads", True, ("v1beta1",), auxiliary=True,
-     short_names=("kwl",), if_missing="queued jobs are unknown", stored_since=(0, 2, 0)),
+Kind(toy.ToyWorkload, "{GROUP}", "Workload", "workloads", True, ("v1beta1",), auxiliary=True,
+     short_names=("twl",), if_missing="queued jobs are unknown", stored_since=(0, 2, 0)),
 """
 ENTRIES = {
     "objects/kinds.py": [("\nKINDS:", "\n)\n", KIND)],
     "sources/redaction/field_policy.py": [
-        ("\nKEPT:", "\n    }\n", 'kueue.KueueWorkloadSpec: ("priority_class_source",),'),
-        ("\nREFERENCES:", "\n    }\n", 'kueue.KueueWorkloadSpec: {"node_name": n.Node},'),
+        ("\nKEPT:", "\n    }\n", 'toy.ToyWorkloadSpec: ("priority_class_source",),'),
+        ("\nREFERENCES:", "\n    }\n", 'toy.ToyWorkloadSpec: {"node_name": n.Node},'),
     ],
 }
 """File -> the start and end of a table, and its new last entry."""
@@ -73,14 +73,14 @@ def folder(tmp_path_factory):
     folder = tmp_path_factory.mktemp("new-kind")
     package = shutil.copytree(ROOT / "kschedctl", folder / "kschedctl")
     shutil.copytree(ROOT / "commands", package / "commands")
-    (package / "objects/kueue.py").write_text(TYPES)
+    (package / "objects/toy.py").write_text(TYPES)
     for name, entries in ENTRIES.items():
         text = (package / name).read_text()
         for start, end, entry in entries:
             at = text.index(end, text.index(start))
             text = f"{text[:at]}\n{entry}{text[at:]}"
         anchor = "\nfrom kschedctl.objects"
-        (package / name).write_text(text.replace(anchor, f"{anchor} import kueue{anchor}", 1))
+        (package / name).write_text(text.replace(anchor, f"{anchor} import toy{anchor}", 1))
     (folder / "cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": OBJECTS}))
     return folder
 
@@ -138,7 +138,7 @@ from kschedctl.sources.load import load
 
 built_in, added = BY_GROUP_KIND["scheduling.k8s.io", "Workload"], BY_GROUP_KIND["{GROUP}", "Workload"]
 assert find_kind("workloads") is kind_of("scheduling.k8s.io/v9", "Workload") is built_in
-assert find_kind("workloads.{GROUP}") is find_kind("kwl") is kind_of("{GROUP}/v9", "Workload") is added
+assert find_kind("workloads.{GROUP}") is find_kind("twl") is kind_of("{GROUP}/v9", "Workload") is added
 assert not added.is_in_group_of("scheduling.k8s.io/v9")
 assert forbidden(added, "").weakens == "queued jobs are unknown" != forbidden(built_in, "").weakens
 assert not unserved_api_error("Workload", "{GROUP}/v1beta1", parse_version("1.34"))

@@ -122,6 +122,7 @@ NAMES_THAT_STAY = {
             "CSIDriver",
             "VolumeAttributesClass",
             "DeviceClass",
+            "WorkloadPriorityClass",
         ),
         *("Scheduler", "SchedulerConfiguration"),
     )
@@ -159,6 +160,10 @@ OPAQUE = {
         "ContainerResourceClaim": ("name",),
         "ContainerStatus": ("name",),
         "Volume": ("name",),
+        "ResourceFlavorSpec": ("topology_name",),
+        "ClusterQueueSpec": ("admission_checks",),
+        **dict.fromkeys(("AdmissionCheckRule", "AdmissionCheckState"), ("name",)),
+        **dict.fromkeys(("KueuePodSet", "PodSetAssignment", "ReclaimablePods"), ("name",)),
         "NodeGroupStatus": ("name",),
         "GroupPriority": ("patterns", "groups"),
         "PodResourceClaim": ("name",),

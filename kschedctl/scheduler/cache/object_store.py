@@ -50,6 +50,10 @@ class ObjectStore:
         objects_by_key: dict[tuple[str, str], T] = self._objects_by_type.get(kind, {})  # type: ignore[assignment]
         return MappingProxyType(objects_by_key)
 
+    def has_any(self, kind: type[TopLevel]) -> bool:
+        """Return whether there is an object of a kind."""
+        return bool(self._objects_by_type.get(kind))
+
     def find(self, kind: type[T], name: str, namespace: str = "") -> T | None:
         """Return one object, or None."""
         objects_by_key = self._objects_by_type.get(kind)

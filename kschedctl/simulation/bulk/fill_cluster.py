@@ -139,13 +139,14 @@ def fill_cluster(
         for supply_index, supply in enumerate(supplies)
         for _ in range(supply.pods_per_set)
     ]
-    has_hooks = any(map(NewPods(session).selects, template_pods))
+    new_pods = NewPods(session, max_sets)
+    has_hooks = any(map(new_pods.selects, template_pods))
     # A hook may change what a pod requests, so quota is then charged pod by pod.
     allowed_sets = max_sets if has_hooks else session.quotas.max_sets([pod for _, pod in pods], max_sets)
     if rejection_result := _first_rejected_object(session, supplies, allowed_sets):
         allowed_sets = rejection_result.sets
     fill_result = (
-        _fill_existing_nodes(session, supplies, allowed_sets, inspect_decision, has_hooks=has_hooks)
+        _fill_existing_nodes(session, supplies, allowed_sets, inspect_decision, new_pods, has_hooks=has_hooks)
         if allowed_sets
         else FillResult()
     )
@@ -158,7 +159,7 @@ def fill_cluster(
         earlier_result, fill_result = (
             fill_result,
             _fill_existing_nodes(
-                session, supplies, allowed_sets - fill_result.sets, inspect_decision, has_hooks=has_hooks
+                session, supplies, allowed_sets - fill_result.sets, inspect_decision, new_pods, has_hooks=has_hooks
             ),
         )
         fill_result.sets += earlier_result.sets
@@ -205,10 +206,11 @@ def _fill_existing_nodes(
     supplies: Sequence[PodSupply],
     max_sets: int,
     inspect_decision: DecisionInspector | None,
+    new_pods: NewPods,
     *,
     has_hooks: bool,
 ) -> FillResult:
-    fill_result, new_pods = FillResult(), NewPods(session)
+    fill_result = FillResult()
     supply_indexes = [supply_index for supply_index, supply in enumerate(supplies) for _ in range(supply.pods_per_set)]
     are_pods_equivalent = not has_hooks and all(
         supply.template_pod is not None and not supply.uses_pod_group for supply in supplies

@@ -17,7 +17,7 @@ from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.simulation.controllers.registry import hook_controllers
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import WORKLOAD_TYPES
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import controller_references, pod_template
 
 
 def max_pods_to_create(nodes: Iterable[Node], configuration: SchedulerConfiguration) -> int | None:
@@ -36,12 +36,13 @@ def max_pods_to_create(nodes: Iterable[Node], configuration: SchedulerConfigurat
 
 def has_hooked_workload(store: Store) -> bool:
     """Return whether a hook applies to any workload. Its pods are then not equivalent, and cannot be counted."""
-    return any(
-        controller.selects(replace(pod_template(workload).metadata, namespace=workload.namespace))
-        for controller in hook_controllers()
-        for workload in store.objects
-        if isinstance(workload, WORKLOAD_TYPES)
+    workloads = (workload for kind in WORKLOAD_TYPES for workload in store.all(kind))
+    pods = (
+        replace(pod_template(w).metadata, namespace=w.namespace, owner_references=controller_references(w))
+        for w in workloads
     )
+    controllers = hook_controllers()
+    return any(controller.selects_in(metadata, store) for metadata in pods for controller in controllers)
 
 
 def total_allocatable_pods(nodes: Iterable[Node]) -> int:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.stages import BlockReason
+from kschedctl.simulation.store import Store
 
 
 class Controller:
@@ -48,3 +50,14 @@ class Controller:
         It may depend on the namespace, labels and annotations. Other pods keep the bulk shortcuts.
         """
         return True
+
+    @classmethod
+    def selects_in(cls, metadata: ObjectMeta, objects: Store | ObjectStore) -> bool:
+        """Like `selects`, for a controller whose choice depends on other objects, such as the pod's owners."""
+        return cls.selects(metadata)
+
+    def begin_trial(self, max_copies: int) -> None:
+        """Learn that the next pods are evaluated outside a simulation, and that writes are discarded.
+
+        With 0, each pod stands for its workload. Otherwise, up to `max_copies` sets of additional pods are counted.
+        """

@@ -23,6 +23,7 @@ from kschedctl.objects import (
     events,
     extensions,
     karpenter,
+    kueue,
     platforms,
     pod_groups,
     pod_volumes,
@@ -150,6 +151,15 @@ KEPT: Final = MappingProxyType(
         pod_groups.TopologyConstraint: ("key",),
         pod_groups.PodGroupSpec: ("disruption_mode", "priority_class_name", "preemption_policy"),
         pod_groups.CompositePodGroupSpec: ("disruption_mode", "priority_class_name", "preemption_policy"),
+        kueue.FlavorResourceQuota: ("name",),
+        kueue.QuotaResourceGroup: ("covered_resources",),
+        kueue.FlavorFungibility: ("when_can_borrow", "when_can_preempt", "preference"),
+        kueue.BorrowWithinCohort: ("policy",),
+        kueue.ClusterQueuePreemption: ("reclaim_within_cohort", "within_cluster_queue"),
+        kueue.AdmissionScope: ("admission_mode",),
+        kueue.ClusterQueueSpec: ("queueing_strategy", "stop_policy"),
+        kueue.LocalQueueSpec: ("stop_policy",),
+        kueue.AdmissionCheckState: ("state",),
     }
 )
 """Fields that are kept, by type. The keys of resource lists are kept too."""
@@ -175,6 +185,12 @@ REFERENCES: Final[Mapping[type, Mapping[str, type[m.TopLevel]]]] = MappingProxyT
         pod_groups.CompositePodGroupSpec: {"parent_composite_pod_group_name": pod_groups.CompositePodGroup},
         karpenter.NodeClassReference: {"name": karpenter.Ec2NodeClass},
         karpenter.NodeClaimStatus: {"node_name": n.Node},
+        kueue.FlavorQuotas: {"name": kueue.ResourceFlavor},
+        kueue.ClusterQueueSpec: {"cohort": kueue.Cohort, "cohort_name": kueue.Cohort},
+        kueue.CohortSpec: {"parent_name": kueue.Cohort},
+        kueue.LocalQueueSpec: {"cluster_queue": kueue.ClusterQueue},
+        kueue.KueueWorkloadSpec: {"queue_name": kueue.LocalQueue},
+        kueue.KueueAdmission: {"cluster_queue": kueue.ClusterQueue},
     }
 )
 """Fields that name an object, and its type. They get the same replacement as the object's name."""
@@ -237,6 +253,9 @@ REPLACED_FIELDS: Final = MappingProxyType(
         platforms.AksSchedulerSpec: ("raw_config",),
         karpenter.NodeClaimRequirement: ("values",),
         karpenter.Ec2Subnet: ("zone", "zone_id"),
+        kueue.ResourceFlavorSpec: ("node_labels",),
+        kueue.AdmissionCheckRule: ("on_flavors",),
+        kueue.PodSetAssignment: ("flavors",),
     }
 )
 """Fields that `rules.RULES` replaces, by type."""

@@ -35,6 +35,7 @@ from kschedctl.objects.well_known import ZONE
 from kschedctl.products.platforms import OPENSHIFT
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.cluster_autoscaler import redact_command
+from kschedctl.sources.redaction.kueue import KUEUE_RULES
 from kschedctl.sources.redaction.names import NameCategory
 from kschedctl.sources.redaction.rewriting import Rule, rewrite
 from kschedctl.sources.redaction.scheduler_configuration import redact_aks_scheduler
@@ -395,5 +396,6 @@ RULES: Final[dict[type, Rule]] = {
         zone=label_value(ZONE, subnet.zone, redaction_scope),
         zone_id=label_value(karpenter_labels.ZONE_ID, subnet.zone_id, redaction_scope),
     ),
+    **KUEUE_RULES,
 }
 """The redaction rule for each type."""

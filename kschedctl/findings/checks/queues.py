@@ -1,0 +1,139 @@
+"""Checks for pods in Kueue's queues whose admission is not, or not fully, simulated."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import ClusterInput, CreatedPods
+from kschedctl.objects.apps import Job
+from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.kueue import ClusterQueue, Cohort, KueueWorkload, LocalQueue, is_queued
+from kschedctl.objects.phrases import format_names, join_with_or
+from kschedctl.scheduler.queue.timed_changes import to_api_pod
+from kschedctl.simulation.controllers.kueue import QUEUE_KINDS, KueueController
+from kschedctl.simulation.stages import Stage
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.job import idle_reason
+from kschedctl.workloads.queued_jobs import QueuedJob, queued_job
+
+if TYPE_CHECKING:
+    from kschedctl.kueue.workload_info import WorkloadInfo
+    from kschedctl.simulation.queue_admission import QueueAdmission
+
+QUEUE_NOT_EVALUATED = register(
+    "queue-not-evaluated",
+    Stage.HOLD,
+    Weight.UNKNOWN,
+    "A workload is in a Kueue queue, but the input lacks some of Kueue's objects. A blocker if a snapshot shows "
+    "that the cluster has ClusterQueues but no LocalQueue.",
+    "Kueue may not admit {}",
+    "Take a snapshot with the role from kschedctl snapshot rbac, which includes Kueue's kinds",
+)
+QUEUE_FEATURE = register(
+    "queue-feature-ignored",
+    Stage.HOLD,
+    Weight.UNKNOWN,
+    "A feature of Kueue that is not simulated has a say: fair sharing, topology-aware scheduling, admission checks, "
+    "MultiKueue or resource transformations.",
+    "Kueue may decide otherwise for {}",
+    "Check the status of its Workload with kubectl describe workloads.kueue.x-k8s.io",
+)
+QUEUE_DIFFERS = register(
+    "queue-differs",
+    Stage.HOLD,
+    Weight.UNKNOWN,
+    "A Workload waits in the cluster, although the simulation of Kueue admits it.",
+    "Kueue has not admitted {}",
+    "Check Kueue's version and configuration",
+)
+QUEUE_PREEMPTS = register(
+    "queue-preempts", Stage.HOLD, Weight.NOTE, "Kueue preempts admitted Workloads.", "Kueue preempts {}"
+)
+
+
+@runs_on(CreatedPods)
+def queued_workloads(created: CreatedPods) -> Iterator[Finding]:
+    """Report what the input or the model lacks for the workloads that Kueue admits."""
+    objects = created.session.cluster.objects
+    pods = list({record.pod_class.index: record.pod for record in created.pods}.values())
+    if not KueueController.is_needed(objects):
+        jobs = (queued_job(pod.metadata, objects.find) for pod in pods)
+        yield from _missing_kinds(created, [job for job in jobs if job is not None and not _is_running(job)])
+        return
+    from kschedctl.simulation.queue_admission import try_admission  # most clusters have no Kueue
+
+    if created.simulator is not None:
+        admission = next((c.admission for c in created.simulator.controllers if isinstance(c, KueueController)), None)
+    else:
+        queued_pods = [to_api_pod(pod) for pod in pods if KueueController.selects_in(pod.metadata, objects)]
+        admission = try_admission(created.session, queued_pods) if queued_pods else None
+    if admission is not None:
+        yield from admission_findings(created.cluster, admission, list(admission.decided))
+
+
+def _is_running(job: QueuedJob) -> bool:
+    """Return whether a Job was admitted before, so that its replacement pods need no admission."""
+    return isinstance(job.controller, Job) and bool(job.controller.metadata.uid) and not job.controller.spec.suspend
+
+
+def _missing_kinds(created: CreatedPods, jobs: Sequence[QueuedJob]) -> Iterator[Finding]:
+    if not jobs:
+        return
+    cluster, objects = created.cluster, created.session.cluster.objects
+    missing = [kind for kind in QUEUE_KINDS if not objects.has_any(kind)]
+    keys = list(dict.fromkeys(job.display_key for job in jobs))
+    is_unknown = any(LocalQueue in kinds for kinds in (cluster.absent, cluster.gaps, cluster.unstored))
+    is_proven = missing == [LocalQueue] and not is_unknown
+    effect = "Kueue never admits it" if is_proven else "its pods are counted as if Kueue admitted them"
+    yield QUEUE_NOT_EVALUATED.finding(
+        f"{format_names(list(map(str, keys)), 3)} uses LocalQueue {jobs[0].queue_name}, but the input has no "
+        f"{join_with_or([kind.__name__ for kind in missing])}; {effect}",
+        keys,
+        weight=blocker_if(is_proven),
+        blocks=keys if is_proven else (),
+    )
+
+
+def admission_findings(
+    cluster: ClusterInput, admission: QueueAdmission, workloads: Sequence[WorkloadInfo]
+) -> Iterator[Finding]:
+    """Yield the findings about Kueue's decisions for some Workloads."""
+    from kschedctl.kueue.diagnosis import owner_key, recorded_status
+    from kschedctl.kueue.unmodeled import UnmodeledFeatures
+
+    features, keys_by_feature = UnmodeledFeatures(admission.manager), dict[str, list[WorkloadKey]]()
+    for workload in workloads:
+        key, status = owner_key(workload.source), recorded_status(workload.source)
+        suffix = f"; its Workload records: {status}" if status else ""
+        for feature in (own_features := list(features.of(workload))):
+            keys_by_feature.setdefault(f"{feature} is not simulated{suffix}", []).append(key)
+        if workload.assigned is not None and not own_features and admission.contradicting_record(workload):
+            yield QUEUE_DIFFERS.finding(f"{key} fits the quota according to the simulation{suffix}", [key])
+    for text, keys in keys_by_feature.items():
+        yield QUEUE_FEATURE.finding(f"{format_names(list(map(str, keys)), 3)}: {text}", keys)
+    new_workloads = [workload for workload in workloads if workload.source.status.admission is None]
+    if new_workloads and (gap := _unknown_usage(cluster, new_workloads)):
+        yield QUEUE_NOT_EVALUATED.finding(gap, [owner_key(workload.source) for workload in new_workloads])
+    if victims := [owner_key(w.source) for w in admission.manager.workloads.values() if w.preemptions]:
+        yield QUEUE_PREEMPTS.finding(f"Kueue preempts {format_names(list(map(str, victims)))}", victims)
+
+
+def _unknown_usage(cluster: ClusterInput, workloads: Sequence[WorkloadInfo]) -> str:
+    """Return the evidence that the input does not show all quota or all of its use, or an empty string."""
+    if unread := [KIND_BY_TYPE[kind].resource for kind in (KueueWorkload, Cohort) if kind in cluster.gaps]:
+        return f"{format_names(unread)} could not be read, so the unused quota is unknown"
+    loaded = cluster.session.autoscaling.loaded.objects
+    queue_names = {workload.cluster_queue for workload in workloads}
+    admissions = [obj.status.admission for obj in loaded if isinstance(obj, KueueWorkload)]
+    for obj in loaded:
+        if isinstance(obj, ClusterQueue) and obj.name in queue_names and (count := obj.status.reserving_workloads):
+            present = sum(admission is not None and admission.cluster_queue == obj.name for admission in admissions)
+            if present < count:
+                return f"{count} Workloads hold quota of ClusterQueue {obj.name}, but the input has {present} of them"
+        is_started = isinstance(obj, Job) and is_queued(obj) and not (obj.spec.suspend or idle_reason(obj))
+        if is_started and not admissions:
+            return f"Job {obj.full_name} runs, but the input has no Workloads, so the unused quota is unknown"
+    return ""

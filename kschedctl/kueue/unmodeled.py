@@ -1,0 +1,86 @@
+"""Features of Kueue that have a say in a ClusterQueue's admissions, but are not simulated."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cached_property
+
+from kschedctl.kueue.manager import QueueManager
+from kschedctl.kueue.quota_tree import QueueNode, QuotaNode
+from kschedctl.kueue.workload_info import WorkloadInfo
+from kschedctl.objects.kueue import TOPOLOGY_ANNOTATIONS, ClusterQueue, Cohort
+
+
+class UnmodeledFeatures:
+    """Finds the evidence for such features. The manager must not change while it is in use."""
+
+    def __init__(self, manager: QueueManager) -> None:
+        self._manager = manager
+        self._transformations: dict[QueueNode, str] = {}
+
+    def of(self, workload: WorkloadInfo) -> Iterator[str]:
+        """Yield each feature that could change the decision for a workload, or the nodes of its pods."""
+        if (queue := self._manager.queues.get(workload.cluster_queue)) is None:
+            return
+        flavors, is_admitted = sorted({flavor for flavor, _ in workload.usage}), workload.assigned is not None
+        known_flavors = filter(None, map(self._manager.flavors.get, flavors))
+        if topology_flavor := next((flavor for flavor in known_flavors if flavor.spec.topology_name), None):
+            yield f"topology-aware scheduling in ResourceFlavor {topology_flavor.name}"
+        elif is_admitted and any(
+            key in pod_set.template.metadata.annotations
+            for pod_set in workload.source.spec.pod_sets
+            for key in TOPOLOGY_ANNOTATIONS
+        ):
+            yield "the topology request of its pod template"
+        if is_admitted and not workload.source.is_waiting and not workload.preemptions:
+            return  # Kueue has already decided
+        rules = queue.spec.admission_checks_strategy.admission_checks
+        checks = [rule.name for rule in rules if not rule.on_flavors or set(flavors) & set(rule.on_flavors)]
+        for check in (*queue.spec.admission_checks, *checks) if is_admitted else ():
+            yield f"AdmissionCheck {check} of ClusterQueue {queue.name}"
+        competes = queue.root in self._contested_trees if is_admitted else workload.waiting.code.is_temporary
+        if competes and (evidence := fair_sharing_evidence(self._manager, queue)):
+            yield f"fair sharing in {evidence}"
+        if is_admitted or workload.waiting.code.depends_on_requests:
+            if queue not in self._transformations:
+                self._transformations[queue] = _transformed_resource(queue)
+            yield from filter(None, [self._transformations[queue]])
+
+    @cached_property
+    def _contested_trees(self) -> set[QuotaNode]:
+        """The trees in which a workload waits for quota or was preempted. In others, fair sharing changes nothing."""
+        queues = self._manager.queues
+        return {
+            queues[workload.cluster_queue].root
+            for workload in self._manager.workloads.values()
+            if workload.cluster_queue in queues
+            and (workload.preemptions or (workload.assigned is None and workload.waiting.code.is_temporary))
+        }
+
+
+def fair_sharing_evidence(manager: QueueManager, queue: QueueNode) -> str:
+    """Return an object that shows that fair sharing orders a ClusterQueue or its cohort, or an empty string."""
+    if queue.spec.admission_scope.admission_mode == "UsageBasedAdmissionFairSharing":
+        return f"ClusterQueue {queue.name}"
+    for node in queue.root.subtree() if queue.parent else ():
+        holder = manager.objects.find(ClusterQueue if isinstance(node, QueueNode) else Cohort, node.name)
+        if isinstance(holder, ClusterQueue | Cohort) and (holder.status.fair_sharing or holder.spec.fair_sharing):
+            return f"{type(holder).__name__} {holder.name}"
+    return ""
+
+
+def _transformed_resource(queue: QueueNode) -> str:
+    """Detect excludeResourcePrefixes and transformations by what Kueue charged the workloads that it admitted."""
+    for workload in queue.admitted:
+        if workload.source.status.admission is None or workload.preemptions:
+            continue
+        containers = [c for pod_set in workload.source.spec.pod_sets for c in pod_set.template.spec.containers]
+        written = {
+            name for container in containers for name in container.resources.limits | container.resources.requests
+        }
+        requested = {name for pod_set in workload.pod_sets for name, amount in pod_set.requests.items() if amount}
+        charged = {name for _, name in workload.usage}
+        invented = {name for (_, name), amount in workload.usage.items() if amount and "/" in name} - requested
+        if written and (differing := sorted((requested & written) - charged | invented)):
+            return f"the exclusion or transformation of {differing[0]} that Workload {workload.source.full_name} shows"
+    return ""

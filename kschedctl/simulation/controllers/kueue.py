@@ -1,0 +1,69 @@
+"""Kueue: holds the pods of queued jobs until their Workloads are admitted."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kschedctl.objects.kueue import ClusterQueue, LocalQueue, ResourceFlavor
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.controller import Controller
+from kschedctl.simulation.stages import BlockReason
+from kschedctl.simulation.store import Store
+from kschedctl.workloads.queued_jobs import has_custom_owner, queued_job
+
+if TYPE_CHECKING:
+    from kschedctl.simulation.queue_admission import QueueAdmission
+
+QUEUE_KINDS = (ClusterQueue, LocalQueue, ResourceFlavor)
+"""Admission is simulated only if the input has objects of each."""
+
+
+class KueueController(Controller):
+    """Starts Kueue's admission when a pod or a changed queue first needs it.
+
+    Attributes:
+        admission: Its state, or None if it has not started.
+    """
+
+    def __init__(self) -> None:
+        self.admission: QueueAdmission | None = None
+        self._max_copies: int | None = None
+
+    @classmethod
+    def is_needed(cls, objects: Store | ObjectStore) -> bool:
+        """Return whether the input has the objects that admission needs."""
+        return all(objects.has_any(kind) for kind in QUEUE_KINDS)
+
+    @classmethod
+    def selects_in(cls, metadata: ObjectMeta, objects: Store | ObjectStore) -> bool:
+        """See `Controller.selects_in`."""
+        return cls.is_needed(objects) and (
+            queued_job(metadata, objects.find) is not None or has_custom_owner(metadata, objects.find)
+        )
+
+    def begin_trial(self, max_copies: int) -> None:
+        """See `Controller.begin_trial`."""
+        self._max_copies = max_copies
+
+    def admit_pod(self, pod: Pod, world: ApiState) -> Pod | BlockReason:
+        """Hold the pod, or add the node selector and tolerations of its flavors."""
+        return self.start(world).admit_pod(pod)
+
+    def on_idle(self, api_state: ApiState) -> bool:
+        """Evict the pods of preempted Workloads, and admit others to the quota that deleted jobs have freed."""
+        if self.admission is None and self.is_needed(api_state):
+            for kind in (ClusterQueue, LocalQueue):
+                if any(queue.spec.stop_policy == "HoldAndDrain" for queue in api_state.all(kind)):
+                    self.start(api_state)
+        return self.admission is not None and self.admission.on_idle()
+
+    def start(self, api_state: ApiState) -> QueueAdmission:
+        """Return the state of admission, which is built on first use."""
+        if self.admission is None:
+            from kschedctl.simulation.queue_admission import QueueAdmission  # most clusters have no Kueue
+
+            self.admission = QueueAdmission(api_state, self._max_copies)
+        return self.admission
