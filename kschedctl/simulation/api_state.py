@@ -253,29 +253,33 @@ class ApiState(Store):
         if volume is not None:
             self.put(volume)
 
-    def create_pod(self, pod: Pod, origin: PodOrigin = PodOrigin.NEW, *, is_admitted: bool = False) -> TrackedPod:
+    def create_pod(
+        self, pod: Pod, origin: PodOrigin = PodOrigin.NEW, *, is_admitted: bool = False, after: Key | None = None
+    ) -> TrackedPod:
         """Request a pod. It is created once admission, quota and its controller allow it (see `pod_creation`).
 
         Args:
             pod: The pod as its controller submits it.
             origin: Why it is created.
             is_admitted: Whether its spec comes from an existing pod.
+            after: A pod that must be gone first. A pod of the same name always must.
         """
         self._new_pod_count += 1
         check_generated_pod_count(self._new_pod_count)
         tracked_pod = TrackedPod(pod, None, self.workload_of(pod), origin)
-        self._request_pod(tracked_pod, pod, is_admitted=is_admitted)
+        self._request_pod(tracked_pod, pod, is_admitted=is_admitted, after=after)
         return tracked_pod
 
-    def _request_pod(self, tracked_pod: TrackedPod, pod: Pod, *, is_admitted: bool) -> None:
+    def _request_pod(self, tracked_pod: TrackedPod, pod: Pod, *, is_admitted: bool, after: Key | None = None) -> None:
         key = tracked_pod.key = pod_key(pod)
         self.tracked_pods[tracked_pod] = None
-        if pod.name and key in self._pods and not self._pods[key].is_terminal:
-            wait_text = f"the old pod {pod.name} to finish terminating"
+        old_key = after if after is not None and after in self._pods else key
+        if pod.name and old_key in self._pods and not self._pods[old_key].is_terminal:
+            wait_text = f"the old pod {old_key[1]} to finish terminating"
             tracked_pod.blocked = BlockReason(
-                Stage.CREATE, BlockCode.OLD_POD_TERMINATING, WorkloadKey("Pod", *key), wait_text
+                Stage.CREATE, BlockCode.OLD_POD_TERMINATING, WorkloadKey("Pod", *old_key), wait_text
             )
-            self._waiting_for_name[key] = tracked_pod
+            self._waiting_for_name[old_key] = tracked_pod
             return
         pod_with_claims = self.create_generated_claims(pod)
         if tracked_pod.pod is pod:
@@ -426,10 +430,10 @@ class ApiState(Store):
         self._remove_pod_and_claims(pod_key(pod), pod)
         self.tracked_by_key.pop(pod_key(pod), None)
 
-    def remove(self, pod: Pod) -> None:
+    def remove(self, pod: Pod, shutdown: ShutdownMode = ShutdownMode.IMMEDIATE) -> None:
         """Delete a pod because its workload is scaled down or deleted, and list it in the report."""
         self.removed_pods.append((pod, self.workload_of(pod)))
-        self.delete_pod(pod)
+        self.delete_pod(pod, shutdown)
 
     def preempt(
         self, victim: PodRecord, node: str, preemptor: TrackedPod | str, shutdown: ShutdownMode, *, violates_pdb: bool

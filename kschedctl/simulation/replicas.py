@@ -7,7 +7,8 @@ from msgspec.structs import replace
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.pod import Pod
-from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.api_state import ApiState, ShutdownMode
+from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.replica_sets import get_pods_to_delete, scale_proportionally
 from kschedctl.simulation.store import pod_key
 from kschedctl.workloads import Expansion, Workload, replica_count, workload_key
@@ -41,21 +42,22 @@ def scale(api_state: ApiState, workload: Workload, replicas: int) -> None:
     api_state.scaled_workloads.setdefault(key)
 
 
-def delete_surplus_pods(api_state: ApiState, workload: Workload) -> None:
+def delete_surplus_pods(api_state: ApiState, workload: Workload, *, is_graceful: bool = False) -> None:
     """Delete a workload's surplus pods in the order that its controller uses."""
+    for pod in _surplus_pods(api_state, workload):
+        api_state.remove(pod, shutdown_mode(api_state, pod) if is_graceful else ShutdownMode.IMMEDIATE)
+
+
+def _surplus_pods(api_state: ApiState, workload: Workload) -> list[Pod]:
     if isinstance(workload, StatefulSet):
-        _delete_condemned_pods(api_state, workload)
-        return
-    if isinstance(workload, DaemonSet):
-        return
+        return _deletable_condemned_pods(api_state, workload)
+    if replica_count(workload) is None:
+        return []
     pods = list(filter(api_state.is_active, api_state.pods_of(workload)))
     size = _desired_count(workload, len(pods))
     if isinstance(workload, Job):
-        surplus_pods = job_deletion_order(pods, api_state.order.rank)[: max(len(pods) - size, 0)]
-    else:
-        surplus_pods = get_pods_to_delete(api_state, pods, size, pods)
-    for pod in surplus_pods:
-        api_state.remove(pod)
+        return job_deletion_order(pods, api_state.order.rank)[: max(len(pods) - size, 0)]
+    return get_pods_to_delete(api_state, pods, size, pods)
 
 
 def condemned_pods(api_state: ApiState, stateful_set: StatefulSet) -> list[Pod]:
@@ -65,20 +67,16 @@ def condemned_pods(api_state: ApiState, stateful_set: StatefulSet) -> list[Pod]:
     return [pod for pod in pods if pod_ordinal(pod.name) not in ordinals and api_state.is_active(pod)]
 
 
-def _delete_condemned_pods(api_state: ApiState, stateful_set: StatefulSet) -> None:
-    for pod in condemned_pods(api_state, stateful_set):
-        if pod_key(pod) in api_state.uncreated_pods:
-            api_state.remove(pod)
+def _deletable_condemned_pods(api_state: ApiState, stateful_set: StatefulSet) -> list[Pod]:
     pods = condemned_pods(api_state, stateful_set)
+    ordinals = {pod_ordinal(pod.name) for pod in pods if pod_key(pod) in api_state.uncreated_pods}
     unavailable = {
         pod_ordinal(pod.name)
         for pod in api_state.pods_of(stateful_set)
         if api_state.is_active(pod) and not api_state.is_available(pod)
     }
-    ordinals = set(condemned_to_delete(stateful_set, [pod_ordinal(pod.name) for pod in pods], unavailable))
-    for pod in pods:
-        if pod_ordinal(pod.name) in ordinals:
-            api_state.remove(pod)
+    ordinals.update(condemned_to_delete(stateful_set, [pod_ordinal(pod.name) for pod in pods], unavailable - ordinals))
+    return [pod for pod in pods if pod_ordinal(pod.name) in ordinals]
 
 
 def create_missing_pods(api_state: ApiState, workload: Workload, max_pods: int | None) -> None:

@@ -20,6 +20,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.node_autoscalers import NodeAutoscalers
 from kschedctl.simulation.controllers.registry import CONTROLLERS, has_hook
+from kschedctl.simulation.controllers.workloads import WorkloadController
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.pod_hooks import PodHooks
@@ -168,6 +169,7 @@ class Simulator:
             for controller in controllers:
                 controller.reconcile(self.api_state)
             self.api_state.watch.created.sort(key=_arrival_order)
+            self._advance_fast_rollouts()
             self.loop.run_until_idle()
             if self.informer.meter is not None:
                 self.informer.meter.measure(self.session.cluster)
@@ -177,6 +179,14 @@ class Simulator:
             if not sum(controller.on_idle(self.api_state) for controller in controllers):
                 return
         raise EndlessError(f"the controllers are still changing the cluster after {max_rounds} rounds")
+
+    def _advance_fast_rollouts(self) -> None:
+        """Let the rollouts whose pods start faster than they stop continue until they need a pod to be gone."""
+        workload_controllers = (c for c in self.controllers if isinstance(c, WorkloadController))
+        rollouts = [rollout for c in workload_controllers for rollout in c.fast_rollouts(self.api_state)]
+        while rollouts:
+            self.loop.run_without_waiting()
+            rollouts = [rollout for rollout in rollouts if rollout.on_idle(self.api_state)]
 
     def explain(self, tracked_pods: Iterable[TrackedPod] | None = None) -> None:
         """Record in each pending pod's task why it is unschedulable now. Pass `tracked_pods` to explain only those."""

@@ -15,7 +15,7 @@ from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.rollout import ON_DELETE_REASON, WorkloadRollout
 from kschedctl.simulation.nodes import daemon_pods, shutdown_mode, start_daemon_pods
-from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.store import Key, pod_key
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import (
     daemon_pod_spec,
@@ -82,6 +82,7 @@ class DaemonSetRollout(WorkloadRollout):
     def __init__(
         self, api_state: ApiState, workload: DaemonSet, new_pods: Sequence[Pod], updated_pods: Sequence[Pod] = ()
     ) -> None:
+        self._deleted_pod_by_node: dict[str, Key] = {}
         super().__init__(api_state, workload, new_pods, updated_pods)
         self._new_pod_by_node = {pinned_node(pod): pod for pod in new_pods}
         self._target_nodes = {*self._new_pod_by_node, *map(pinned_node, updated_pods)}
@@ -137,6 +138,15 @@ class DaemonSetRollout(WorkloadRollout):
         self._create_on_nodes(map(pinned_node, pods_to_replace))
         self._step_count += bool(pods_to_delete or pods_to_replace)
         return bool(pods_to_delete or pods_to_replace)
+
+    def _delete_pods(self, pods: Iterable[Pod]) -> None:
+        deleted_pods = list(pods)
+        self._deleted_pod_by_node |= {pinned_node(pod): pod_key(pod) for pod in deleted_pods}
+        super()._delete_pods(deleted_pods)
+
+    def _predecessor(self, new_pod: Pod) -> Key | None:
+        """Without `maxSurge`, upstream podsShouldBeOnNode creates no pod on a node that has a terminating one."""
+        return None if self._update_limits.surge else self._deleted_pod_by_node.get(pinned_node(new_pod))
 
     def _should_continue_running(self, pod: Pod) -> bool:
         node = self._api_state.find(Node, pinned_node(pod))

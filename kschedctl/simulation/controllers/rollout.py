@@ -11,7 +11,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.nodes import shutdown_mode
-from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
 from kschedctl.workloads.deletion_order import replica_deletion_order
@@ -53,7 +53,7 @@ class WorkloadRollout(Controller):
         self._api_state, self._pods_to_create = api_state, list(new_pods)
         self._stuck_pods: list[Pod] = []
         self._created_pods: dict[TrackedPod, None] = {}
-        self._workload_key, self._step_count = workload_key(workload), 0
+        self.key, self._step_count = workload_key(workload), 0
         self._has_waited = False
         pods = replica_deletion_order(api_state.pods_of(workload))
         self._delete_pods([pod for pod in pods if pod.is_terminating])
@@ -78,9 +78,7 @@ class WorkloadRollout(Controller):
             stuck_reason = f"{unready_pods[0].full_name}: already updated, but not ready"
         kept_reason = self._kept_reason() if old_pods and not stuck_reason else ""
         updated_count = sum(tracked_pod.placed for tracked_pod in self._created_pods)
-        return RolloutResult(
-            self._workload_key, self._step_count, updated_count, len(old_pods), stuck_reason, kept_reason
-        )
+        return RolloutResult(self.key, self._step_count, updated_count, len(old_pods), stuck_reason, kept_reason)
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
         """Describe what blocks the rollout although all new pods are scheduled."""
@@ -103,9 +101,7 @@ class WorkloadRollout(Controller):
         """Return the pods of earlier revisions in deletion order. A replacement takes its predecessor's position."""
         api_state = self._api_state
         if any(api_state.pod(key) is None for key in self._old_pod_keys.values()):
-            tracked_pods = (
-                api_state.tracked_by_key.get(pod_key(pod)) for pod in api_state.descendant_pods(self._workload_key)
-            )
+            tracked_pods = (api_state.tracked_by_key.get(pod_key(pod)) for pod in api_state.descendant_pods(self.key))
             self._old_pod_keys |= {
                 tracked_pod.pod.name: tracked_pod.key
                 for tracked_pod in tracked_pods
@@ -142,7 +138,11 @@ class WorkloadRollout(Controller):
         return unready_and_ready
 
     def _create_pods(self, pods: Iterable[Pod]) -> None:
-        self._created_pods |= {self._api_state.create_pod(pod): None for pod in pods}
+        self._created_pods |= {self._api_state.create_pod(pod, after=self._predecessor(pod)): None for pod in pods}
+
+    def _predecessor(self, new_pod: Pod) -> Key | None:
+        """Return the pod that must be gone before a new one is created."""
+        return None
 
     def _delete_pods(self, pods: Iterable[Pod]) -> None:
         for pod in pods:

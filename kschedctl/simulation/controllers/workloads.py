@@ -36,6 +36,7 @@ class WorkloadController(Controller):
     def __init__(self) -> None:
         self.rollouts: list[WorkloadRollout] = []
         self._shrinking_sets: dict[WorkloadKey, None] = {}
+        self._round = 0
 
     def reconcile(self, api_state: ApiState) -> None:
         """Create missing pods, and take the first step of each new rollout."""
@@ -60,9 +61,21 @@ class WorkloadController(Controller):
         removed_count = len(api_state.removed_pods)
         for key in list(self._shrinking_sets):
             self._retry_scale_down(api_state, key)
-        return sum(rollout.on_idle(api_state) for rollout in self.rollouts) > 0 or (
-            len(api_state.removed_pods) > removed_count
-        )
+        # Apps start at different speeds. In a seeded order, each rollout sits out some rounds unless all would.
+        self._round += 1
+        due_rollouts: tuple[list[WorkloadRollout], list[WorkloadRollout]] = ([], [])
+        for rollout in self.rollouts:
+            due_rollouts[api_state.order.rank(*rollout.key, self._round) % 2].append(rollout)
+        has_advanced = any(sum(rollout.on_idle(api_state) for rollout in rollouts) for rollouts in due_rollouts)
+        return has_advanced or len(api_state.removed_pods) > removed_count
+
+    def fast_rollouts(self, api_state: ApiState) -> list[WorkloadRollout]:
+        """Return the rollouts whose new pods are ready before their old ones are gone. Seed 0 has none."""
+        return [
+            rollout
+            for rollout in self.rollouts
+            if isinstance(rollout, DeploymentRollout) and api_state.order.rank("starts fast", *rollout.key) % 2
+        ]
 
     def _finish_scaling(self, api_state: ApiState, workload: Workload) -> None:
         create_missing_pods(api_state, workload, _max_pods(api_state, workload))
@@ -89,7 +102,7 @@ class WorkloadController(Controller):
         )
         if not old_pods and _is_scale_only(workload, applied_workload):
             if not (is_paused(workload) and scale_proportionally(api_state, workload, applied_workload.before)):
-                delete_surplus_pods(api_state, workload)
+                delete_surplus_pods(api_state, workload, is_graceful=True)
                 self._finish_scaling(api_state, workload)
             return
         expansion = _expand_applied_workload(api_state, workload, applied_workload, old_pods)

@@ -87,6 +87,10 @@ class InFlightLoop(SchedulerLoop):
             scheduler_run.batched_pod_count,
         )
 
+    def run_without_waiting(self) -> None:
+        """See `SchedulerLoop.run_without_waiting`."""
+        self._run.run(until=self._run.clock.seconds)
+
     def explain(self, tracked_pod: TrackedPod) -> None:
         """Record why a pod is unschedulable. Keep the last message if its group or a Permit plugin is the cause."""
         assert tracked_pod.record is not None

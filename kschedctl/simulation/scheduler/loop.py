@@ -62,6 +62,10 @@ class SchedulerLoop(ABC):
     def run_until_idle(self) -> None:
         """Schedule and terminate pods until nothing is left to do."""
 
+    def run_without_waiting(self) -> None:
+        """Schedule the pods that fit while others are still terminating. A loop without a clock finishes both."""
+        self.run_until_idle()
+
     def explain(self, tracked_pod: TrackedPod) -> None:
         """Record why a pending pod is unschedulable in the cluster as it is now."""
         assert tracked_pod.record is not None
