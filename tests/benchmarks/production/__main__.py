@@ -23,6 +23,7 @@ ROWS = {
     "explain": "explain pod.json -c cluster.yaml",
     "release": "simulate -f release.yaml -c cluster.json --rollout rolling",
     "drain": f"drain {ZONE}={LOST_ZONE} -c cluster.json",
+    "tight": "simulate -f release.yaml -c cluster.json --drain node.kubernetes.io/instance-type=m7i.2xlarge",
     "survives": "gate survives.json -c cluster.json",
     "drainable": "gate drainable.json -c cluster.json",
     "shrink": "plan --shrink -c cluster.json",
@@ -58,6 +59,7 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--nodes", nargs="+", type=int, default=[600], help="cluster sizes; shrink uses a tenth")
     parser.add_argument("--baseline", type=_program, help="another kschedctl, run at the smallest size")
     parser.add_argument("--scheduler", type=_program, help="kube-scheduler harness, run at the smallest size")
+    parser.add_argument("--one-order", action="store_true", help="also run with --orders 1, at the smallest size")
     parser.add_argument("--inputs", type=Path, help="keep the generated files here and reuse them")
     parser.add_argument("--repeat", type=int, default=1, help="report the median of this many runs")
     parser.add_argument("--seed", type=int, default=1, help="random seed")
@@ -78,6 +80,8 @@ def _measure(row: str, size: int, folder: Path, options: argparse.Namespace) -> 
     if size == min(options.nodes):
         if options.baseline:
             commands["baseline"] = [options.baseline, *with_paths(ROWS[row])]
+        if options.one_order:
+            commands["one order"] = [*commands[_CURRENT], "--orders", "1"]
         if options.scheduler and row == "displaced":
             commands["scheduler"] = [options.scheduler, *with_paths(_SCHEDULER_ARGUMENTS)]
     runs: dict[str, list[Run]] = {side: [] for side in commands}
@@ -101,7 +105,7 @@ def summary(measurements: Sequence[Measurement]) -> str:
         if measured.completed and (other := previous.get(measured.row)):
             factor = run.processor / other.run.processor
             if measured.side != _CURRENT:
-                ratio = f"{factor:.1f}x"
+                ratio = f"{factor:.2f}x"
             elif measured.nodes != other.nodes:
                 exponent = f"{math.log(factor, measured.nodes / other.nodes):.2f}"
         if measured.completed and measured.side == _CURRENT:
