@@ -34,6 +34,8 @@ class ValidationVersionRules(Struct, frozen=True, kw_only=True):
     """The check for whole quantities does not overflow on very large ones."""
     pod_network_exists: bool = False
     """`spec.podNetwork` exists, even if its feature gate is off."""
+    names_immutable_stateful_set_fields: bool = False
+    """A forbidden StatefulSet update names the changed field instead of listing the mutable ones."""
 
 
 class GroupGates(Struct, frozen=True):
@@ -106,6 +108,10 @@ class AdmissionGates(Struct, frozen=True, kw_only=True):
     """PodCertificateMLDSA: pod certificates may have ML-DSA keys."""
     isolated_pods: bool = False
     """NetworkIsolatedPods."""
+    stateful_set_max_unavailable: bool = False
+    """MaxUnavailableStatefulSet."""
+    stateful_set_recreate: bool = False
+    """StatefulSetRecreateStrategy."""
 
     @classmethod
     def from_gates(
@@ -140,6 +146,8 @@ class AdmissionGates(Struct, frozen=True, kw_only=True):
             groups=groups or GroupGates(),
             facts=version_rules,
             isolated_pods=is_gate_enabled("NetworkIsolatedPods"),
+            stateful_set_max_unavailable=is_gate_enabled("MaxUnavailableStatefulSet"),
+            stateful_set_recreate=is_gate_enabled("StatefulSetRecreateStrategy"),
             init_container_limits=is_gate_enabled("PodLevelResourcesFixInitContainerLimits"),
             mldsa_certificates=is_gate_enabled("PodCertificateMLDSA"),
         )

@@ -16,6 +16,7 @@ from kschedctl.objects.pod_requests import (
     HUGEPAGES_PREFIX,
     Resources,
     container_totals,
+    is_pod_level_resource,
     parse_quantities,
     pod_requests,
     to_resource_units,
@@ -27,6 +28,8 @@ _POD_COUNT_ENTRIES: Final = ("pods", "count/pods")
 _UNPREFIXED_ENTRIES: Final = ("cpu", "memory", "ephemeral-storage")
 _COMPUTE_RESOURCES: Final = ("cpu", "memory")
 _LIMITS_PREFIX: Final = "limits."
+_LIMIT_ENTRIES: Final = ("limits.cpu", "limits.memory", "limits.ephemeral-storage")
+"""Other resources cannot be overcommitted, so only their requests count."""
 _REQUESTS_PREFIX: Final = "requests."
 
 
@@ -139,8 +142,12 @@ _SCOPE_PREDICATES: Final[Mapping[str, Callable[[PodSpec], bool]]] = MappingProxy
 
 
 def missing_required_resources(quota: ResourceQuota, spec: PodSpec) -> Iterator[tuple[str, str]]:
-    """Yield `(quota entry, container)` for each request or limit that the quota requires but is missing."""
-    pod_resources = spec.resources
+    """Yield `(quota entry, container)` for each request or limit that the quota requires but is missing.
+
+    A pod with any pod-level resource is exempt.
+    """
+    if spec.resources is not None and any(map(is_pod_level_resource, spec.resources.requests | spec.resources.limits)):
+        return
     for entry_name in quota.spec.hard:
         resource = entry_name.removeprefix(_LIMITS_PREFIX).removeprefix(_REQUESTS_PREFIX)
         if resource not in _COMPUTE_RESOURCES or (
@@ -148,8 +155,6 @@ def missing_required_resources(quota: ResourceQuota, spec: PodSpec) -> Iterator[
         ):
             continue
         is_limit = entry_name.startswith(_LIMITS_PREFIX)
-        if pod_resources is not None and resource in (pod_resources.limits if is_limit else pod_resources.requests):
-            continue
         for container in (*spec.init_containers, *spec.containers):
             declared_resources = container.resources.limits if is_limit else container.resources.requests
             if resource not in declared_resources:
@@ -161,7 +166,7 @@ def pod_usage(entry_name: str, spec: PodSpec) -> Quantity:
     """Return a pod's usage of one quota entry, or zero if the entry is about other objects."""
     if entry_name in _POD_COUNT_ENTRIES:
         return parse_quantity("1")
-    if entry_name.startswith(_LIMITS_PREFIX):
+    if entry_name in _LIMIT_ENTRIES:
         limits = container_totals(spec, _container_limits)
         if spec.resources is not None:
             limits.update(parse_quantities(spec.resources.limits))

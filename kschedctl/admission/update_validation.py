@@ -1,58 +1,123 @@
-"""Validation of an applied object against the live one: immutable fields, and the merged update strategy."""
+"""Validation of an applied object against the live one: immutable fields and PVC expansion.
+
+An apply leaves an omitted field as it is unless the same tool set it before, so an omitted field is never a change.
+"""
 
 from __future__ import annotations
 
-from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, RollingUpdateDaemonSet, StatefulSet
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.rejection import FieldProblem
+from kschedctl.admission.validation.field import Field, Problems
+from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import parse_quantities
-from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
+
+_STATEFUL_SET_MESSAGE: Final = (
+    "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', "
+    "'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden"
+)
+_CLAIM_MESSAGE: Final = (
+    "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims"
+)
+_UNEXPANDABLE_MESSAGE: Final = (
+    "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize"
+)
 
 
 def update_problem(old_object: TopLevel, new_object: TopLevel) -> str:
-    """Say why a manifest cannot be applied to an existing object. Return "" if it can."""
-    old_fields = _immutable_fields(old_object)
-    for field_path, new_value in _immutable_fields(new_object).items():
-        if new_value is not None and old_fields.get(field_path) not in (None, new_value):
-            return f"{field_path} is immutable"
+    """Return the first reason why a manifest cannot be applied to an existing object, or "" if it can."""
+    return str(next(update_problems(old_object, new_object), ""))
+
+
+def update_problems(old_object: TopLevel, new_object: TopLevel, gates: AdmissionGates | None = None) -> Problems:
+    """Say why a manifest cannot be applied to an existing object. `gates` affects only the wording."""
+    old_fields = _immutable_fields(old_object, is_live=True)
+    for path, new_value in _immutable_fields(new_object, is_live=False).items():
+        if new_value is not None and old_fields.get(path) not in (None, new_value):
+            problem, hint = _immutable_error(Field(path, new_value), new_object, gates), f"Restore the live {path}"
+            yield replace(problem, hint="Give the Job a new name" if isinstance(new_object, Job) else hint)
     if isinstance(old_object, PersistentVolumeClaim) and isinstance(new_object, PersistentVolumeClaim):
-        old_size, new_size = (claim.spec.resources.requests.get("storage") for claim in (old_object, new_object))
-        # A request that is still above the capacity only takes back a failed expansion.
-        if (
-            old_size
-            and new_size
-            and parse_quantity(old_size)
-            > parse_quantity(new_size)
-            <= parse_quantity(old_object.status.capacity.get("storage", old_size))
-        ):
-            return f"spec.resources.requests.storage cannot shrink from {old_size} to {new_size}"
-    return ""
+        yield from _claim_size_problems(old_object, new_object)
+    elif isinstance(old_object, Job) and isinstance(new_object, Job):
+        yield from _completions_problems(old_object, new_object)
 
 
-def strategy_problem(old_object: TopLevel | None, new_object: TopLevel) -> str:
-    """Say which fields of a workload's update strategy conflict. Return "" if none do."""
-    if isinstance(new_object, Deployment | StatefulSet):
-        strategy = new_object.spec.strategy if isinstance(new_object, Deployment) else new_object.spec.update_strategy
-        if strategy and strategy.rolling_update and strategy.type in ("Recreate", "OnDelete"):
-            return f"rollingUpdate may not be specified when the strategy is {strategy.type}"
-    elif (rolling_update := _daemon_set_rolling_update(new_object)).max_surge not in (None, 0, "0%"):
-        max_unavailable = (
-            _daemon_set_rolling_update(old_object) if rolling_update.max_unavailable is None else rolling_update
-        ).max_unavailable
-        if max_unavailable not in (0, "0%"):
-            return "maxSurge may not be set when maxUnavailable is non-zero; set maxUnavailable: 0"
-    return ""
+def _immutable_error(field: Field, obj: TopLevel, gates: AdmissionGates | None) -> FieldProblem:
+    match obj:
+        case StatefulSet() if not (gates and gates.facts.names_immutable_stateful_set_fields):
+            return Field("spec").forbidden(_STATEFUL_SET_MESSAGE)
+        case PersistentVolumeClaim():
+            return Field("spec").forbidden(_CLAIM_MESSAGE)
+        case PriorityClass() if field.path == "value":
+            return field.forbidden("may not be changed in an update.")
+        case StorageClass() if field.path == "provisioner":
+            return field.forbidden("updates to provisioner are forbidden.")
+    if isinstance(field.value, list):
+        return FieldProblem(field.path, "Invalid value: field is immutable")
+    return field.invalid_value(msgspec.to_builtins(field.value), "field is immutable")
 
 
-def _daemon_set_rolling_update(obj: TopLevel | None) -> RollingUpdateDaemonSet:
-    strategy = obj.spec.update_strategy if isinstance(obj, DaemonSet) else None
-    rolling_update = strategy.rolling_update if strategy and strategy.type != "OnDelete" else None
-    return rolling_update or RollingUpdateDaemonSet()
+def _claim_size_problems(old_claim: PersistentVolumeClaim, new_claim: PersistentVolumeClaim) -> Problems:
+    old_size, new_size = _size(old_claim), _size(new_claim)
+    if ZERO in (old_size, new_size) or old_size == new_size:
+        return
+    hint = f"Restore the live size, {old_size}"
+    # A request that is still above the capacity only takes back a failed expansion.
+    if old_size > new_size <= parse_quantity(old_claim.status.capacity.get("storage", str(old_size))):
+        problem = Field("spec.resources.requests.storage").forbidden("field can not be less than status.capacity")
+        yield replace(problem, hint=hint)
+    elif old_claim.status.phase not in ("", "Bound"):
+        yield replace(Field("spec").forbidden(_CLAIM_MESSAGE), hint=hint)
 
 
-def _immutable_fields(obj: TopLevel) -> dict[str, object]:
-    """Return comparable values by field path. None is an omitted field, which an apply may leave as it is."""
+def expansion_problem(
+    old_claim: PersistentVolumeClaim, new_claim: PersistentVolumeClaim, storage_class: StorageClass | None
+) -> FieldProblem | None:
+    """Follow the PersistentVolumeClaimResize admission plugin. `storage_class` is None if it is not known."""
+    if not ZERO < _size(old_claim) < _size(new_claim):
+        return None
+    if storage_class is not None and not storage_class.allow_volume_expansion:
+        return FieldProblem(
+            "", _UNEXPANDABLE_MESSAGE, f"Set allowVolumeExpansion on StorageClass {storage_class.name}"
+        )
+    return FieldProblem("", _UNEXPANDABLE_MESSAGE) if old_claim.spec.storage_class_name == "" else None
+
+
+def _size(claim: PersistentVolumeClaim) -> Quantity:
+    return parse_quantity(claim.spec.resources.requests.get("storage", "0"))
+
+
+def _completions_problems(old_job: Job, new_job: Job) -> Problems:
+    old_spec, new_spec = old_job.spec, new_job.spec
+    old_completions = 1 if old_spec.completions is None and old_spec.parallelism is None else old_spec.completions
+    if new_spec.completions in (None, old_completions):
+        return
+    completions = Field("spec.completions", new_spec.completions)
+    if old_spec.completion_mode != "Indexed":
+        yield replace(completions.invalid("field is immutable"), hint="Give the Job a new name")
+    elif completions.value not in (
+        (1, old_spec.parallelism) if new_spec.parallelism is None else (new_spec.parallelism,)
+    ):
+        yield completions.invalid("can only be modified in tandem with spec.parallelism")
+
+
+def _immutable_fields(obj: TopLevel, *, is_live: bool) -> dict[str, object]:
+    """Return comparable values by field path. None is a field that is omitted, or that may be set once."""
+
+    def default(value: Any, default_value: object) -> object:
+        """Return what the API server stored for a field. A cluster written by hand may just leave it out."""
+        return (
+            default_value if value in (None, "") and is_live and obj.metadata.uid else None if value == "" else value
+        )
+
     match obj:
         case Deployment() | ReplicaSet() | DaemonSet():
             return {"spec.selector": obj.spec.selector}
@@ -60,14 +125,25 @@ def _immutable_fields(obj: TopLevel) -> dict[str, object]:
             return {
                 "spec.selector": obj.spec.selector,
                 "spec.serviceName": obj.spec.service_name or None,
-                "spec.podManagementPolicy": obj.spec.pod_management_policy or None,
+                "spec.podManagementPolicy": default(obj.spec.pod_management_policy, "OrderedReady"),
                 "spec.volumeClaimTemplates": list(map(_comparable_claim_template, obj.spec.volume_claim_templates)),
+            }
+        case Job():
+            rules = obj.spec.pod_failure_policy and [
+                (rule.action, [(condition.type, condition.status or "True") for condition in rule.on_pod_conditions])
+                for rule in obj.spec.pod_failure_policy.rules
+            ]
+            return {
+                "spec.completionMode": default(obj.spec.completion_mode, "NonIndexed"),
+                "spec.podFailurePolicy": default(rules, []),
+                "spec.backoffLimitPerIndex": default(obj.spec.backoff_limit_per_index, -1),
             }
         case PersistentVolumeClaim():
             return {
                 "spec.accessModes": obj.spec.access_modes or None,
+                "spec.selector": default(obj.spec.selector, ()),
                 "spec.storageClassName": obj.spec.storage_class_name,
-                "spec.volumeMode": obj.spec.volume_mode,
+                "spec.volumeMode": default(obj.spec.volume_mode, "Filesystem"),
                 "spec.volumeName": obj.spec.volume_name or None,
             }
         case StorageClass():
@@ -87,4 +163,5 @@ def _comparable_claim_template(claim: PersistentVolumeClaim) -> object:
         spec.storage_class_name,
         storage_requests,
         volume_mode,
+        spec.selector,
     )

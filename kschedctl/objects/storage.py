@@ -171,8 +171,9 @@ class StorageClass(TopLevel, frozen=True):
     volume_binding_mode: str | None = None
     allowed_topologies: tuple[TopologySelectorTerm, ...] = ()
     parameters: dict[str, str] = {}
+    allow_volume_expansion: bool | None = None
 
-    unread_fields = "allowVolumeExpansion mountOptions reclaimPolicy"
+    unread_fields = "mountOptions reclaimPolicy"
 
 
 class VolumeNodeResources(KubeObject, frozen=True):

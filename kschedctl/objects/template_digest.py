@@ -1,7 +1,7 @@
 """A digest of the pod template fields that scheduling ignores, such as env, args, probes and annotations.
 
-Changing one of them starts a rollout, but cluster objects and snapshots do not keep them. The digest is the same
-for a manifest and for the object that the API server stores for it.
+Changing one of them starts a rollout, or is forbidden in a Job, but cluster objects and snapshots do not keep them.
+The digest is the same for a manifest and for the object that the API server stores for it.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.apps import DaemonSet, Deployment, Job, StatefulSet
 from kschedctl.objects.constraints import Affinity
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import TopLevel
@@ -68,7 +68,7 @@ class _Workload(msgspec.Struct):
 
 def with_digest(obj: _T, raw_workload: Mapping[str, Any] | msgspec.Raw | memoryview | None) -> _T:
     """Return a workload with the digest of the template in its source data, and any other object unchanged."""
-    if not isinstance(obj, ROLLOUT_KINDS) or obj.spec.template.kschedctl_digest:
+    if not isinstance(obj, (*ROLLOUT_KINDS, Job)) or obj.spec.template.kschedctl_digest:
         return obj
     try:
         if raw_workload is None or isinstance(raw_workload, Mapping):

@@ -76,7 +76,7 @@ def blocked_by_caveat(caveat: Caveat) -> BlockedBy:
 def pod_answer(outcome: str, cluster: ClusterSummary) -> SimulatedAnswer:
     """Return the answer for a single pod."""
     if outcome in ("Invalid", "Error") and not cluster.unevaluated:
-        return "error"
+        return "no" if cluster.rejects_manifests else "error"
     return cluster.answer(outcome in ("Scheduled", "Preempts"))
 
 

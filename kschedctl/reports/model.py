@@ -255,6 +255,11 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
         """The messages about pods that cannot be evaluated, because objects that they need could not be read."""
         return [caveat.message for caveat in self.caveats if caveat.code == "not-judged"]
 
+    @property
+    def rejects_manifests(self) -> bool:
+        """Whether the API server rejects the release, so that the answer is no even if a pod is invalid."""
+        return any(caveat.blocks and caveat.stage in ("apply", "create") for caveat in self.caveats)
+
     def answer(self, succeeds: bool) -> SimulatedAnswer:
         """Return the answer to a question about this cluster, which is open if it fails for such pods."""
         return "yes" if succeeds else "undecided" if self.unevaluated else "no"

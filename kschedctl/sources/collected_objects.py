@@ -15,7 +15,7 @@ from kschedctl.sources.evidence import Evidence
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.list_metadata import ListRecords
 from kschedctl.sources.position import DocumentPosition
-from kschedctl.sources.provenance import DocumentOrigin, Provenance, SkippedObject
+from kschedctl.sources.provenance import DocumentOrigin, ManifestDocument, Provenance, SkippedObject
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.snapshot import Header as SnapshotHeader
 from kschedctl.sources.snapshot import Note
@@ -42,6 +42,7 @@ class CollectedObjects(Struct):
     unknown: list[UnknownField] = field(default_factory=list)
     skipped_objects: list[SkippedObject] = field(default_factory=list)
     """Skipped manifest objects and their locations."""
+    documents: list[ManifestDocument] = field(default_factory=list)
     pod_templates: PodTemplates | None = None
     """Pod template locations in custom resources, or None for the built-in ones."""
     lists: ListRecords = field(default_factory=ListRecords)
@@ -63,9 +64,19 @@ class CollectedObjects(Struct):
     def _attach_source_data(self, raw_object: Any, field_path: FieldPath, *, spec_is_checked: bool = False) -> None:
         """Attach the source data to the last object for validation, and check it for unknown fields."""
         self.objects[-1] = with_manifest(self.objects[-1], raw_object)
+        self._keep_document(raw_object, field_path, len(self.objects) - 1)
         self.check_unknown_fields(
             {**raw_object, "spec": {}} if spec_is_checked else raw_object, field_path, type(self.objects[-1])
         )
+
+    def _keep_document(self, raw_object: Any, field_path: FieldPath, first_object_index: int) -> None:
+        """Keep a manifest as written, for validation and dry runs."""
+        if (raw_object.get("apiVersion"), raw_object.get("kind")) == ("v1", "Secret"):
+            metadata = raw_object.get("metadata")
+            names = {key: metadata.get(key) for key in ("name", "namespace")} if isinstance(metadata, dict) else {}
+            raw_object = {"apiVersion": "v1", "kind": "Secret", "metadata": names}
+        object_indexes, position = range(first_object_index, len(self.objects)), self.provenance.origins[-1].position
+        self.documents.append(ManifestDocument(raw_object, object_indexes, position, field_path))
 
     def check_unknown_fields(self, raw_object: Any, field_path: FieldPath, type_: type[KubeObject]) -> None:
         """Record the unknown fields in the source data of the last object."""

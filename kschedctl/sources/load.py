@@ -20,7 +20,7 @@ from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.loader import Loader
 from kschedctl.sources.missing_kinds import NOT_COLLECTED
 from kschedctl.sources.object_collector import ObjectCollector
-from kschedctl.sources.provenance import Provenance, SkippedObject
+from kschedctl.sources.provenance import ManifestDocument, Provenance, SkippedObject
 from kschedctl.sources.snapshot import Header as SnapshotHeader
 
 if TYPE_CHECKING:
@@ -46,6 +46,8 @@ class LoadedObjects(Struct, frozen=True, dict=True):
     """Subdirectories that hold manifests but were not read."""
     other_headers: tuple[SnapshotHeader, ...] = ()
     """What is known about the inputs that are not snapshots, such as the namespaces that a dump lacks."""
+    documents: tuple[ManifestDocument, ...] = ()
+    """Every object as written, if `check_fields` was set."""
 
     @cached_property
     def headers(self) -> tuple[SnapshotHeader, ...]:
@@ -143,6 +145,7 @@ def load(
         tuple(collector.skipped_objects),
         tuple(loader.skipped_directories),
         other_headers,
+        tuple(collector.documents),
     )
 
 

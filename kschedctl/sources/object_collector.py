@@ -179,7 +179,7 @@ class ObjectCollector(CollectedObjects):
                 or gvk in KIND_BY_GVK
                 or (gvk == _CONFIG_MAP and CONFIG_MAP_MARKER.search(bytes(raw_json)))
             )
-            if _is_skipped(type_meta) and not is_supported_kind and not template_rules(self, type_meta):
+            if _is_skipped(type_meta) and not is_supported_kind and not self.check_fields:
                 self._skip_object(type_meta, object_path)
                 return
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -224,8 +224,12 @@ class ObjectCollector(CollectedObjects):
             self._add_list(raw_object, object_path, type_meta)
         elif type_meta.kind == _LIST or (type_meta.api_version, type_meta.kind.removesuffix(_LIST)) in KIND_BY_GVK:
             self.report_problem((*object_path, "items"), f"missing; a {type_meta.kind} requires this field")
-        elif not add_custom_resource(self, raw_object, object_path, type_meta):
-            self._skip_object(type_meta, object_path)
+        else:
+            first_object_index = len(self.objects)
+            if not add_custom_resource(self, raw_object, object_path, type_meta):
+                self._skip_object(type_meta, object_path)
+            if self.check_fields:
+                self._keep_document(raw_object, object_path, first_object_index)
 
     def _add_evidence(self, type_meta: TypeMeta | None, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> bool:
         """Add a cluster's Event or CRD, and return whether the object is one."""

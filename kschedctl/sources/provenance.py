@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections.abc import Mapping
+from typing import Any
 
 from msgspec import Struct, field
 
@@ -30,6 +32,28 @@ class Provenance(Struct):
         """Locate an object or one of its fields, falling back to the nearest existing parent."""
         next_origin_index = bisect_right(self.origins, object_index, key=lambda origin: origin.first_index)
         return self.origins[next_origin_index - 1].position.place_of_object(self.paths[object_index] + field)
+
+
+class ManifestDocument(Struct, frozen=True):
+    """A manifest object of any kind, as written.
+
+    Attributes:
+        data: The object as JSON-like data. Of a Secret, only the type and name are kept.
+        object_indexes: The objects that it was decoded to: none if its kind is skipped, and possibly several for a
+            custom resource.
+        position: Its document.
+        path: Its path in that document.
+    """
+
+    data: Mapping[str, Any]
+    object_indexes: range
+    position: DocumentPosition
+    path: FieldPath
+
+    @property
+    def place(self) -> Place:
+        """Its source location."""
+        return self.position.place_of_object(self.path)
 
 
 class SkippedObject(Struct, frozen=True):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
-from typing import TYPE_CHECKING, BinaryIO
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 import msgspec
 from msgspec import Struct
@@ -65,6 +65,16 @@ class ManifestSet(Struct, frozen=True):
             if object_index is None or self.raw_input is None
             else self.raw_input.place_of(object_index, field_path)
         )
+
+    def documents_by_id(self) -> dict[int, Mapping[str, Any]]:
+        """Return each object's manifest as written, by `id()` of the object."""
+        documents = () if self.raw_input is None else self.raw_input.documents
+        return {
+            id(self.objects[index]): document.data
+            for document in documents
+            for index in document.object_indexes
+            if document.data.get("kind") == self.objects[index].kind
+        }
 
     @property
     def skipped_directories(self) -> Sequence[str]:

@@ -19,11 +19,14 @@ def template(*, labels=None, **spec):
 
 def workload(kind="Deployment", name="api", namespace="shop", version="apps/v1", labels=None, **spec):
     selecting = {} if kind == "Job" else {"selector": {"matchLabels": labels or {"app": "api"}}}
+    pod = template(labels=labels)
+    if kind == "Job":
+        pod["spec"]["restartPolicy"] = "Never"
     return {
         "apiVersion": version,
         "kind": kind,
         "metadata": {"name": name, "namespace": namespace},
-        "spec": {"template": template(labels=labels), **selecting, **spec},
+        "spec": {"template": pod, **selecting, **spec},
     }
 
 

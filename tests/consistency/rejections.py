@@ -51,6 +51,16 @@ APPLIES = {
     "strategy-recreate": ([WEB], [m.deployment("web", 0, SPEC, strategy=_SURGE | {"type": "Recreate"})], True),
     "strategy-on-delete": ([WEB], [database(updateStrategy={"type": "OnDelete", "rollingUpdate": {}})], True),
     "strategy-surge": ([WEB], [m.workload("DaemonSet", "agent", SPEC, updateStrategy=_SURGE)], True),
+    "job-env": ([job()], [job(m.pod_spec(100, env={"MODE": "fast"}))], True),
+    "job-completions": ([job(completions=1)], [job(completions=2)], True),
+    "job-restart-policy": ([WEB], [job() | {"spec": {"template": {"spec": SPEC}}}], True),
+    "number-in-env": ([WEB], [m.deployment("api", 0, m.pod_spec(100, env={"PORT": 80}))], True),
+    "pdb-both-limits": ([WEB], [m.pdb("web", minAvailable=1, maxUnavailable=1)], True),
+    "leftover-rolling-update": (
+        [database(updateStrategy={"rollingUpdate": {"partition": 0}})],
+        [database(updateStrategy={"type": "OnDelete", "rollingUpdate": None})],
+        False,
+    ),
     "already-over-quota": ([WEB, m.quota({"count/deployments.apps": "0"})], [WEB, SERVICE], False),
     "unchanged": (
         [WEB, database(), job(), claim(), m.priority_class("high", 1), m.storage_class(),

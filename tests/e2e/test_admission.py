@@ -23,7 +23,7 @@ def test_predicts_whether_kubectl_apply_is_rejected(cluster, case):
     path = cluster.write(*applied, m.pod("extra", r.SPEC))
     prediction = cluster.snapshot().predict("simulate", "-f", path)
     if rejected:
-        with pytest.raises(RuntimeError, match=r"is invalid|is forbidden"):
+        with pytest.raises(RuntimeError, match=r"is invalid|is forbidden|cannot unmarshal"):
             cluster.kubectl("apply", "-f", path)
     else:
         cluster.kubectl("apply", "-f", path)

@@ -12,6 +12,7 @@ from tests.simulation.owned import running
 
 NODES = [m.node("a1"), m.node("b1", cpu=2000)]
 SYSTEM_CLASS = m.priority_class("system-node-critical", 2000001000)
+TERMINATING = {"name": m.NAMESPACE, "deletionTimestamp": "2026-01-01T00:00:00Z"}
 SIMULATE = "simulate -f m.json -c c.json"
 
 
@@ -41,6 +42,7 @@ def test_changed_template_of_a_hook_job_is_not_rejected(ask, hook):
         (namespace("other"), "namespace-missing"),
         (namespace(level="restricted"), "pod-security"),
         (m.quota({"count/deployments.apps": "0"}), "apply-rejected"),
+        (namespace() | {"metadata": TERMINATING}, "namespace-terminating"),
     ],
 )
 def test_every_command_reports_an_admission_rejection_once(ask, command, live, code):
@@ -48,6 +50,47 @@ def test_every_command_reports_an_admission_rejection_once(ask, command, live, c
     _, report = ask(f"{command} -c c.json", c=[*NODES, live], m=m.deployment("web", 1, r.SPEC), g=gate)
     report = report["scenarios"][0]["simulation"] if "scenarios" in report else report
     assert caveats(report).count(code) == 1
+
+
+@pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json"])
+@pytest.mark.parametrize("replicas", [0, 1])
+def test_workload_with_an_invalid_template_is_a_no(ask, command, replicas):
+    web = m.deployment("web", replicas, r.SPEC | {"dnsPolicy": "Cluster"})
+    assert ask(f"{command} -c c.json", c=NODES, m=web)[0] == 1
+
+
+def test_change_to_on_delete_is_an_unknown_if_rolling_update_may_remain(ask):
+    live = r.database(updateStrategy={"type": "RollingUpdate", "rollingUpdate": {"partition": 0}})
+    _, report = ask(SIMULATE, c=[*NODES, live], m=r.database(updateStrategy={"type": "OnDelete"}))
+    assert [f["weight"] for f in report["findings"] if f["code"] == "apply-rejected"] == ["unknown"]
+
+
+@pytest.mark.parametrize("allowed", [True, False, None])
+def test_pvc_grows_only_if_its_storage_class_allows_it(ask, allowed):
+    claim = r.claim() | {"status": {"phase": "Bound", "capacity": {"storage": "1Gi"}}}
+    ask("snapshot convert c.json -o s.json", c=[*NODES, claim, m.storage_class() | {"allowVolumeExpansion": allowed}])
+    _, report = ask("simulate -f m.json -c s.json", m=[r.claim("2Gi"), m.pod("extra", r.SPEC)])
+    assert ("apply-rejected" in caveats(report)) == (not allowed)
+
+
+@pytest.mark.parametrize(
+    ("node_systems", "fields", "weight"),
+    [
+        (["linux"], {}, "blocker"),
+        (["windows"], {}, None),
+        (["windows", "linux"], {}, "unknown"),
+        (["windows", "linux"], {"nodeSelector": {"kubernetes.io/os": "windows"}}, None),
+        (["windows", "linux"], {"nodeSelector": {"kubernetes.io/os": "linux"}}, "blocker"),
+    ],
+)
+@pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json", "capacity m.json"])
+def test_pod_for_another_operating_system_is_rejected_by_the_kubelet(ask, command, node_systems, fields, weight):
+    nodes = [m.node(f"n{index}", cpu=8000 >> 4 * index) for index in range(len(node_systems))]
+    for node, system in zip(nodes, node_systems, strict=True):
+        node["metadata"]["labels"]["kubernetes.io/os"] = system
+    web = m.deployment("web", 1, r.SPEC | {"os": {"name": "windows"}} | fields)
+    findings = ask(f"{command} -c c.json", c=nodes, m=web)[1]["findings"]
+    assert next((f["weight"] for f in findings if f["code"] == "pod-os-mismatch"), None) == weight
 
 
 def test_namespace_created_by_the_manifests_is_not_reported_missing(ask):

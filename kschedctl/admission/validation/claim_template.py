@@ -1,4 +1,4 @@
-"""Rules for the `volumeClaimTemplate` of an ephemeral volume."""
+"""Rules for PVCs, and for the `volumeClaimTemplate` of an ephemeral volume."""
 
 from __future__ import annotations
 
@@ -24,12 +24,17 @@ _ERROR_PATH_SPELLINGS = {"uid": "uID"}
 
 def validate_claim_template(template: Field, gates: AdmissionGates) -> Problems:
     """Validate the PVC spec and the metadata, which may contain only labels and annotations."""
-    metadata, spec = template["metadata"], template["spec"]
+    metadata = template["metadata"]
     yield from validate_annotations(metadata["annotations"], gates)
     yield from validate_labels(metadata["labels"], gates)
     for field_name in _FORBIDDEN_METADATA_FIELDS:
         if metadata[field_name].value:
             yield metadata[_ERROR_PATH_SPELLINGS.get(field_name, field_name)].forbidden("cannot be set")
+    yield from validate_claim_spec(template["spec"], gates)
+
+
+def validate_claim_spec(spec: Field, gates: AdmissionGates) -> Problems:
+    """Follow upstream ValidatePersistentVolumeClaimSpec."""
     yield from _validate_access_modes(spec["accessModes"])
     yield from validate_label_selector(spec["selector"], gates)
     yield from _validate_storage(spec)

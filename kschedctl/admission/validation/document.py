@@ -10,7 +10,9 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
+from kschedctl.admission.defaults import default_pod_spec
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.disabled_fields import drop_disabled_fields
 from kschedctl.admission.validation.field import Field
@@ -32,6 +34,18 @@ def pod_document(metadata: ObjectMeta, spec: PodSpec, gates: AdmissionGates) -> 
     """Build the document for a whole pod from its admitted spec, dropping fields whose gate is off."""
     document = drop_disabled_fields(_merged_spec(spec, _manifest_section(spec, "spec")), gates)
     return Field("", {"metadata": _merged_metadata(metadata, spec), "spec": document})
+
+
+def template_document(template: Field, spec: PodSpec, gates: AdmissionGates) -> Field:
+    """Build the document for a pod template, which gets the defaults of a pod except for requests and limits."""
+    defaulted = default_pod_spec(spec)
+    containers, init_containers = (
+        tuple(replace(container, resources=written.resources) for container, written in zip(*lists, strict=True))
+        for lists in ((defaulted.containers, spec.containers), (defaulted.init_containers, spec.init_containers))
+    )
+    defaulted = replace(defaulted, containers=containers, init_containers=init_containers, resources=spec.resources)
+    document = drop_disabled_fields(_merged_spec(defaulted, _manifest_section(spec, "spec")), gates)
+    return template.with_value({"metadata": template["metadata"].value, "spec": document})
 
 
 def metadata_document(metadata: ObjectMeta, spec: PodSpec) -> Field:

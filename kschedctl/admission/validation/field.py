@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from functools import reduce
 from typing import Any
 
 from msgspec import Struct
@@ -27,6 +28,10 @@ class Field(Struct):
     def __getitem__(self, name: str) -> Field:
         child_value = self.value.get(name) if isinstance(self.value, dict) else None
         return Field(f"{self.path}.{name}" if self.path else name, child_value)
+
+    def at(self, path: str) -> Field:
+        """Return a descendant by its dotted path."""
+        return reduce(Field.__getitem__, path.split("."), self)
 
     def at_index(self, index: int, value: Any = None) -> Field:
         """Return an entry of this list, by position."""

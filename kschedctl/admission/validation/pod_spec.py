@@ -14,7 +14,7 @@ from kschedctl.admission.validation.containers import (
 from kschedctl.admission.validation.environment import validate_file_key_ref_volumes
 from kschedctl.admission.validation.field import Field, Problems, validate_enum, validate_optional_enum
 from kschedctl.admission.validation.labels import label_key_errors, validate_labels
-from kschedctl.admission.validation.metadata import validate_pod_annotations
+from kschedctl.admission.validation.metadata import validate_annotations, validate_pod_annotations
 from kschedctl.admission.validation.pod_network import (
     validate_dns_config,
     validate_host_aliases,
@@ -61,6 +61,20 @@ def validate_pod(pod: Field, typed_spec: PodSpec, gates: AdmissionGates) -> Prob
         yield spec["nodeName"].forbidden("cannot be set until all schedulingGates have been cleared")
     annotations = {key: value.text for key, value in metadata["annotations"].entries.items()}
     yield from validate_annotations_match(spec, annotations, containers)
+
+
+def validate_pod_template(template: Field, typed_spec: PodSpec, gates: AdmissionGates) -> Problems:
+    """Follow upstream ValidatePodTemplateSpec. `template` must come from `template_document`."""
+    spec, annotations = template["spec"], template["metadata"]["annotations"]
+    containers = [c for list_name in _CONTAINER_LISTS for c in spec[list_name].items]
+    # The API server leaves `metadata` out of these paths.
+    annotations = template["annotations"].with_value_of(annotations)
+    yield from validate_labels(template["labels"].with_value_of(template["metadata"]["labels"]), gates)
+    yield from validate_annotations(annotations, gates)
+    yield from validate_pod_annotations(annotations, spec, containers, gates)
+    yield from _validate_spec(spec, Field(""), containers, typed_spec, gates)
+    if spec["ephemeralContainers"].items:
+        yield spec["ephemeralContainers"].forbidden("ephemeral containers not allowed in pod template")
 
 
 _CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")

@@ -6,6 +6,7 @@ an object, and a cluster can exempt pods from Pod Security admission.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from functools import cached_property
 from typing import Final
@@ -14,19 +15,22 @@ from msgspec.structs import replace
 
 from kschedctl.admission.limit_range import pvc_limit_range_problem
 from kschedctl.admission.object_quota import ObjectUsage
-from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, security_violations
-from kschedctl.admission.update_validation import strategy_problem, update_problem
+from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, VERSION_LABEL, security_violations
+from kschedctl.admission.rejection import AdmissionRejection, FieldProblem
+from kschedctl.admission.update_validation import expansion_problem, update_problems
+from kschedctl.admission.validation.field import Field
+from kschedctl.admission.validation.manifests import manifest_problems
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
-from kschedctl.objects.apps import Job
+from kschedctl.objects.apps import Job, StatefulSet
 from kschedctl.objects.core import LimitRange, Namespace, ResourceQuota, RuntimeClass
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.completeness import PARTIAL_INPUT
@@ -40,7 +44,7 @@ APPLY_REJECTED = register(
     "apply-rejected",
     Stage.APPLY,
     Weight.BLOCKER,
-    "The API server would reject a manifest, for an immutable field, a quota or a LimitRange.",
+    "The API server would reject a manifest, for an invalid or immutable field, a quota or a LimitRange.",
     "the API server would reject {}",
     "Correct the manifest. If your deploy tool deletes and recreates the object, accept this finding",
 )
@@ -51,6 +55,14 @@ NAMESPACE_MISSING = register(
     "The pod's namespace does not exist. An unknown if the input is redacted or may lack some Namespaces.",
     "{} does not exist",
     "Check the name, or add the Namespace to the manifests. If your deploy tool creates it, accept this finding",
+)
+NAMESPACE_TERMINATING = register(
+    "namespace-terminating",
+    Stage.APPLY,
+    Weight.BLOCKER,
+    "The release creates objects or pods in a namespace that is being deleted.",
+    "{} is being deleted",
+    "Wait until the namespace is gone and create it again, or use another namespace",
 )
 POD_SECURITY = register(
     "pod-security",
@@ -78,16 +90,53 @@ def rejected_objects(manifests: AppliedObjects) -> Iterator[Finding]:
     """Yield a finding for each reason to reject objects other than pods."""
     if not manifests.release.objects:
         return
-    for reason, objects in manifests.cached(_ManifestValidator).rejected_objects().items():
+    rejections: dict[AdmissionRejection, list[TopLevel]] = {}
+    for api_object, problems in manifests.cached(_ManifestValidator).rejected_objects():
+        rejections.setdefault(AdmissionRejection(tuple(problems)), []).append(api_object)
+    for rejection, objects in rejections.items():
         object_titles = [
             f"{api_object.kind} {'/'.join(filter(None, object_key(api_object)))}" for api_object in objects
         ]
         object_keys = [WorkloadKey(workload_key(api_object).kind, *object_key(api_object)) for api_object in objects]
+        path = [int(part) if part.isdecimal() else part for part in re.findall(r"\w+", rejection.errors[0].path)]
         yield APPLY_REJECTED.finding(
-            f"the API server would reject {format_names(object_titles)}: {reason}",
+            ". ".join(
+                filter(
+                    None, (f"the API server would reject {format_names(object_titles)}: {rejection}", rejection.hint)
+                )
+            ),
             object_keys,
+            place=manifests.release.locate_field(workload_key(objects[0]), tuple(path)),
+            blocks=[workload_key(obj) for obj in objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))],
+        )
+
+
+@runs_on(AppliedObjects)
+def leftover_rolling_updates(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report each StatefulSet that changes to OnDelete. An apply removes only what an earlier manifest set."""
+    for applied in manifests.release.objects:
+        if isinstance(applied, StatefulSet) and manifests.cached(_ManifestValidator).keeps_rolling_update(applied):
+            yield APPLY_REJECTED.finding(
+                f"the API server would reject {workload_key(applied)} unless its previous manifest set rollingUpdate: "
+                "spec.updateStrategy.rollingUpdate: only allowed for updateStrategy 'RollingUpdate'. "
+                "Set rollingUpdate: null",
+                [workload_key(applied)],
+                weight=Weight.UNKNOWN,
+                place=manifests.release.locate_field(workload_key(applied), ("spec", "updateStrategy")),
+            )
+
+
+@runs_on(AppliedObjects)
+def terminating_namespaces(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Follow the NamespaceLifecycle admission plugin. What it lets a release update is deleted soon after."""
+    if not manifests.release.objects:
+        return
+    for name, objects in manifests.cached(_ManifestValidator).in_terminating_namespaces().items():
+        yield NAMESPACE_TERMINATING.finding(
+            f"unable to create new content in namespace {name} because it is being terminated",
+            [WorkloadKey("Namespace", "", name)],
             place=manifests.release.locate_field(workload_key(objects[0])),
-            blocks=[workload_key(api_object) for api_object in objects if isinstance(api_object, WORKLOAD_TYPES)],
+            blocks=[user_facing_key(obj) for obj in objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))],
         )
 
 
@@ -123,7 +172,7 @@ def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
     for api_object in validation.without_ignored_hooks(applied_workloads.workloads):
         spec, enforced_level = (
             (api_object if isinstance(api_object, Pod) else pod_template(api_object)).spec,
-            validation.level(api_object.namespace),
+            validation.namespace_label(api_object.namespace, ENFORCE_LABEL),
         )
         # An operator may add a security context to the template in a custom resource.
         if (
@@ -133,10 +182,10 @@ def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
         ):
             continue
         has_pods = isinstance(api_object, Pod) or replica_count(api_object) != 0
-        if has_pods and (violations := security_violations(spec.written, enforced_level)):
-            reason = (
-                f'namespace {api_object.namespace} enforces "{enforced_level}", which requires {", ".join(violations)}'
-            )
+        version = validation.namespace_label(api_object.namespace, VERSION_LABEL) or "latest"
+        server_version = applied_workloads.manifests.cluster.scheduler.version.minor
+        if has_pods and (violations := security_violations(spec.written, enforced_level, server_version, version)):
+            reason = f'violates PodSecurity "{enforced_level}:{version}": {", ".join(violations)}'
             workloads_by_reason.setdefault(reason, []).append(workload_key(api_object))
     for reason, workload_keys in workloads_by_reason.items():
         blocked_workloads = [
@@ -184,6 +233,9 @@ class _ManifestValidator:
     def __init__(self, applied_objects: AppliedObjects) -> None:
         manifests, objects = applied_objects.release.objects, applied_objects.cluster.objects
         generated_objects = applied_objects.candidates.generated_objects if applied_objects.candidates else ()
+        self._gates = applied_objects.cluster.session.admission.context.gates
+        self._documents = applied_objects.release.documents_by_id()
+        self._is_old_snapshot = bool(applied_objects.cluster.unstored)
         self._ignored_hook_ids = ignored_hook_ids = ignored_hooks(manifests, objects)
         self._is_input_partial = Namespace in applied_objects.cluster.gaps or any(
             header.redacted or any(note.code in PARTIAL_INPUT for note in header.notes)
@@ -208,18 +260,44 @@ class _ManifestValidator:
     def without_ignored_hooks(self, workloads: Iterable[Pod | Workload]) -> list[Pod | Workload]:
         return [api_object for api_object in workloads if id(api_object) not in self._ignored_hook_ids]
 
-    def rejected_objects(self) -> dict[str, list[TopLevel]]:
-        """Return the objects other than pods by the reason to reject them. Call this once: it charges quotas."""
-        objects_by_reason: dict[str, list[TopLevel]] = {}
+    def rejected_objects(self) -> Iterator[tuple[TopLevel, list[FieldProblem]]]:
+        """Yield each rejected manifest with its problems. Call this once: it charges quotas."""
+        checked_pod_specs = set()
         for api_object in self._manifests:
-            is_recreated_hook = is_hook(api_object) or _ARGO_HOOK in api_object.metadata.annotations
-            if (
-                not (isinstance(api_object, Pod) or is_recreated_hook)
-                and embedded_template_path(api_object) is None
-                and (reason := self._rejection_reason(api_object))
-            ):
-                objects_by_reason.setdefault(reason, []).append(api_object)
-        return objects_by_reason
+            if embedded_template_path(api_object) is not None:
+                continue
+            document = self._documents.get(id(api_object), {})
+            if isinstance(api_object, Pod):
+                if id(document.get("spec")) in checked_pod_specs:  # the input reader shares equal specs
+                    continue
+                checked_pod_specs.add(id(document.get("spec")))
+            is_recreated = (
+                isinstance(api_object, Pod) or is_hook(api_object) or _ARGO_HOOK in api_object.metadata.annotations
+            )
+            live = None if is_recreated else self._live_store.all(type(api_object)).get(object_key(api_object))
+            problems = manifest_problems(api_object, document, live, self._gates) if document else []
+            if live is not None:
+                problems += self._update_problems(live, api_object)
+            if not (problems or is_recreated) and (reason := self._limit_reason(api_object, is_new=live is None)):
+                problems.append(FieldProblem("", reason))
+            if problems:
+                yield api_object, problems
+
+    def keeps_rolling_update(self, applied: StatefulSet) -> bool:
+        live = self._live_store.find(StatefulSet, applied.name, applied.namespace)
+        strategy = Field("", self._documents.get(id(applied))).at("spec.updateStrategy")
+        has_live_settings = live and live.spec.update_strategy and live.spec.update_strategy.rolling_update
+        return (
+            bool(has_live_settings) and strategy["type"].text == "OnDelete" and "rollingUpdate" not in strategy.value
+        )
+
+    def in_terminating_namespaces(self) -> dict[str, list[TopLevel]]:
+        objects_by_namespace: dict[str, list[TopLevel]] = {}
+        names = {ns.name for ns in self._live_store.all(Namespace).values() if ns.metadata.deletion_timestamp}
+        for api_object in self._manifests if names else ():
+            if (name := object_key(api_object)[0]) in names:
+                objects_by_namespace.setdefault(name, []).append(api_object)
+        return objects_by_namespace
 
     @cached_property
     def has_all_namespaces(self) -> bool:
@@ -228,17 +306,20 @@ class _ManifestValidator:
             self._live_store.find(Namespace, namespace_name) for namespace_name in _BUILT_IN_NAMESPACES
         )
 
-    def _rejection_reason(self, api_object: TopLevel) -> str:
-        live_object = self._live_store.all(type(api_object)).get(object_key(api_object))
-        if live_object is not None and (
-            problem := update_problem(live_object, api_object) or _job_update_problem(live_object, api_object)
-        ):
-            return (
-                f"{problem}; {'give the Job a new name' if isinstance(api_object, Job) else 'restore the live value'}"
-            )
-        if problem := strategy_problem(live_object, api_object):
-            return problem
-        if isinstance(api_object, PersistentVolumeClaim) and live_object is None:
+    def _update_problems(self, live: TopLevel, applied: TopLevel) -> Iterator[FieldProblem]:
+        yield from update_problems(live, applied, self._gates)
+        if isinstance(live, Job) and isinstance(applied, Job) and _changes_job_template(live, applied):
+            yield FieldProblem("spec.template", "Invalid value: field is immutable", "Give the Job a new name")
+        if isinstance(live, PersistentVolumeClaim) and isinstance(applied, PersistentVolumeClaim):
+            storage_class = self._applied_store.find(StorageClass, live.spec.storage_class_name or "")
+            if storage_class is not None and storage_class.allow_volume_expansion is None and self._is_old_snapshot:
+                storage_class = None  # earlier releases did not store the field
+            if problem := expansion_problem(live, applied, storage_class):
+                yield problem
+
+    def _limit_reason(self, api_object: TopLevel, *, is_new: bool) -> str:
+        """Return why a LimitRange or a quota rejects an object."""
+        if isinstance(api_object, PersistentVolumeClaim) and is_new:
             limit_ranges = [
                 limit_range
                 for limit_range in self._applied_store.all(LimitRange).values()
@@ -285,17 +366,19 @@ class _ManifestValidator:
     def _namespaces_in_use(self) -> set[str]:
         return {api_object.namespace for api_object in self._cluster_objects}
 
-    def level(self, namespace_name: str) -> str:
-        """Return the enforced level. Applying a Namespace keeps the labels that others have set."""
+    def namespace_label(self, namespace_name: str, key: str) -> str:
+        """Return a label of a namespace. Applying a Namespace keeps the labels that others have set."""
         for store in (self._applied_store, self._live_store):
-            if (namespace := store.find(Namespace, namespace_name)) and ENFORCE_LABEL in namespace.metadata.labels:
-                return namespace.metadata.labels[ENFORCE_LABEL]
+            if (namespace := store.find(Namespace, namespace_name)) and key in namespace.metadata.labels:
+                return namespace.metadata.labels[key]
         return ""
 
 
-def _job_update_problem(live_object: TopLevel, applied_object: TopLevel) -> str:
-    """Report a changed Job template. A suspended Job allows some changes."""
-    if not isinstance(live_object, Job) or not isinstance(applied_object, Job) or live_object.spec.suspend:
-        return ""
-    template = replace(applied_object.spec.template, metadata=live_object.spec.template.metadata)
-    return "" if is_same_template(template, live_object.spec.template) else "spec.template is immutable"
+def _changes_job_template(live_job: Job, applied_job: Job) -> bool:
+    """Return whether a Job's template changes in a way that is forbidden. A suspended Job allows some changes."""
+    live, applied = live_job.spec.template, applied_job.spec.template
+    if live_job.spec.suspend:
+        images = ([container.image for container in template.spec.containers] for template in (live, applied))
+        return next(images) != next(images)
+    labels = {**live.metadata.labels, **applied.metadata.labels}
+    return not is_same_template(replace(applied, metadata=replace(live.metadata, labels=labels)), live)

@@ -394,7 +394,7 @@ class Simulation(Report, frozen=True, kw_only=True):
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
         if self.failed:
-            return "error"
+            return "no" if self.cluster.rejects_manifests else "error"
         return "yes" if self.fits else "undecided" if self.undecided else "no"
 
     def failures(self) -> Iterable[Caveat]:

@@ -29,6 +29,7 @@ _KEPT_LABELS: Final = frozenset(
         "kubernetes.io/arch",
         "kubernetes.io/os",
         "pod-security.kubernetes.io/enforce",
+        "pod-security.kubernetes.io/enforce-version",
         "pod-template-generation",
         platforms.EKS_COMPUTE_TYPE,
         karpenter_labels.CAPACITY_TYPE,

@@ -172,6 +172,7 @@ VERSION: Final = V1_36.successor(
         owner_errors_have_index=True,
         projected_sources_have_user=True,
         share_process_error_under_spec=True,
+        names_immutable_stateful_set_fields=True,
     ),
     nominated_pods_take_hints=False,
     batches_score_the_last_node_again=True,

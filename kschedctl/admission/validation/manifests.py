@@ -1,0 +1,263 @@
+"""Rules for whole manifests: workloads, PDBs and PVCs. See `workloads` for selectors and replica counts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.rejection import FieldProblem
+from kschedctl.admission.validation.claim_template import validate_claim_spec
+from kschedctl.admission.validation.document import template_document
+from kschedctl.admission.validation.field import (
+    Field,
+    Problems,
+    validate_enum,
+    validate_nonnegative,
+    validate_optional_enum,
+)
+from kschedctl.admission.validation.jobs import validate_job_spec
+from kschedctl.admission.validation.labels import validate_label_selector, validate_label_value
+from kschedctl.admission.validation.metadata import validate_object_name, validate_shared_metadata
+from kschedctl.admission.validation.pod_spec import validate_pod_template
+from kschedctl.admission.validation.schedules import validate_schedule, validate_time_zone
+from kschedctl.admission.validation.syntax import validate_dns_label
+from kschedctl.admission.validation.value_types import validate_value_types
+from kschedctl.objects.apps import CronJob, Job
+from kschedctl.objects.meta import LabelSelector, TopLevel
+from kschedctl.objects.name_validation import dns_label_problems
+from kschedctl.objects.selectors import SelectorError, parse_label_selector
+
+_COUNTS: Final = (
+    *("minReadySeconds", "progressDeadlineSeconds", "startingDeadlineSeconds"),
+    *("successfulJobsHistoryLimit", "failedJobsHistoryLimit"),
+)
+_LEGACY_DATA_SOURCES: Final = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "VolumeSnapshot"))
+"""The API server drops any other `dataSource` from a PVC that has no `dataSourceRef`."""
+_MAX_CRON_JOB_NAME: Final = 52
+_DEFAULT_PROGRESS_DEADLINE: Final = 600
+
+
+class _Manifest(Struct, frozen=True):
+    obj: Any
+    name: Field
+    spec: Field
+    live: Any
+    gates: AdmissionGates
+
+
+def manifest_problems(
+    obj: TopLevel, document: Mapping[str, Any], live: TopLevel | None, gates: AdmissionGates
+) -> list[FieldProblem]:
+    """Validate a manifest. See `update_validation` for the fields that may not change.
+
+    Args:
+        obj: The decoded manifest.
+        document: The manifest as written.
+        live: The object that it updates, if any.
+        gates: The API server's feature gates and version differences.
+    """
+    if obj.kind not in (*_VALIDATORS, "Pod"):
+        return []
+    metadata, spec = Field("metadata", document.get("metadata")), Field("spec", document.get("spec"))
+    if (problems := list(validate_value_types(spec))) or obj.kind == "Pod":  # admission validates the rest of a pod
+        return problems
+    problems += (*validate_object_name(metadata), *validate_shared_metadata(metadata, gates))
+    if obj.kind == "PodDisruptionBudget":  # it gets only the metadata rules that all kinds share
+        exempt_paths = ("metadata.name", "metadata.generateName", "metadata.finalizers[")
+        problems = [problem for problem in problems if not problem.path.startswith(exempt_paths)]
+    if obj.kind not in ("PersistentVolumeClaim", "ReplicationController"):
+        problems += validate_label_selector(spec["selector"], gates)
+    problems += (problem for name in _COUNTS for problem in validate_nonnegative(spec[name]))
+    problems += _VALIDATORS[obj.kind](_Manifest(obj, metadata["name"], spec, live, gates))
+    return list(dict.fromkeys(problems))
+
+
+def _validate_template(manifest: _Manifest, spec: Field) -> Problems:
+    obj, gates = manifest.obj, manifest.gates
+    typed_spec = (obj.spec.job_template if isinstance(obj, CronJob) else obj).spec.template.spec
+    template = template_document(spec["template"], typed_spec, gates)
+    if obj.kind == "StatefulSet":
+        # The controller sets the host names, and adds a volume for each claim template.
+        claims = dict.fromkeys(claim["metadata"]["name"].text for claim in spec["volumeClaimTemplates"].items)
+        volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims]
+        volumes += (volume.value for volume in template["spec"]["volumes"].items if volume["name"].text not in claims)
+        template.value["spec"].update(hostname="", subdomain="", volumes=volumes)
+    yield from validate_pod_template(template, typed_spec, gates)
+
+
+def _validate_service_template(manifest: _Manifest, kind: str) -> Problems:
+    """Validate the template of a workload whose pods run until they are deleted."""
+    template = manifest.spec["template"]
+    yield from _validate_template(manifest, manifest.spec)
+    yield from validate_optional_enum(template["spec"]["restartPolicy"], ("Always",))
+    if (deadline := template["spec"]["activeDeadlineSeconds"]).is_set:
+        yield deadline.forbidden(f"activeDeadlineSeconds in {kind} is not Supported")
+
+
+def _validate_deployment(manifest: _Manifest) -> Problems:
+    spec, strategy = manifest.spec, manifest.spec["strategy"]
+    yield from _validate_service_template(manifest, "ReplicaSet")
+    yield from _validate_strategy_type(strategy, ("Recreate", "RollingUpdate"))
+    if strategy["type"].text == "Recreate" and strategy["rollingUpdate"].is_set:
+        yield strategy["rollingUpdate"].forbidden("may not be specified when strategy `type` is 'Recreate'")
+    yield from _validate_percentages(strategy["rollingUpdate"], "maxUnavailable")
+    yield from validate_nonnegative(spec["revisionHistoryLimit"])
+    deadline = spec["progressDeadlineSeconds"]
+    deadline = deadline if deadline.is_set else deadline.with_value(_DEFAULT_PROGRESS_DEADLINE)
+    if deadline.number <= spec["minReadySeconds"].number:
+        yield deadline.invalid("must be greater than minReadySeconds")
+
+
+def _validate_daemon_set(manifest: _Manifest) -> Problems:
+    strategy = manifest.spec["updateStrategy"]
+    yield from _validate_service_template(manifest, "DaemonSet")
+    yield from _validate_strategy_type(strategy, ("RollingUpdate", "OnDelete"))
+    yield from validate_nonnegative(manifest.spec["revisionHistoryLimit"])
+    if strategy["type"].text not in ("", "RollingUpdate"):
+        return
+    limits, live_strategy = strategy["rollingUpdate"], manifest.live and manifest.live.spec.update_strategy
+    yield from _validate_percentages(limits, "maxUnavailable", "maxSurge")
+    # An omitted limit gets its default, or keeps its live value if the deploy tool never set it.
+    live_limits = live_strategy and live_strategy.rolling_update
+    surges = _possible_values(limits["maxSurge"], 0, live_limits and live_limits.max_surge)
+    unavailable = _possible_values(limits["maxUnavailable"], 1, live_limits and live_limits.max_unavailable)
+    if all(surges) and all(unavailable):
+        problem = limits["maxSurge"].invalid("may not be set when maxUnavailable is non-zero")
+        yield replace(problem, hint="Set maxUnavailable: 0")
+    elif not any(surges) and not any(unavailable):
+        yield limits["maxUnavailable"].required("cannot be 0 when maxSurge is 0")
+
+
+def _validate_stateful_set(manifest: _Manifest) -> Problems:
+    spec, strategy, gates = manifest.spec, manifest.spec["updateStrategy"], manifest.gates
+    if manifest.live is None:
+        for name in (manifest.name, spec["serviceName"]):
+            yield from validate_dns_label(name) if name.text else ()
+        for claim in spec["volumeClaimTemplates"].items:
+            yield from validate_claim_spec(claim["spec"], gates)
+    if spec["podManagementPolicy"].text not in ("", "OrderedReady", "Parallel"):
+        yield spec["podManagementPolicy"].invalid("must be 'OrderedReady' or 'Parallel'")
+    if strategy["type"].text in ("OnDelete", "Recreate" if gates.stateful_set_recreate else "OnDelete"):
+        if strategy["rollingUpdate"].is_set:
+            yield strategy["rollingUpdate"].invalid("only allowed for updateStrategy 'RollingUpdate'")
+    elif strategy["type"].text not in ("", "RollingUpdate"):
+        others = ", 'OnDelete', or 'Recreate'" if gates.stateful_set_recreate else " or 'OnDelete'"
+        yield strategy.invalid(f"must be 'RollingUpdate'{others}")
+    yield from validate_nonnegative(strategy["rollingUpdate"]["partition"])
+    if gates.stateful_set_max_unavailable and (limit := strategy["rollingUpdate"]["maxUnavailable"]).is_set:
+        yield from _validate_percentages(strategy["rollingUpdate"], "maxUnavailable")
+        if not _amount(limit.value):
+            yield limit.invalid("cannot be 0")
+    for name in ("whenDeleted", "whenScaled"):
+        yield from validate_optional_enum(spec["persistentVolumeClaimRetentionPolicy"][name], ("Retain", "Delete"))
+    yield from validate_nonnegative(spec["ordinals"]["start"])
+    yield from _validate_service_template(manifest, "StatefulSet")
+
+
+def _validate_job(manifest: _Manifest) -> Problems:
+    job: Job = manifest.obj
+    spec, name = manifest.spec, manifest.name
+    labels = spec["template"]["labels"]
+    if job.spec.manual_selector:
+        yield from _validate_manual_selector(manifest)
+    else:
+        yield from validate_label_value(labels.with_value(name.text), manifest.gates)  # it becomes the job-name label
+    yield from validate_job_spec(spec, manifest.gates)
+    yield from _validate_template(manifest, spec)
+    if job.spec.completion_mode == "Indexed" and name.text and manifest.live is None:
+        hostname = f"{name.text}-{(job.spec.completions or 1) - 1}"
+        if job.spec.completions != 0 and dns_label_problems(hostname):
+            yield name.invalid(f"will not able to create pod with invalid DNS label: {hostname}")
+    if not job.spec.manual_selector and manifest.live is None:
+        generated = {"job-name": name.text, "controller-uid": None}
+        for key, value in spec["template"]["metadata"]["labels"].entries.items():
+            if (label := key.removeprefix("batch.kubernetes.io/")) in generated and value.text != generated[label]:
+                yield value.invalid(f"must be '{name.text}'" if label == "job-name" else "must be the Job's UID")
+        selected = {key.removeprefix("batch.kubernetes.io/") for key in spec["selector"]["matchLabels"].entries}
+        if selected - {"job-name"}:
+            yield spec["selector"].invalid("`selector` not auto-generated")
+
+
+def _validate_manual_selector(manifest: _Manifest) -> Problems:
+    selector, labels = manifest.spec["selector"], manifest.obj.spec.template.metadata.labels
+    if not selector.is_set:
+        yield from [selector.required()] if manifest.live is None else ()
+        return
+    try:
+        if not parse_label_selector(msgspec.convert(selector.value, LabelSelector)).matches(labels):
+            yield manifest.spec["template"]["metadata"]["labels"].invalid(
+                "`selector` does not match template `labels`"
+            )
+    except (SelectorError, msgspec.ValidationError):
+        yield selector.invalid("invalid label selector")
+
+
+def _validate_cron_job(manifest: _Manifest) -> Problems:
+    spec, job_spec = manifest.spec, manifest.spec["jobTemplate"]["spec"]
+    yield from validate_schedule(spec["schedule"], is_new=manifest.live is None)
+    yield from validate_time_zone(spec["timeZone"])
+    yield from validate_optional_enum(spec["concurrencyPolicy"], ("Allow", "Forbid", "Replace"))
+    yield from validate_job_spec(job_spec, manifest.gates)
+    yield from _validate_template(manifest, job_spec)
+    if job_spec["selector"].is_set:
+        yield job_spec["selector"].invalid("`selector` will be auto-generated")
+    if job_spec["manualSelector"].is_true:
+        yield FieldProblem(
+            job_spec["manualSelector"].path, 'Unsupported value: true: supported values: "nil", "false"'
+        )
+    if len(manifest.name.text) > _MAX_CRON_JOB_NAME and manifest.live is None:
+        yield manifest.name.invalid(f"must be no more than {_MAX_CRON_JOB_NAME} characters")
+
+
+def _validate_disruption_budget(manifest: _Manifest) -> Problems:
+    spec = manifest.spec
+    if spec["minAvailable"].is_set and spec["maxUnavailable"].is_set:
+        yield spec.invalid("minAvailable and maxUnavailable cannot be both set")
+    yield from _validate_percentages(spec, "minAvailable", "maxUnavailable")
+    yield from validate_enum(spec["unhealthyPodEvictionPolicy"], ("AlwaysAllow", "IfHealthyBudget"))
+
+
+def _validate_claim(manifest: _Manifest) -> Problems:
+    spec = manifest.spec
+    source = spec["dataSource"]["apiGroup"].text, spec["dataSource"]["kind"].text
+    if spec.is_set and not spec["dataSourceRef"].is_set and source not in _LEGACY_DATA_SOURCES:
+        spec = spec.with_value({**spec.value, "dataSource": None})
+    yield from validate_claim_spec(spec, manifest.gates)
+
+
+def _validate_strategy_type(strategy: Field, types: tuple[str, ...]) -> Problems:
+    yield from validate_optional_enum(strategy.with_value_of(strategy["type"]), types)
+
+
+def _validate_percentages(parent: Field, *names: str) -> Problems:
+    for name in names:
+        if parent[name].text and _amount(parent[name].text) > 100:
+            yield parent[name].invalid("must not be greater than 100%")
+
+
+def _possible_values(limit: Field, default: int, live_value: int | str | None) -> list[int]:
+    values = [limit.value] if limit.is_set else [default, default if live_value is None else live_value]
+    return list(map(_amount, values))
+
+
+def _amount(int_or_percent: int | str) -> int:
+    """Return the number in a limit, whose syntax the input reader has checked."""
+    return int(int_or_percent.rstrip("%") if isinstance(int_or_percent, str) else int_or_percent)
+
+
+_VALIDATORS: Final[Mapping[str, Callable[[_Manifest], Problems]]] = {
+    "CronJob": _validate_cron_job,
+    "DaemonSet": _validate_daemon_set,
+    "Deployment": _validate_deployment,
+    "Job": _validate_job,
+    "PersistentVolumeClaim": _validate_claim,
+    "PodDisruptionBudget": _validate_disruption_budget,
+    "ReplicaSet": lambda manifest: _validate_service_template(manifest, "ReplicaSet"),
+    "ReplicationController": lambda manifest: _validate_service_template(manifest, "ReplicationController"),
+    "StatefulSet": _validate_stateful_set,
+}

@@ -1,0 +1,83 @@
+"""Check for pods whose operating system differs from that of their node. The scheduler ignores it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.validation.field import Field
+from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import CreatedPods
+from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.phrases import format_names
+from kschedctl.scheduler.cache.mutation.existing_pods import owner_chain
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.simulation.stages import Stage
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.daemon_set import should_run_on
+
+POD_OS_MISMATCH = register(
+    "pod-os-mismatch",
+    Stage.START,
+    Weight.BLOCKER,
+    "A manifest's pod is scheduled to a node with another operating system. An unknown if it only may be.",
+    "the kubelet would reject the pods of {}",
+    "Add the nodeSelector kubernetes.io/os to the pod template, or correct its operating system",
+)
+
+_OS_LABEL: Final = "kubernetes.io/os"
+
+
+@runs_on(CreatedPods)
+def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
+    """Follow the kubelet's rejectPodAdmissionBasedOnOSSelector and rejectPodAdmissionBasedOnOSField."""
+    cluster = created.session.cluster
+    pods_by_class: dict[int, list[PodRecord]] = {}
+    for record in created.pods:
+        pods_by_class.setdefault(record.pod_class.index, []).append(record)
+    reported_keys = set()
+    for records in pods_by_class.values():
+        pod = records[0].pod
+        for setting, os_name, reason in _requirements(pod):
+            if (key := _workload(created, pod)) in reported_keys:
+                continue
+            rows = [cluster.pods.node[record.id] for record in records]
+            used_nodes = {cluster.nodes.names[row]: cluster.nodes.objects[row] for row in rows if row >= 0}
+            nodes = list(used_nodes.values())
+            if not (nodes and (pod.node_name or key.kind == "DaemonSet")):  # these have no other choice
+                nodes += (
+                    node
+                    for node in cluster.nodes.objects
+                    if node.name not in used_nodes and not node.spec.unschedulable and should_run_on(pod.spec, node)
+                )
+            wrong_names = {node.name for node in nodes if node.metadata.labels.get(_OS_LABEL, os_name) != os_name}
+            if not wrong_names:
+                continue
+            is_proven = len(wrong_names) == len(nodes) or not wrong_names.isdisjoint(used_nodes)
+            reported_keys.add(key)
+            yield POD_OS_MISMATCH.finding(
+                f"{key} has {setting} {os_name}, which the scheduler ignores; the kubelet rejects its pods with "
+                f"{reason} on {format_names(sorted(wrong_names), 2)}",
+                [key],
+                weight=blocker_if(is_proven),
+                blocks=[key] if is_proven else (),
+            )
+
+
+def _requirements(pod: AdmittedPod) -> Iterator[tuple[str, str, str]]:
+    """Yield each setting that names an operating system, its value and the kubelet's reason for a rejection."""
+    if pod.source is None or not isinstance(pod.source.spec, ManifestPodSpec):
+        return
+    if _OS_LABEL in pod.labels:
+        yield f"the label {_OS_LABEL}", pod.labels[_OS_LABEL], "PodOSSelectorNodeLabelDoesNotMatch"
+    if os_name := Field("", pod.source.spec.written).at("spec.os.name").text:
+        yield "spec.os.name", os_name, "PodOSNotSupported"
+
+
+def _workload(created: CreatedPods, pod: AdmittedPod) -> WorkloadKey:
+    assert pod.source is not None
+    if created.simulator is not None:
+        return created.simulator.api_state.workload_of(pod.source)
+    return owner_chain(pod.source, created.session.cluster.objects)[-1]
