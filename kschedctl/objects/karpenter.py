@@ -10,6 +10,7 @@ from kschedctl.objects.meta import Condition, Int32, Int64, KubeObject, ObjectMe
 from kschedctl.objects.node import Taint
 
 CONTROLLER_IMAGE: Final = "karpenter/controller"
+DISRUPTION_COST: Final = "karpenter.sh/disruption-cost"
 DO_NOT_DISRUPT: Final = "karpenter.sh/do-not-disrupt"
 DISRUPTED_TAINT: Final = Taint(key="karpenter.sh/disrupted", effect="NoSchedule")
 

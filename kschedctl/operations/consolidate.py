@@ -27,6 +27,7 @@ from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes
 from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS, ConsolidationRequirements
 from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
 from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
@@ -111,6 +112,10 @@ def consolidate(
         Disruptions(cluster.input, consolidation_result.simulation, requirements.survival),
         *ignored_flag_caveat,
     )
+    # The catalogue's prices also decide whether Karpenter would replace a node.
+    session = cluster.with_autoscaling(
+        False, instance_types=instance_types_file if question.catalogue else None
+    ).session
     return consolidation_report(
         consolidation_result,
         requirements,
@@ -118,4 +123,5 @@ def consolidate(
         catalog_path=None if instance_types_file is None else instance_types_file.path,
         has_prices=catalog is not None and catalog.priced,
         changes=prepared_simulation.change_texts,
+        scale_down=check_all_nodes(session, prepared_simulation.scheduling, spec),
     )

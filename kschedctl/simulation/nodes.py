@@ -9,8 +9,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import NewNode
+from kschedctl.autoscaling.results import AutoscalerName, NewNode
 from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.meta import Condition, ObjectMeta
 from kschedctl.objects.node import Node, Taint
@@ -40,6 +41,7 @@ _TRANSIENT_TAINTS: Final = (
 """Key prefixes of taints that describe the state of one node, so that a new node of its pool lacks them."""
 _NODE_NAME_LABELS: Final = ("/node", "/nodename", "/nodeid", "/hostname")
 """Key suffixes of labels in which local storage drivers repeat the node's name to pin their volumes."""
+_REPLICA_CONTROLLERS: Final = ("ReplicaSet", "ReplicationController", "StatefulSet", "Job")
 UNREACHABLE_NO_EXECUTE: Final = Taint(key=UNREACHABLE_TAINT, effect="NoExecute")
 _NOT_READY: Final = (Condition(type="Ready", status="False"),)
 
@@ -96,6 +98,8 @@ def start_nodes(api_state: ApiState, launched_nodes: Sequence[NewNode]) -> None:
             )
         if source_node := api_state.original.find(Node, new_node.like_node):
             _copy_local_objects(api_state, api_state.original, source_node, new_node.node)
+        if new_node.autoscaler is AutoscalerName.CLUSTER_AUTOSCALER:
+            copy_annotated_daemon_pods(api_state, new_node, of_replica_controllers=False)
         for obj in new_node.objects:
             api_state.put(replace(obj, metadata=replace(obj.metadata, name=new_node.node.name)))
     for source_node_name, nodes in by_source_node.items():
@@ -167,12 +171,27 @@ def _copy_local_objects(api_state: ApiState, source_store: Store, source_node: N
             api_state.put(_copy_resource_slice(device_slice, source_node.name, node.name))
     for pod in source_store.pods_on([source_node.name]):
         if is_static_pod(pod):
-            static_pod_name = (
-                pod.name.replace(source_node.name, node.name)
-                if source_node.name in pod.name
-                else f"{pod.name}-{node.name}"
-            )
-            api_state.put(replace(replacement_pod(pod, static_pod_name), spec=replace(pod.spec, node_name=node.name)))
+            _copy_bound_pod(api_state, pod, node.name)
+
+
+def _copy_bound_pod(api_state: ApiState, pod: Pod, node_name: str) -> None:
+    old_node_name = pod.spec.node_name
+    name = pod.name.replace(old_node_name, node_name) if old_node_name in pod.name else f"{pod.name}-{node_name}"
+    api_state.put(replacement_pod(pod, name, node_name))
+
+
+def copy_annotated_daemon_pods(api_state: ApiState, new_node: NewNode, *, of_replica_controllers: bool) -> None:
+    """Give a node of Cluster Autoscaler the pods that an annotation declares to run on every node.
+
+    The autoscaler expects them all, but an operator starts only its own: a ReplicaSet ignores new nodes.
+    """
+    for pod in api_state.original.pods_on([new_node.like_node] if new_node.like_node else []):
+        if pod.metadata.annotations.get(DAEMON_SET_POD) == "true" and not (
+            is_daemon_set_pod(pod) or is_static_pod(pod) or pod.is_terminating
+        ):
+            owner = pod.metadata.controller
+            if (owner is None or owner.kind in _REPLICA_CONTROLLERS) == of_replica_controllers:
+                _copy_bound_pod(api_state, pod, new_node.node.name)
 
 
 def _copy_resource_slice(device_slice: ResourceSlice, old_node: str, new_node: str) -> ResourceSlice:

@@ -50,11 +50,15 @@ def headroom(groups: Iterable[GroupSize]) -> int:
 
 
 def balance_scale_up(new_node_count: int, groups: Sequence[GroupSize]) -> list[int]:
-    """Give each node to the smallest group below its maximum, and return the groups' indexes in that order."""
+    """Give each node to the smallest group below its maximum, and return the groups' indexes in that order.
+
+    Upstream sorts the groups once, so a tie goes to the group that began smaller.
+    """
     group_sizes, group_indexes = [group.size for group in groups], []
     for _ in range(min(new_node_count, headroom(groups))):
         smallest_group_index = min(
-            (i for i, group in enumerate(groups) if group_sizes[i] < group.maximum), key=group_sizes.__getitem__
+            (i for i, group in enumerate(groups) if group_sizes[i] < group.maximum),
+            key=lambda i: (group_sizes[i], groups[i].size),
         )
         group_sizes[smallest_group_index] += 1
         group_indexes.append(smallest_group_index)

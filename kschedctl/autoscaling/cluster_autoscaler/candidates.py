@@ -18,6 +18,8 @@ from kschedctl.autoscaling.cluster_autoscaler.limits import ClusterLimit, too_ma
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import AutoscaledGroup, ClusterAutoscaler, node_zone
 from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoScaleUpCode, NoScaleUpReason, PoolLimit
 from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.objects.node_group_members import GKE_POOL
+from kschedctl.objects.phrases import join_with_or
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -58,10 +60,23 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
     skip_reason: NoScaleUpReason | None
 
     @cached_property
+    def chooses_zone(self) -> bool:
+        """Whether the autoscaler decides where a node starts. GKE has a group for each zone of a pool."""
+        return len(self.zone_fits) < 2 or GKE_POOL in self.zone_fits[0].template.node.metadata.labels
+
+    @cached_property
+    def known_fits(self) -> Sequence[TemplateFit]:
+        """The zones that the autoscaler may take for the group's: those of its members, or else the first."""
+        if self.chooses_zone:
+            return self.zone_fits
+        zones = self.group.sampled_zones.union(self.nodes_per_zone)
+        return [fit for fit in self.zone_fits if fit.template.zone in zones] or self.zone_fits[:1]
+
+    @cached_property
     def best_fit(self) -> TemplateFit:
-        """The zone that accepts the most classes, and among those the one with the fewest nodes."""
+        """The known zone that accepts the most classes, and among those the one with the fewest nodes."""
         return min(
-            self.zone_fits,
+            self.known_fits,
             key=lambda template_fit: (
                 -len(template_fit.schedulable_classes),
                 self.nodes_per_zone[template_fit.template.zone],
@@ -74,21 +89,24 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         return max(self.group.upcoming_nodes - max(self.size.size - self.group.loaded_size, 0), 0)
 
     def filter_reasons(self, pod_class: int) -> list[str]:
-        """Return the filter messages for a class that fits in none of the zones."""
+        """Return the filter messages for a class that fits in none of the known zones."""
         rejection_statuses = [
-            status for template_fit in self.zone_fits if (status := template_fit.rejections[pod_class]) is not None
+            status for template_fit in self.known_fits if (status := template_fit.rejections[pod_class]) is not None
         ]
         reasons = dict.fromkeys(reason for status in rejection_statuses for reason in status.reasons)
-        return list(reasons) if len(rejection_statuses) == len(self.zone_fits) else []
+        return list(reasons) if len(rejection_statuses) == len(self.known_fits) else []
 
     def no_scale_up_reason(self, pod_class: int) -> NoScaleUpReason:
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
         if self.skip_reason is not None and not self.filter_reasons(pod_class):
             return self.skip_reason
         message = ", ".join(self.filter_reasons(pod_class))
-        return no_scale_up_reason(
-            self.group.name, NoScaleUpCode.INCOMPATIBLE, message and f"{message}, even on a new node"
-        )
+        if message and any(pod_class in fit.schedulable_classes for fit in self.zone_fits):
+            zones = join_with_or([fit.template.zone for fit in self.known_fits])
+            message += f", because the autoscaler expects a new node in {zones}; use one node group per zone"
+        elif message:
+            message += ", even on a new node"
+        return no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message)
 
 
 def no_scale_up_reason(group: str, code: NoScaleUpCode, message: str, *limits: PoolLimit) -> NoScaleUpReason:
@@ -152,7 +170,8 @@ def group_candidates(
             len(nodes_by_group[name]) + group.instances_without_node, settings.max_sizes.get(name, group.max_size)
         )
         group_fits = [template_fit for template_fit in template_fits if template_fit.template.pool == name]
-        unhealthy_reason = NOT_READY if too_many_unready(autoscaler.flags, nodes_by_group[name]) else ""
+        is_unhealthy = too_many_unready(autoscaler.flags, nodes_by_group[name], snapshot.cluster.looked_at)
+        unhealthy_reason = NOT_READY if is_unhealthy else ""
         skip_reason = _skip_reason(group, group_size, group_fits, limits, group.unavailable_reason or unhealthy_reason)
         candidates.append(
             GroupCandidate(group, group_size, Counter(map(node_zone, nodes_by_group[name])), group_fits, skip_reason)

@@ -34,6 +34,7 @@ class ClusterSnapshot:
     def __init__(self, cluster: ClusterState, framework: Framework, launch_nodes: NodeLauncher) -> None:
         self.cluster, self._framework, self._launch_nodes = cluster, framework, launch_nodes
         self._evaluation_cache, self._last_template, self._template_repeats = EvaluationCache(), -1, 0
+        self._next_row = 0
         self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
 
     @contextmanager
@@ -99,14 +100,20 @@ class ClusterSnapshot:
             Decision(pod, self.cluster, Outcome.SCHEDULED, "", self._framework, evaluation, selected=row)
         )
 
-    def place_anywhere(self, pod: PodRecord) -> bool:
-        """Put a pod on the first node that passes, and return whether there is one."""
+    def place_anywhere(self, pod: PodRecord, *, in_turns: bool = False, except_row: int = -1) -> bool:
+        """Put a pod on the first node that passes, and return whether there is one.
+
+        With `in_turns`, the search starts after the last match, as upstream's does.
+        """
         if not self.cluster.present.count:
             return False
         evaluation = self.evaluate(pod)
         rows = np.flatnonzero(self.feasible_nodes(evaluation))
+        rows = rows[rows != except_row]
         if len(rows):
-            self.place(pod, int(rows[0]), evaluation)
+            row = int(rows[np.searchsorted(rows, self._next_row) % len(rows) if in_turns else 0])
+            self._next_row = row + 1 if in_turns else self._next_row
+            self.place(pod, row, evaluation)
         return bool(len(rows))
 
     def free_resources(self, node: str) -> dict[str, int]:

@@ -13,6 +13,7 @@ from kschedctl.autoscaling.cluster_autoscaler.node_groups import (
     ClusterAutoscaler,
     GroupMembership,
     node_capacity,
+    node_zone,
 )
 from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import GroupEntry, NodeGroupFile
 from kschedctl.autoscaling.cluster_autoscaler.node_templates import group_templates
@@ -182,6 +183,7 @@ class _GroupFinder:
             min_size=status.min_size if group_entry.min_size is None else group_entry.min_size,
             max_size=status.max_size if group_entry.max_size is None else group_entry.max_size,
             templates=templates,
+            sampled_zones=frozenset(map(node_zone, sample_nodes)),
             loaded_size=target_size - upcoming_count,
             instances_without_node=target_size - upcoming_count - len(member_nodes),
             upcoming_nodes=upcoming_count,

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from msgspec import Struct
 
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_unready, node_capacity
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.node import Node
+from kschedctl.scheduler.cache.start_times import parse_start_time
+
+_MAX_STARTUP_TIME: Final = 15 * 60 * 10**9
+"""The default of `--max-node-startup-time`, in nanoseconds."""
 
 
 class ClusterLimit(Struct, frozen=True):
@@ -48,8 +53,15 @@ def cluster_limits(flags: AutoscalerFlags, nodes: Sequence[Node]) -> list[Cluste
     return limits
 
 
-def too_many_unready(flags: AutoscalerFlags, nodes: Sequence[Node]) -> int:
-    """Return the number of unready nodes if they make the cluster or a group unhealthy, and otherwise 0."""
-    unready_count = sum(map(is_unready, nodes))
+def too_many_unready(flags: AutoscalerFlags, nodes: Sequence[Node], now: int | None) -> int:
+    """Return the number of unready nodes if they make the cluster or a group unhealthy, and otherwise 0.
+
+    Nodes that are still starting do not count, but only the snapshot time `now` can show that.
+    """
+    unready_count = sum(
+        now is None or not now - _MAX_STARTUP_TIME < parse_start_time(node.metadata.creation_timestamp) <= now
+        for node in nodes
+        if is_unready(node, flags)
+    )
     max_unready = max(flags.ok_total_unready_count, flags.max_total_unready_percentage * len(nodes) / 100)
     return unready_count if unready_count > max_unready else 0

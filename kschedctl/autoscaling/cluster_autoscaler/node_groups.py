@@ -11,7 +11,7 @@ from msgspec import Struct
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.meta import ResourceList
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION, GroupMatcher
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
@@ -21,6 +21,7 @@ from kschedctl.scheduler.framework.versions.cluster_autoscaler import Autoscaler
 _UNREADY_TAINTS: Final = frozenset(
     f"node.kubernetes.io/{name}" for name in ("not-ready", "unreachable", "disk-pressure", "network-unavailable")
 )
+_STARTUP_PREFIXES: Final = tuple(f"{name}-taint.cluster-autoscaler.kubernetes.io/" for name in ("ignore", "startup"))
 
 
 class AutoscaledGroup(Struct, frozen=True, eq=False):
@@ -31,6 +32,7 @@ class AutoscaledGroup(Struct, frozen=True, eq=False):
         min_size: The minimum number of nodes.
         max_size: The maximum number of nodes.
         templates: A new node for each of its zones. Empty if nothing describes its nodes.
+        sampled_zones: The zones of the loaded nodes that the autoscaler may copy.
         loaded_size: Its size in the loaded cluster.
         instances_without_node: The instances that count toward its size but have no Node in the input.
         upcoming_nodes: The nodes that were already requested but had not registered.
@@ -49,6 +51,7 @@ class AutoscaledGroup(Struct, frozen=True, eq=False):
     unavailable_reason: str = ""
     priority: int | None = None
     assumptions: tuple[str, ...] = ()
+    sampled_zones: frozenset[str] = frozenset()
 
 
 class GroupMembership(Struct, frozen=True, dict=True):
@@ -98,10 +101,17 @@ class ClusterAutoscaler(Struct, frozen=True):
     assumes_flags: bool
 
 
-def is_unready(node: Node) -> bool:
+def is_unready(node: Node, flags: AutoscalerFlags) -> bool:
     """Return whether the autoscaler counts a node as unready. A snapshot shows this only in the taints."""
-    return any(taint.key in _UNREADY_TAINTS for taint in node.spec.taints) or any(
+    return any(taint.key in _UNREADY_TAINTS or is_startup_taint(taint, flags) for taint in node.spec.taints) or any(
         condition.type == "Ready" and condition.status != "True" for condition in node.status.conditions
+    )
+
+
+def is_startup_taint(taint: Taint, flags: AutoscalerFlags) -> bool:
+    """Return whether the autoscaler expects a taint to disappear once its node has started."""
+    return taint.key in flags.startup_taint + flags.ignore_taint or taint.key.startswith(
+        _STARTUP_PREFIXES + flags.startup_taint_prefix
     )
 
 

@@ -8,7 +8,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_unready, node_allocatable, node_zone
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import (
+    is_startup_taint,
+    is_unready,
+    node_allocatable,
+    node_zone,
+)
 from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import GroupEntry, GroupTemplate
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.autoscaling.results import AutoscalerName, NewNode
@@ -31,9 +36,7 @@ _TRANSIENT_TAINTS: Final = (
     "cloud.google.com/impending-node-termination",
     "NodeWithImpairedVolumes",
 )
-_TRANSIENT_PREFIXES: Final = tuple(
-    f"{name}-taint.cluster-autoscaler.kubernetes.io/" for name in ("ignore", "startup", "status")
-)
+_STATUS_PREFIX: Final = "status-taint.cluster-autoscaler.kubernetes.io/"
 _CAPACITY_TYPES: Final = {
     ("eks.amazonaws.com/capacityType", "ON_DEMAND"): "on-demand",
     ("eks.amazonaws.com/capacityType", "SPOT"): "spot",
@@ -58,7 +61,7 @@ def group_templates(
         return ()
     sample_by_zone: dict[str, Node] = {}
     for node in sorted(
-        [n for n in sample_nodes if not is_unready(n)] or sample_nodes or [_DEFAULT_NODE], key=_sample_sort_key
+        [n for n in sample_nodes if not is_unready(n, flags)] or sample_nodes or [_DEFAULT_NODE], key=_sample_sort_key
     ):
         sample_by_zone.setdefault(node_zone(node), node)
     template_by_zone = {}
@@ -114,5 +117,5 @@ def _template_status(sample_status: NodeStatus, template: GroupTemplate) -> Node
 
 
 def _is_transient(taint: Taint, flags: AutoscalerFlags) -> bool:
-    transient_keys = _TRANSIENT_TAINTS + flags.startup_taint + flags.status_taint + flags.ignore_taint
-    return taint.key in transient_keys or taint.key.startswith(_TRANSIENT_PREFIXES + flags.startup_taint_prefix)
+    is_status_taint = taint.key in _TRANSIENT_TAINTS + flags.status_taint or taint.key.startswith(_STATUS_PREFIX)
+    return is_status_taint or is_startup_taint(taint, flags)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 import numpy as np
@@ -11,8 +11,10 @@ from msgspec import Struct
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
+from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _FITS_EXISTING_MESSAGE: Final = (
     "fits an existing node in its model, which ignores gangs, custom profiles and expendable pods"
@@ -24,6 +26,11 @@ class PodSelection(Struct, frozen=True):
 
     equivalence_groups: list[list[PodRecord]]
     ignored: list[tuple[PodRecord, str]]
+
+
+def counts_as_daemon_set_pod(pod: Pod | AdmittedPod) -> bool:
+    """Return whether the autoscaler treats a pod as a DaemonSet pod."""
+    return is_daemon_set_pod(pod) or pod.metadata.annotations.get(DAEMON_SET_POD) == "true"
 
 
 def is_expendable(pod: Pod | AdmittedPod, flags: AutoscalerFlags) -> bool:
@@ -49,7 +56,7 @@ def select_unschedulable_pods(
     pods_by_class: dict[tuple[int, int], list[PodRecord]] = {}
     ignored_pods, allowed_schedulers = [], flags.allowed_scheduler_names
     for pod in sorted(pods, key=lambda pod: -pod.priority):
-        class_key = pod.pod_class.index, pod.id if pod.pod_class.has_own_claims else -1
+        class_key = _class_key(pod)
         if is_expendable(pod.pod, flags):
             priority_cutoff = flags.expendable_pods_priority_cutoff
             ignored_pods.append(
@@ -61,6 +68,21 @@ def select_unschedulable_pods(
             class_key not in pods_by_class and snapshot.place_anywhere(pod)
         ):
             ignored_pods.append((pod, _FITS_EXISTING_MESSAGE))
+        elif counts_as_daemon_set_pod(pod.pod):
+            ignored_pods.append((pod, f"it is annotated {DAEMON_SET_POD}"))
         else:
             pods_by_class.setdefault(class_key, []).append(pod)
     return PodSelection(list(pods_by_class.values()), ignored_pods)
+
+
+def pack_on_upcoming_nodes(snapshot: ClusterSnapshot, pods: Iterable[PodRecord]) -> list[list[PodRecord]]:
+    """Place pods in the given order (upstream filterOutSchedulableByPacking), and group those that do not fit."""
+    pods_by_class: dict[tuple[int, int], list[PodRecord]] = {}
+    for pod in pods:
+        if (class_key := _class_key(pod)) in pods_by_class or not snapshot.place_anywhere(pod, in_turns=True):
+            pods_by_class.setdefault(class_key, []).append(pod)
+    return list(pods_by_class.values())
+
+
+def _class_key(pod: PodRecord) -> tuple[int, int]:
+    return pod.pod_class.index, pod.id if pod.pod_class.has_own_claims else -1

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from itertools import combinations
+from functools import partial
+from itertools import chain, combinations
 
 from msgspec.structs import replace
 
@@ -20,12 +21,15 @@ from kschedctl.autoscaling.cluster_autoscaler.estimator import estimate_nodes
 from kschedctl.autoscaling.cluster_autoscaler.expanders import ExpansionOption, best_options
 from kschedctl.autoscaling.cluster_autoscaler.limits import cluster_limits, too_many_unready
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import ClusterAutoscaler
-from kschedctl.autoscaling.cluster_autoscaler.pending_pods import select_unschedulable_pods
+from kschedctl.autoscaling.cluster_autoscaler.pending_pods import pack_on_upcoming_nodes, select_unschedulable_pods
 from kschedctl.autoscaling.results import NewNode, NoScaleUpCode, NoScaleUpReason, ScaleUp
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.node_group_members import GKE_POOL
 from kschedctl.objects.phrases import join_with_or, plural
 from kschedctl.scheduler.cache.pod_table import PodRecord
+
+Rank = Callable[..., int]
+"""Returns a sort key for some names. Of the things that upstream leaves to chance, the lowest comes first."""
 
 
 def run_scale_up(
@@ -33,19 +37,36 @@ def run_scale_up(
     settings: AutoscalingSettings,
     snapshot: ClusterSnapshot,
     pods: Sequence[PodRecord],
-    rank: Callable[[str], int] | None = None,
+    rank: Rank = lambda *names: 0,
+    *,
+    max_booting_nodes: int = 0,
 ) -> ScaleUp:
     """Return the nodes that one round adds for unschedulable pods or, if it adds none, the reasons.
 
-    Of the groups that the expanders leave to chance, the one whose name has the lowest `rank` grows.
+    While fewer than `max_booting_nodes` are ordered, more rounds follow before the first new node is ready.
     """
     with snapshot.fork():
         pod_selection = select_unschedulable_pods(snapshot, pods, autoscaler.flags)
-        scale_up = ScaleUp()
+        scale_up, pod_groups = ScaleUp(), pod_selection.equivalence_groups
         if reason := _inactive_reason(autoscaler, snapshot):
             scale_up.reasons = {_pod_key(pod): (reason,) for pod in pods}
-        elif pod_selection.equivalence_groups:
-            scale_up = ScaleUpRound(autoscaler, settings, snapshot, pod_selection.equivalence_groups).run(rank)
+        elif pod_groups:
+            scale_up = ScaleUpRound(autoscaler, settings, snapshot, pod_groups).run(rank)
+        upcoming_nodes = list(scale_up.nodes)
+        # Upstream sorts by priority only, so small pods can break up the capacity that was ordered for large ones.
+        waiting_pods = sorted(chain(*pod_groups), key=lambda pod: (-pod.priority, rank(pod.id)))
+        while upcoming_nodes and len(scale_up.nodes) < max_booting_nodes:
+            snapshot.add_nodes(upcoming_nodes)
+            if not (pod_groups := pack_on_upcoming_nodes(snapshot, waiting_pods)):
+                break
+            node_row_by_pod = snapshot.cluster.pods.node
+            waiting_pods = [pod for pod in waiting_pods if node_row_by_pod[pod.id] < 0]
+            next_round = ScaleUpRound(autoscaler, settings, snapshot, pod_groups).run(
+                partial(rank, len(scale_up.nodes))
+            )
+            upcoming_nodes = next_round.nodes
+            scale_up.nodes += upcoming_nodes
+            scale_up.add_assumptions(next_round.unmodeled, next_round.notes)
     for pod, message in pod_selection.ignored:
         scale_up.reasons[_pod_key(pod)] = (no_scale_up_reason("", NoScaleUpCode.IGNORED, message),)
     scale_up.unmodeled += autoscaler.unmodeled
@@ -58,7 +79,7 @@ def run_scale_up(
 
 def _inactive_reason(autoscaler: ClusterAutoscaler, snapshot: ClusterSnapshot) -> NoScaleUpReason | None:
     nodes = snapshot.cluster.nodes_by_addition()
-    if unready_count := too_many_unready(autoscaler.flags, nodes):
+    if unready_count := too_many_unready(autoscaler.flags, nodes, snapshot.cluster.looked_at):
         message = f"stops while {unready_count} of {len(nodes)} nodes are unready (--max-total-unready-percentage)"
         return no_scale_up_reason("", NoScaleUpCode.UNAVAILABLE, message)
     if not autoscaler.groups:
@@ -91,7 +112,7 @@ class ScaleUpRound:
             c.group.name: c for c in self._candidates if c.skip_reason is None and c.best_fit.schedulable_classes
         }
 
-    def run(self, rank: Callable[[str], int] | None = None) -> ScaleUp:
+    def run(self, rank: Rank = lambda *names: 0) -> ScaleUp:
         """Choose a group and return its new nodes."""
         options = self.expansion_options()
         if not options:
@@ -100,9 +121,8 @@ class ScaleUpRound:
                 scale_up.reasons |= dict.fromkeys(map(_pod_key, pods), no_scale_up_reasons(self._candidates, index))
             return scale_up
         tied_options = best_options(options, self._flags.expander)
-        if rank is not None:
-            tied_options.sort(key=lambda option: rank(option.group.name))
-        nodes = self.new_nodes(tied_options[0])
+        tied_options.sort(key=lambda option: rank(option.group.name))
+        nodes = self.new_nodes(tied_options[0], rank)
         scale_up = ScaleUp(nodes, unmodeled=list(self._assumptions(nodes)))
         chosen_candidate = self._usable_candidates[tied_options[0].group.name]
         if chosen_candidate.upcoming_nodes:
@@ -134,23 +154,28 @@ class ScaleUpRound:
                 options.append(ExpansionOption(candidate.group, template.node, nodes))
         return options
 
-    def new_nodes(self, option: ExpansionOption) -> list[NewNode]:
+    def new_nodes(self, option: ExpansionOption, rank: Rank = lambda *names: 0) -> list[NewNode]:
         """Cap an option at the cluster's limits, and spread it over similar groups and their zones."""
         similar_groups = self._similar_groups(self._usable_candidates[option.group.name])
+        classes = similar_groups[0].best_fit.schedulable_classes
         node_count = min(limit.cap_node_count(len(option.nodes), option.template) for limit in self._limits)
         zone_counts, nodes = [Counter(group.nodes_per_zone) for group in similar_groups], []
         for pods, group_index in zip(
             option.nodes, balance_scale_up(node_count, [g.size for g in similar_groups]), strict=False
         ):
-            template_by_zone = {
-                fit.template.zone: fit.template
-                for fit in similar_groups[group_index].zone_fits
-                if fit.schedulable_classes >= similar_groups[0].best_fit.schedulable_classes
-            }
-            # The cloud provider keeps the zones of a group even.
-            zone = min(template_by_zone, key=zone_counts[group_index].__getitem__)
-            zone_counts[group_index][zone] += 1
-            nodes.append(replace(template_by_zone[zone], pods=tuple(map(_pod_key, pods))))
+            group, counts = similar_groups[group_index], zone_counts[group_index]
+            # The cloud provider keeps the zones of a group even, whichever zone the pods need.
+            fit = min(
+                (fit for fit in group.zone_fits if fit.schedulable_classes >= classes or not group.chooses_zone),
+                key=lambda fit: (
+                    counts[fit.template.zone],
+                    rank(fit.template.zone, len(nodes)),
+                    not fit.schedulable_classes >= classes,
+                ),
+            )
+            counts[fit.template.zone] += 1
+            is_useful = fit.schedulable_classes >= classes
+            nodes.append(replace(fit.template, pods=tuple(map(_pod_key, pods)) if is_useful else ()))
         return nodes
 
     def _similar_groups(self, candidate: GroupCandidate) -> list[GroupCandidate]:

@@ -55,6 +55,10 @@ class PlannedHost(ABC):
     def options_attaching(self, volumes: DriverClaims) -> int:
         """Return the options that can attach more volumes."""
 
+    @abstractmethod
+    def insufficient_resource(self, pod: PodData) -> str:
+        """Return a resource that is too scarce for another pod, or ""."""
+
     def add(self, pod: Pod, pod_data: PodData, labels: PossibleLabels, type_options: int) -> None:
         """Plan a pod here, with the requirements and options that this leaves."""
         self.pods.append(pod)
@@ -99,6 +103,17 @@ class PlannedClaim(PlannedHost):
             type_options &= self.template.table.volume_limit(driver).at_least(volume_count)
         return type_options
 
+    def insufficient_resource(self, pod: PodData) -> str:
+        """Return a resource that is too scarce for another pod, or ""."""
+        type_options = self.options & self.template.types_fitting_daemons
+        for name, amount in pod.requests.items():
+            if not (
+                type_options := type_options
+                & self.template.available(name).at_least(self.requested.get(name, 0) + amount)
+            ):
+                return name
+        return ""
+
     def cheapest_offerings(self) -> list[tuple[int, Offering]]:
         """Return each option's index and its cheapest allowed offering, cheapest first."""
         return self.template.table.cheapest_offerings(self.options, self.labels.requirements)
@@ -134,6 +149,20 @@ class ExistingHost(PlannedHost):
         """Return 1 if the node can attach more volumes."""
         volumes_by_driver = _counts_by_driver(self.volumes | volumes)
         return all(volumes_by_driver[driver] <= volume_limit for driver, volume_limit in self._volume_limits.items())
+
+    def insufficient_resource(self, pod: PodData) -> str:
+        """Return a resource that is too scarce for another pod, or "". This also loads the node's details."""
+        if not self._is_loaded:
+            self._load_details()
+        free_amounts, requests = self._available_amounts, pod.requests
+        return next(
+            (
+                name
+                for name in (*requests, *free_amounts)
+                if self.requested.get(name, 0) + requests.get(name, 0) > free_amounts.get(name, 0)
+            ),
+            "",
+        )
 
     @cached_property
     def _running_pods(self) -> list[Pod]:

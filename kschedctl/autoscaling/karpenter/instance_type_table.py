@@ -183,6 +183,11 @@ class InstanceTypeTable:
             if bit & type_mask
         ]
 
+    def allowed_offerings(self, type_index: int, requirements: Requirements) -> list[Offering]:
+        """Return the available offerings of one type that satisfy the requirements."""
+        keys = set(self._matching_offering_keys(requirements))
+        return [o for o in self.types[type_index].offerings if o.available and (o.zone, o.capacity_type) in keys]
+
     def _sorted_offerings(self) -> list[tuple[int, Offering]]:
         def sort_key(indexed_offering: tuple[int, Offering]) -> tuple[float | str, ...]:
             type_index, offering = indexed_offering

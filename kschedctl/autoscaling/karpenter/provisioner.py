@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import chain
 from typing import Final
 
@@ -15,6 +16,7 @@ from kschedctl.autoscaling.karpenter.daemon_set_pods import ExpectedDaemonPod
 from kschedctl.autoscaling.karpenter.hosts import ExistingHost, PlannedClaim, PlannedHost
 from kschedctl.autoscaling.karpenter.instance_type_table import InstanceTypeTable
 from kschedctl.autoscaling.karpenter.node_claim_template import NodePoolTemplate
+from kschedctl.autoscaling.karpenter.pins import LIMITS_PIN, Pin, find_pin
 from kschedctl.autoscaling.karpenter.pod_attempt import ClaimFailure, ClaimStep, HostFit, PodAttempt
 from kschedctl.autoscaling.karpenter.pod_batch import PodBatch, PodData
 from kschedctl.autoscaling.karpenter.settings import KarpenterSettings
@@ -43,6 +45,8 @@ class Provisioner:
         existing_nodes: The nodes that can take pods.
         new_claims: The new NodeClaims, in order of creation.
         errors: For each pod without a place, by `namespace/name`, the step that failed for each NodePool.
+        node_pins: For each pod that fits no existing node, the constraint at fault. See `run`.
+        claim_pins: The same for each pod that fits none of the NodeClaims that other pods had opened.
     """
 
     def __init__(
@@ -77,6 +81,10 @@ class Provisioner:
         ]
         self.new_claims: list[PlannedClaim] = []
         self.errors: dict[str, list[ClaimStep]] = {}
+        self.node_pins: dict[str, Pin | None] = {}
+        self.claim_pins: dict[str, Pin | None] = {}
+        self._finds_pins = False
+        self._node_pin_by_attempt: dict[PodAttempt, Pin | None] = {}
         self._claim_order = ClaimOrder[PlannedClaim]()
         self._tolerate_prefer_no_schedule = any(
             t.effect == "PreferNoSchedule" for pool in self.templates for t in pool.taints
@@ -89,13 +97,16 @@ class Provisioner:
             for pod_data in dict.fromkeys(pod_data for _, pod_data in self.batch.pods)
         }
 
-    def run(self) -> None:
-        """Place the pods, retrying those that failed until a whole round places none."""
-        pod_queue = deque((pod, pod_data, 0) for pod, pod_data in self.batch.in_queue_order() if self.templates)
+    def run(self, *, finds_pins: bool = False) -> None:
+        """Place the pods, retrying those that failed until a whole round places none. Pins take extra time."""
+        self._finds_pins = finds_pins
+        pods = self.batch.in_queue_order() if self.templates or finds_pins else []
+        pod_queue = deque((pod, pod_data, 0) for pod, pod_data in pods)
         failed_steps_by_pod: dict[PodData, list[ClaimStep]] = {}  # valid until the next placement
         while pod_queue and pod_queue[0][2] != len(pod_queue):
             pod, pod_data, _ = pod_queue.popleft()
-            if failed_steps := failed_steps_by_pod.get(pod_data) or self._try_schedule(pod, pod_data):
+            known_failure = None if finds_pins else failed_steps_by_pod.get(pod_data)
+            if failed_steps := known_failure or self._try_schedule(pod, pod_data):
                 failed_steps_by_pod[pod_data] = self.errors[pod.full_name] = failed_steps
                 pod_queue.append((pod, pod_data, len(pod_queue) + 1))
             elif self.errors:
@@ -133,10 +144,30 @@ class Provisioner:
                 chain(self.existing_nodes, self._claim_order.items)
             ) or self._new_claim(attempt)
             if isinstance(fit_or_failures, tuple):
+                if self._finds_pins and isinstance(host := fit_or_failures[0], PlannedClaim):
+                    self._record_pins(pod, pod_data, attempt, host)
                 self._commit(pod, pod_data, fit_or_failures)
                 return []
             failed_steps = fit_or_failures
+        if self._finds_pins:
+            self._record_pins(pod, pod_data, attempt, None)
         return failed_steps or [ClaimStep.NO_TEMPLATE]
+
+    def _record_pins(self, pod: Pod, pod_data: PodData, attempt: PodAttempt, claim: PlannedClaim | None) -> None:
+        """Diagnose a pod before it is placed, since later placements change what topology rules allow."""
+        constraints = attempt.constraints
+        required_groups = {rule.group for rule in self._topology.rules(pod_data, constraints.without_preferences())}
+        find = partial(find_pin, pod_data, constraints, self._topology.rules(pod_data, constraints), required_groups)
+        if attempt not in self._node_pin_by_attempt:
+            self._node_pin_by_attempt[attempt] = find(self.existing_nodes)
+        self.node_pins[pod.full_name] = self._node_pin_by_attempt[attempt]
+        if claim is None and self.templates:  # that not even a new node takes the pod says more
+            new_claims = [PlannedClaim(t, -1, t.instance_types) for t in self.templates if t.instance_types]
+            outcomes = (outcome for new_claim in new_claims for outcome in attempt.try_new_claim(new_claim))
+            is_limited = any(not isinstance(outcome, ClaimFailure) for outcome in outcomes)
+            self.node_pins[pod.full_name] = LIMITS_PIN if is_limited else find(new_claims)
+        elif claim is not None and not claim.pods and self.new_claims:
+            self.claim_pins[pod.full_name] = find(self.new_claims)
 
     def _new_claim(self, attempt: PodAttempt) -> HostFit | list[ClaimStep]:
         failed_steps = []

@@ -19,6 +19,7 @@ from kschedctl.reports.document import (
     ReasonsTable,
     ReportDocument,
 )
+from kschedctl.reports.drain.scale_down import scale_down_by_reason
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.header import cluster_facts, header_line
 from kschedctl.reports.key_figures import consolidation_key_figures
@@ -132,6 +133,7 @@ def _blocks(report: Consolidation) -> Iterator[Block]:
         yield ReasonsTable.single_group(
             "why nodes are kept", [_KeepReasonRow(group.text, group.nodes) for group in report.stays]
         )
+    yield from scale_down_by_reason(report.scale_down)
     yield FactList.from_pairs([*_note_rows(report), *cluster_facts(report.cluster)])
     yield from utilization_blocks(report)
 

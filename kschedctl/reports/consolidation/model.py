@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -98,6 +99,9 @@ class Consolidation(Report, frozen=True, kw_only=True):
     bound: Annotated[float | None, doc("A lower bound on the remaining cost. Null if unknown.")]
     nodes: Annotated[list[RemovedNode], doc("The nodes to remove, in drain order.")]
     stays: Annotated[list[StayingNodes], doc("Why the other nodes are kept, most common reason first.")]
+    scale_down: Annotated[
+        list[ScaleDownReport], doc("What keeps the autoscaler, if any, from removing each node of the full cluster.")
+    ] = []
     given_back: Annotated[
         dict[str, int], doc("Total allocatable of the removed nodes: cpu in millicores, memory in bytes.")
     ]

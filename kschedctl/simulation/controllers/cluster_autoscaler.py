@@ -14,8 +14,9 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.configuration import load_configuration
 from kschedctl.scheduler.framework.runtime import Framework
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.node_autoscalers import MAX_NEW_NODES, BootOrder, boot_order
 from kschedctl.simulation.informer import Informer
-from kschedctl.simulation.nodes import launch_nodes
+from kschedctl.simulation.nodes import copy_annotated_daemon_pods, launch_nodes
 from kschedctl.simulation.tracked_pod import TrackedPod
 
 
@@ -23,7 +24,9 @@ def scale_up(api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> ScaleUp
     """Run one round for unschedulable pods, without changing the world."""
     pods = [tracked_pod.record for tracked_pod in pending_pods if tracked_pod.record is not None]
     rank = partial(api_state.order.rank, len(api_state.scale_up.nodes))  # each round draws again
-    return run_scale_up(discover_autoscaler(api_state), api_state.autoscaling, trial_cluster(api_state), pods, rank)
+    autoscaler, snapshot = discover_autoscaler(api_state), trial_cluster(api_state)
+    max_booting_nodes = 0 if boot_order(api_state.order) is BootOrder.INSTANT else MAX_NEW_NODES
+    return run_scale_up(autoscaler, api_state.autoscaling, snapshot, pods, rank, max_booting_nodes=max_booting_nodes)
 
 
 def discover_autoscaler(api_state: ApiState) -> ClusterAutoscaler:
@@ -48,6 +51,8 @@ def _launch_trial_nodes(
     assert api_state.session is not None
     forked_state = api_state.forked()
     launched_nodes, informer = (launch_nodes(forked_state, node_templates), Informer(forked_state, api_state.session))
+    for new_node in launched_nodes:
+        copy_annotated_daemon_pods(forked_state, new_node, of_replica_controllers=True)
     if not with_daemons:
         forked_state.watch.created.clear()
     informer.sync()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
+from functools import partial
 from math import inf
 
 import msgspec
@@ -38,36 +39,55 @@ def scale_up(api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> ScaleUp
     return _KarpenterPass(api_state, pending_pods).run()
 
 
+class KarpenterInputs:
+    """What Karpenter's passes read from one state of a simulated cluster.
+
+    Attributes:
+        nodes: The nodes and launched NodeClaims.
+        types_by_pool: The instance types of each usable NodePool.
+        unusable_pools: Why the others launch nothing.
+        has_partial_types: Whether the provider may have other instance types.
+    """
+
+    def __init__(self, api_state: ApiState) -> None:
+        self._api_state, self.nodes = api_state, _state_nodes_with_usage(api_state)
+        self.unusable_pools: list[NoScaleUpReason] = []
+        self.types_by_pool: dict[str, NodeClassTypes] = {}
+        self._usable_pools = []
+        for pool in api_state.all(NodePool):
+            if pool_problem := unusable_reason(pool) or _node_pool_problem(api_state, pool):
+                self.unusable_pools.append(_no_node_reason(NoScaleUpCode.UNAVAILABLE, pool_problem, pool.name))
+            else:
+                types = self.types_by_pool[pool.name] = node_class_types(
+                    api_state, pool.spec.template.spec.node_class_ref
+                )
+                self._usable_pools.append((pool, types.table.excluding_domains(api_state.autoscaling.failed_domains)))
+        self.has_partial_types = any(types.is_partial for types in self.types_by_pool.values())
+        sample_pods = [pod for types in self.types_by_pool.values() for pod in types.sample_daemon_pods]
+        self._daemon_pods = list(daemon_pods(api_state, sample_pods))
+
+    def provisioner(self, pending_pods: Iterable[Pod], nodes: Sequence[StateNode]) -> Provisioner:
+        """Return a pass that has not run yet."""
+        assert self._api_state.session is not None
+        now = self._api_state.session.cluster.looked_at
+        return Provisioner(
+            self._api_state,
+            pools=self._usable_pools,
+            nodes=nodes,
+            daemon_pods=self._daemon_pods,
+            pending_pods=pending_pods,
+            settings=KarpenterSettings(try_all_ties=True, relax_min_values=self.has_partial_types, now=now),
+        )
+
+
 class _KarpenterPass:
     def __init__(self, api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> None:
         self._api_state, self._scale_up = api_state, ScaleUp(unmodeled=list(cluster_caveats(api_state)))
         pods = {t.key: Pod(metadata=t.record.pod.metadata, spec=t.record.pod.spec) for t in pending_pods if t.record}
         self._pod_key_by_name = {pod.full_name: key for key, pod in pods.items()}
-        self._unusable_pools: list[NoScaleUpReason] = []
-        self._types_by_pool: dict[str, NodeClassTypes] = {}
-        usable_pools = []
-        for pool in api_state.all(NodePool):
-            if pool_problem := unusable_reason(pool) or _node_pool_problem(api_state, pool):
-                self._unusable_pools.append(_no_node_reason(NoScaleUpCode.UNAVAILABLE, pool_problem, pool.name))
-            else:
-                instance_types = self._types_by_pool[pool.name] = _node_class_types(
-                    api_state, pool.spec.template.spec.node_class_ref
-                )
-                usable_pools.append(
-                    (pool, instance_types.table.excluding_domains(api_state.autoscaling.failed_domains))
-                )
-        is_partial = any(instance_types.is_partial for instance_types in self._types_by_pool.values())
-        self._provisioner = Provisioner(
-            api_state,
-            pools=usable_pools,
-            nodes=_state_nodes_with_usage(api_state),
-            daemon_pods=daemon_pods(
-                api_state,
-                [pod for instance_types in self._types_by_pool.values() for pod in instance_types.sample_daemon_pods],
-            ),
-            pending_pods=pods.values(),
-            settings=KarpenterSettings(try_all_ties=True, relax_min_values=is_partial),
-        )
+        inputs = KarpenterInputs(api_state)
+        self._unusable_pools, self._types_by_pool = inputs.unusable_pools, inputs.types_by_pool
+        self._provisioner = inputs.provisioner(pods.values(), inputs.nodes)
 
     def run(self) -> ScaleUp:
         self._provisioner.run()
@@ -90,7 +110,7 @@ class _KarpenterPass:
         state_node = existing_host.state
         if state_node.node is None and state_node.claim is not None:
             new_node = node_from_launched_claim(
-                state_node.claim, _node_class_types(self._api_state, state_node.claim.spec.node_class_ref)
+                state_node.claim, node_class_types(self._api_state, state_node.claim.spec.node_class_ref)
             )
             self._scale_up.nodes.append(replace(new_node, pods=self._pending_keys(existing_host.pods)))
             self._scale_up.notes.append(f"NodeClaim {state_node.name} is already launching")
@@ -122,7 +142,9 @@ class _KarpenterPass:
                 )
             instance_types, launch_key = self._types_by_pool[pool.name], (claim.labels, claim.options)
             if (new_node := node_by_launch_key.get(launch_key)) is None:
-                new_node = node_by_launch_key[launch_key] = launch_claim(claim, instance_types)
+                order = self._api_state.order
+                rank = partial(order.rank, len(node_by_launch_key)) if order.seed else None
+                new_node = node_by_launch_key[launch_key] = launch_claim(claim, instance_types, rank)
             self._scale_up.add_assumptions(
                 launch_caveats(self._api_state, claim, instance_types, new_node),
                 launch_notes(instance_types, new_node),
@@ -177,7 +199,8 @@ def _node_pool_problem(api_state: ApiState, pool: NodePool) -> str:
     return f"EC2NodeClass {node_class_ref.name} is not Ready" if is_broken else ""
 
 
-def _node_class_types(api_state: ApiState, node_class_ref: NodeClassReference) -> NodeClassTypes:
+def node_class_types(api_state: ApiState, node_class_ref: NodeClassReference) -> NodeClassTypes:
+    """Return the instance types of a node class."""
     node_class = api_state.find(Ec2NodeClass, node_class_ref.name) if node_class_ref.is_ec2 else None
     node_claim_specs = [pool.spec.template.spec for pool in api_state.all(NodePool)]
     requirements = [

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from enum import Enum
 from typing import Final
 
 from msgspec.structs import replace
@@ -19,6 +20,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import outage_reason
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.nodes import launch_nodes
+from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.workloads.controllers import is_daemon_set_pod
@@ -32,6 +34,8 @@ _SAFE_VOLUME_COUNT: Final = 8
 """More volumes than this on one node make an unknown attachment limit worth a caveat."""
 _MAX_FUTILE_PASSES: Final = 3
 _MAX_PROVISION_MINUTES: Final = 15
+_MAX_BOOT_STEPS: Final = 24
+"""More nodes than this become ready in batches, since the scheduler retries every pending pod after each."""
 _REASON_ORDER: Final = (
     NoScaleUpCode.LIMIT,
     NoScaleUpCode.UNKNOWN,
@@ -39,6 +43,22 @@ _REASON_ORDER: Final = (
     NoScaleUpCode.INCOMPATIBLE,
     NoScaleUpCode.IGNORED,
 )
+
+
+class BootOrder(Enum):
+    """When the nodes that Cluster Autoscaler orders become ready."""
+
+    INSTANT = 0
+    """Before its next round."""
+    STAGGERED = 1
+    """One by one, once a round orders no more."""
+    TOGETHER = 2
+    """All at once, once a round orders no more."""
+
+
+def boot_order(order: EventOrder) -> BootOrder:
+    """Return how nodes boot in an order of events."""
+    return BootOrder(order.seed % len(BootOrder))
 
 
 def detected_autoscalers(api_state: ApiState) -> dict[AutoscalerName, ScaleUpPass]:
@@ -79,12 +99,16 @@ class NodeAutoscalers(Controller):
         self._futile_passes: Counter[Key] = Counter()
         self._unschedulable_pods: list[TrackedPod] = []
         self._last_added_nodes: list[NewNode] = []
+        self._booting_batches: list[list[NewNode]] = []
         self._abandoned_pod_reasons: dict[Key, tuple[NoScaleUpReason, ...]] = {}
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Run one pass of each autoscaler, until one adds nodes."""
         if not api_state.autoscaling.enabled:
             return False
+        if self._booting_batches:
+            self._launch_next_batch(api_state)
+            return True
         for tracked_pod in self._unschedulable_pods:
             tracked_pod.no_scale_up_reasons = ()
         self._unschedulable_pods = unschedulable_pods(api_state)
@@ -116,14 +140,21 @@ class NodeAutoscalers(Controller):
             for pending_pod_key, reasons in pass_result.reasons.items():
                 total_scale_up.reasons[pending_pod_key] = total_scale_up.reasons.get(pending_pod_key, ()) + reasons
             if pass_result.nodes:
-                remaining_node_budget = MAX_NEW_NODES - len(total_scale_up.nodes)
-                for new_node in () if remaining_node_budget else pass_result.nodes:
-                    self._abandon_pods(new_node, new_node.pods, f"the simulation adds at most {MAX_NEW_NODES} nodes")
-                self._last_added_nodes = launch_nodes(api_state, pass_result.nodes[:remaining_node_budget])
-                total_scale_up.nodes += self._last_added_nodes
-                total_scale_up.add_assumptions(_overdue_pods(api_state, self._last_added_nodes))
+                if nodes := pass_result.nodes[: MAX_NEW_NODES - len(total_scale_up.nodes)]:
+                    self._booting_batches = _boot_batches(nodes, api_state.order)
+                    self._launch_next_batch(api_state)
+                    return True
+                message = f"the simulation adds at most {MAX_NEW_NODES} nodes"
+                for new_node in pass_result.nodes:
+                    self._abandon_pods(new_node, new_node.pods or [pod.key for pod in pending_pods], message)
                 return True
         return False
+
+    def _launch_next_batch(self, api_state: ApiState) -> None:
+        launched_nodes = launch_nodes(api_state, self._booting_batches.pop(0))
+        self._last_added_nodes += launched_nodes
+        api_state.scale_up.nodes += launched_nodes
+        api_state.scale_up.add_assumptions(_overdue_pods(api_state, launched_nodes))
 
     def _count_futile_pass(self, api_state: ApiState) -> None:
         """Stop adding nodes for pods that the scheduler keeps rejecting on them."""
@@ -144,6 +175,15 @@ class NodeAutoscalers(Controller):
     def _abandon_pods(self, new_node: NewNode, pods: Sequence[Key], message: str) -> None:
         reason = NoScaleUpReason(new_node.autoscaler, new_node.pool, NoScaleUpCode.UNKNOWN, message)
         self._abandoned_pod_reasons.update(dict.fromkeys(pods, (reason,)))
+
+
+def _boot_batches(nodes: list[NewNode], order: EventOrder) -> list[list[NewNode]]:
+    """Split new nodes into those that become ready at the same time."""
+    if nodes[0].autoscaler is AutoscalerName.KARPENTER or boot_order(order) is not BootOrder.STAGGERED:
+        return [nodes]
+    indexes = order.shuffled(range(len(nodes)), name=lambda index: index)
+    step_count = min(len(nodes), _MAX_BOOT_STEPS)
+    return [[nodes[index] for index in indexes[step::step_count]] for step in range(step_count)]
 
 
 def _override_limits(api_state: ApiState) -> None:

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from kschedctl.sources.snapshot import API_VERSION, KIND
 from tests.autoscaling.cluster_autoscaler.clusters import (
     EKS_POOL,
     PREFIX,
@@ -239,6 +240,43 @@ def test_nodes_are_spread_over_the_zones_that_have_not_failed(deploy):
 def test_zonal_pod_in_a_group_that_spans_zones_is_a_caveat(deploy):
     result = deploy(ZONAL, 5, nodeSelector={ZONE: "c"})
     assert (result.zones, "cannot choose the zone" in result.caveats) == ({"c": 1}, True)
+
+
+@pytest.mark.parametrize(("maximum", "zones"), [(9, {"a": 4}), (10, {"a": 4, "b": 1})])
+def test_cloud_evens_out_the_zones_before_a_node_starts_where_the_pod_needs_it(deploy, maximum, zones):
+    cluster = [
+        member("na"),
+        *(member(f"nb{i}", zone="b") for i in range(5)),
+        status(group(asg("main"), 6, maximum + 1)),
+    ]
+    result = deploy(cluster, 21, nodeSelector={ZONE: "b"})
+    assert (result.zones, result.fits) == (zones, "b" in zones)
+
+
+@pytest.mark.parametrize(("zone", "fits"), [("a", True), ("b", False)])
+def test_empty_group_is_known_only_by_its_first_zone(deploy, zone, fits):
+    template = {"allocatable": {"cpu": "4", "memory": "16Gi"}, "labels": {"role": "db"}}
+    groups = groups_file({"name": "db", "maxSize": 4, "zones": ["a", "b"], "template": template})
+    result = deploy([node("n1")], 1, groups=groups, nodeSelector={ZONE: zone, "role": "db"})
+    assert (result.fits, result.count) == (fits, int(fits))
+
+
+@pytest.mark.parametrize("owner", ["ExtendedDaemonSetReplicaSet", "ReplicaSet"])
+@pytest.mark.parametrize("value", ["true", "false"])
+def test_pod_annotated_as_a_daemon_set_pod_is_part_of_the_template(deploy, owner, value):
+    agent = annotated(pod("agent", "n1", cpu="2", owner=controlled(owner, "agent")), {f"{PREFIX}daemonset-pod": value})
+    assert deploy([*MAIN, agent], 1, cpu="3").count == (value == "false")
+
+
+@pytest.mark.parametrize(("created", "count"), [("2026-12-01T09:00:00Z", 0), ("2026-12-01T09:50:00Z", 1)])
+@pytest.mark.parametrize("taint", ["example.com/starting", "startup-taint.cluster-autoscaler.kubernetes.io/cni"])
+def test_nodes_with_a_startup_taint_count_as_unready_once_they_are_old(deploy, taint, created, count):
+    stuck = [
+        annotated(member(f"s{i}", taints=[f"{taint}:NoSchedule"]), {}, creationTimestamp=created) for i in range(4)
+    ]
+    items = [member("n1"), *stuck, status(group(asg("main"), 5))]
+    snapshot = {"apiVersion": API_VERSION, "kind": KIND, "takenAt": "2026-12-01T10:00:00Z", "items": items}
+    assert deploy(snapshot, 5, groups=groups_file(flags=["--startup-taint=example.com/starting"])).count == count
 
 
 def test_scale_up_satisfies_zone_and_hostname_spread_constraints(deploy):

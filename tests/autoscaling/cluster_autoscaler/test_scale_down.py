@@ -12,9 +12,10 @@ from tests.autoscaling.cluster_autoscaler.clusters import (
     deployment,
     group,
     member,
+    spread,
     status,
 )
-from tests.builders import node, pod
+from tests.builders import HOST, node, pod
 from tests.consistency import cli
 from tests.whatif.builders import controlled, replica, workload
 
@@ -72,6 +73,20 @@ CASES = [
     ([*GROUP, replica("a", "n1", cpu="2"), deployment(tag="v1.34.0")], "utilization"),
     ([*GROUP, WEB, replica("b", "n2", cpu="4")], "no-other-node"),
     ([*GROUP, WEB, replica("b", "n2", cpu="4", priority=-20)], ""),
+    (
+        [*GROUP, annotated(replica("a", "n1", cpu="3"), {}, deletionTimestamp="2026-01-01T02:00:00Z"), NEWER],
+        "utilization",
+    ),
+    ([*GROUP, annotated(replica("a", "n1", cpu="3"), {}, deletionTimestamp="2026-01-01T01:58:00Z"), NEWER], ""),
+    ([*GROUP, replica("a", "", cpu="3") | {"status": {"phase": "Pending", "nominatedNodeName": "n1"}}], "utilization"),
+    ([*GROUP, *(replica(n, n, labels={"app": "web"}, **spread(HOST)) for n in ("n1", "n2"))], "no-other-node"),
+    (
+        [
+            *GROUP,
+            *(replica(n, n, labels={"app": "web"}, **spread(HOST, nodeTaintsPolicy="Honor")) for n in ("n1", "n2")),
+        ],
+        "",
+    ),
     ([*GROUP, pod("bare", "n1")], "bare-pod"),
     ([*GROUP, safe(pod("bare", "n1"), "true")], ""),
     ([*GROUP, safe(SCRATCH, "false")], "pod-annotation local-storage"),

@@ -13,6 +13,8 @@ from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.disruption_budgets import PdbState
 
+NOT_SIMULATED: Final = "the pods of some nodes were not simulated elsewhere; check those with kschedctl drain"
+
 
 class BlockerCode(StrEnum):
     """A rule that keeps a node."""
@@ -34,6 +36,10 @@ class BlockerCode(StrEnum):
     PDB = "pdb"
     SEVERAL_PDBS = "several-pdbs"
     NO_OTHER_NODE = "no-other-node"
+    SEVERAL_NEW_NODES = "several-new-nodes"
+    NO_CHEAPER_NODE = "no-cheaper-node"
+    SPOT_TO_SPOT = "spot-to-spot"
+    LOW_SAVINGS = "low-savings"
 
 
 _MESSAGE_TEMPLATES: Final = {
@@ -53,7 +59,11 @@ _MESSAGE_TEMPLATES: Final = {
     BlockerCode.LOCAL_STORAGE: "Runs a pod with local storage ({value})",
     BlockerCode.PDB: "PDB {subject} allows no disruption: {value}",
     BlockerCode.SEVERAL_PDBS: "Cannot evict a pod that several PDBs select: {subject}",
-    BlockerCode.NO_OTHER_NODE: "Runs a pod that fits on no other node",
+    BlockerCode.NO_OTHER_NODE: "Runs a pod that fits on no other node{cause}",
+    BlockerCode.SEVERAL_NEW_NODES: "Its pods would need {value} new nodes{cause}",
+    BlockerCode.NO_CHEAPER_NODE: "Runs a pod that fits on no other node, nor on a cheaper new one{cause}",
+    BlockerCode.SPOT_TO_SPOT: "Spot cannot replace spot, and a pod fits on no other node{cause}",
+    BlockerCode.LOW_SAVINGS: "{subject} has the policy Balanced, and the move scores {value}, below {limit}",
 }
 
 
@@ -62,7 +72,7 @@ class ScaleDownBlocker(Struct, frozen=True):
 
     Attributes:
         code: The rule.
-        subject: The object or resource that it is about.
+        subject: The object, resource or constraint that it is about.
         field: The annotation, field path or flag behind it.
         value: The current value.
         limit: The bound that applies.
@@ -83,19 +93,32 @@ class ScaleDownBlocker(Struct, frozen=True):
         """The reason in words, without the pods."""
         message_template = _MESSAGE_TEMPLATES[self.code]
         blocker_text = message_template.format(
-            subject=self.subject, field=self.field, value=self.value, limit=self.limit
+            subject=self.subject,
+            cause=self.subject and f": {self.subject}",
+            field=self.field,
+            value=self.value,
+            limit=self.limit,
         )
         return f"{blocker_text} ({self.condition})" if self.condition else blocker_text
 
 
+class Removal(Struct, frozen=True):
+    """The result of simulating a node's pods elsewhere. `replacement` is the instance type that would take some."""
+
+    blockers: Sequence[ScaleDownBlocker] = ()
+    replacement: str = ""
+    assumptions: Sequence[str] = ()
+
+
 class NodeScaleDown(Struct, frozen=True):
-    """What keeps an autoscaler from removing one node, and what could not be checked."""
+    """What keeps an autoscaler from removing one node, what would replace it, and what could not be checked."""
 
     node: str
     autoscaler: AutoscalerName
     pool: str
     blockers: Sequence[ScaleDownBlocker]
     assumptions: Sequence[str] = ()
+    replacement: str = ""
 
 
 def merge_blockers_by_reason(pod_blocker_pairs: Iterable[tuple[Pod, ScaleDownBlocker]]) -> list[ScaleDownBlocker]:

@@ -3,35 +3,60 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
 
+if TYPE_CHECKING:
+    from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
+
 _MAX_NODES: Final = 20
+_MAX_NODE_PAIRS: Final = 250_000
+"""Moving the pods of one node visits all the others. This bounds that work in a large cluster."""
 
 
 def check_scale_down(
     session: Session, options: SchedulingOptions, changes: Sequence[Change], node_names: Sequence[str]
 ) -> list[NodeScaleDown]:
     """Check the first few nodes, each on its own, after some changes. Return nothing if there is no autoscaler."""
+    if (api_state := _state_after(session, options, SimulationSpec(changes=changes))) is None:
+        return []
+    nodes = [node for node_name in node_names[:_MAX_NODES] if (node := api_state.find(Node, node_name))]
+    return _rules(api_state).explain_each(nodes)
+
+
+def check_all_nodes(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> list[NodeScaleDown]:
+    """Check every node on its own, by name. In a large cluster, only the emptiest have their pods moved."""
+    if (api_state := _state_after(session, options, spec)) is None:
+        return []
+    assert api_state.session is not None
+    cluster = api_state.session.cluster
+    nodes = sorted(api_state.all(Node), key=lambda node: cluster.usage.pod_count[cluster.nodes.row_of[node.name]])
+    results = _rules(api_state).explain_each(nodes, max(_MAX_NODES, _MAX_NODE_PAIRS // max(len(nodes), 1)))
+    return sorted(results, key=lambda result: result.node)
+
+
+def _state_after(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> ApiState | None:
     if not (
         session.has_autoscaler or any(NODE_POOL in node.metadata.labels for node in session.cluster.nodes.objects)
     ):
-        return []
+        return None
+    if not (spec.changes or spec.manifests):
+        return Simulator.attach(session).api_state
+    simulator = start_simulator(session, options, spec)
+    simulator.settle()
+    return simulator.api_state
+
+
+def _rules(api_state: ApiState) -> ScaleDownRules:
     from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules  # most clusters do not need it
 
-    if changes:
-        simulator = start_simulator(session, options, SimulationSpec(changes=changes))
-        simulator.settle()
-    else:
-        simulator = Simulator.attach(session)
-    scale_down_rules = ScaleDownRules(simulator.api_state)
-    nodes = filter(None, (simulator.api_state.find(Node, node_name) for node_name in node_names[:_MAX_NODES]))
-    return list(filter(None, map(scale_down_rules.explain, nodes)))
+    return ScaleDownRules(api_state)

@@ -2,41 +2,60 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import cached_property
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
 from kschedctl.autoscaling.cluster_autoscaler.limits import cluster_limits
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_unready, node_allocatable
-from kschedctl.autoscaling.cluster_autoscaler.pending_pods import is_expendable
+from kschedctl.autoscaling.cluster_autoscaler.pending_pods import (
+    counts_as_daemon_set_pod,
+    is_expendable,
+    select_unschedulable_pods,
+)
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.apps import DaemonSet, Job, ReplicaSet, ReplicationController, StatefulSet
-from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED
+from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.units import amount_phrase, format_resource_amount
+from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.configuration.duration import parse_duration
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler
+from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler, trial_cluster
+from kschedctl.simulation.controllers.node_autoscalers import unschedulable_pods
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, ScaleDownBlocker, pdb_blockers
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.simulation.node_edits import with_taint
+from kschedctl.simulation.session import as_unbound
+from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, Removal, ScaleDownBlocker, pdb_blockers
+from kschedctl.workloads.controllers import is_static_pod
 
 _CONTROLLERS: Final[Mapping[str, type[TopLevel]]] = {
     kind.__name__: kind for kind in (ReplicaSet, ReplicationController, StatefulSet, Job, DaemonSet)
 }
-_GPU: Final = "nvidia.com/gpu"
-
-
-def counts_as_daemon_set_pod(pod: Pod | AdmittedPod) -> bool:
-    """Return whether the autoscaler treats a pod as a DaemonSet pod."""
-    return is_daemon_set_pod(pod) or pod.metadata.annotations.get(DAEMON_SET_POD) == "true"
+_GPU_RESOURCES: Final = (
+    "nvidia.com/gpu",
+    "amd.com/gpu",
+    "habana.ai/gaudi",
+    "gpu.intel.com/xe",
+    "microsoft.com/directx",
+)
+"""Upstream's `GPUVendorResourceNames`, in its order."""
+_DELETION_TAINT: Final = Taint(key="ToBeDeletedByClusterAutoscaler", effect="NoSchedule")
+_DEFAULT_GRACE_SECONDS: Final = 30
+_LONG_TERMINATING_SECONDS: Final = 30
+_SAMPLED_NODES: Final = 50
 
 
 class ClusterAutoscalerRules:
@@ -56,7 +75,32 @@ class ClusterAutoscalerRules:
             cluster_limit for cluster_limit in cluster_limits(self.flags, api_state.all(Node)) if cluster_limit.minimum
         ]
         self._loaded_controller_kinds = {name for name, kind in _CONTROLLERS.items() if api_state.original.all(kind)}
+        self._pending_pod_ids: set[int] = set()
         self._device_nodes = {device_slice.spec.node_name for device_slice in api_state.all(ResourceSlice)}
+
+    @cached_property
+    def _trial(self) -> ClusterSnapshot:
+        return trial_cluster(self._api_state)
+
+    @contextmanager
+    def own_view(self) -> Iterator[None]:
+        """Change the scheduler's cache to the autoscaler's model, in which pending pods take the nodes they fit."""
+        assert self._api_state.session is not None
+        cluster, tracked_pods = self._cluster, self._api_state.tracked_by_key
+        pending_pods = (
+            [tracked.record for tracked in unschedulable_pods(self._api_state) if tracked.record is not None]
+            if tracked_pods
+            else [pod for pod in self._api_state.session.pending() if not pod.pod.spec.scheduling_gates]
+        )
+        self._pending_pod_ids = {pod.id for pod in pending_pods}
+        with self._trial.fork():
+            for node_name, pod_ids in [(name, list(cluster.nominations[name])) for name in cluster.nominations]:
+                for pod_id in pod_ids:
+                    cluster.drop_nomination(pod_id)
+                    if (row := cluster.row_of(node_name)) is not None and cluster.pods.node[pod_id] < 0:
+                        cluster.assume(pod_id, row)
+            select_unschedulable_pods(self._trial, [p for p in pending_pods if not p.pod.is_terminating], self.flags)
+            yield
 
     def node_pool_name(self, node: Node) -> str | None:
         """Return a node's group. It is empty if the node may belong to a group whose members are unknown."""
@@ -86,7 +130,7 @@ class ClusterAutoscalerRules:
         """Check the flags, the node's annotation, the minimum sizes and the utilization."""
         if not self.flags.scale_down_enabled:
             yield ScaleDownBlocker(BlockerCode.DISABLED, str(self.name), "--scale-down-enabled", "false")
-        elif is_unready(node) and not self.flags.scale_down_unready_enabled:
+        elif is_unready(node, self.flags) and not self.flags.scale_down_unready_enabled:
             yield ScaleDownBlocker(BlockerCode.DISABLED, str(self.name), "--scale-down-unready-enabled", "false")
         if node.metadata.annotations.get(SCALE_DOWN_DISABLED) == "true":
             yield ScaleDownBlocker(BlockerCode.NODE_ANNOTATION, field=SCALE_DOWN_DISABLED, value="true")
@@ -128,13 +172,13 @@ class ClusterAutoscalerRules:
 
     def _is_measured_by_devices(self, node: Node) -> bool:
         has_devices = self.flags.enable_dynamic_resource_allocation and node.name in self._device_nodes
-        return has_devices and not node_allocatable(node).get(_GPU)
+        return has_devices and not _gpu_resource(node)
 
     def _utilization_blockers(self, node: Node) -> Iterator[ScaleDownBlocker]:
         flag_name, threshold = ("--scale-down-utilization-threshold", self.flags.scale_down_utilization_threshold)
         resources = ["cpu", "memory"]
-        if node_allocatable(node).get(_GPU):
-            flag_name, resources = "--scale-down-gpu-utilization-threshold", [_GPU]
+        if gpu_resource := _gpu_resource(node):
+            flag_name, resources = "--scale-down-gpu-utilization-threshold", [gpu_resource]
             threshold = self.flags.scale_down_gpu_utilization_threshold
         utilization_share, resource = max((self._utilization(node, resource), resource) for resource in resources)
         if utilization_share > threshold or (
@@ -162,14 +206,61 @@ class ClusterAutoscalerRules:
                 autoscaler_flags.ignore_mirror_pods_utilization and is_static_pod(pod_record.pod)
             ):
                 allocatable -= request_amount
-            elif not pod_record.pod.is_terminating:
+            elif not self._is_long_terminating(pod_record.pod):
                 requested += request_amount
         return requested / allocatable if allocatable > 0 else 0.0
 
+    def _is_long_terminating(self, pod: Pod | AdmittedPod) -> bool:
+        """Return whether a pod has outlasted its deletion time by another grace period. Only then is it ignored."""
+        if not pod.is_terminating:
+            return False
+        grace_seconds = pod.spec.termination_grace_period_seconds
+        seconds = (_DEFAULT_GRACE_SECONDS if grace_seconds is None else grace_seconds) + _LONG_TERMINATING_SECONDS
+        return parse_start_time(pod.metadata.deletion_timestamp) + seconds * 10**9 < self._snapshot_time
+
+    def simulate_removal(self, node: Node) -> Removal:
+        """Move a node's pods to the other nodes, largest first, inside `own_view` (upstream RemovalSimulator)."""
+        trial, cluster, row = self._trial, self._cluster, self._cluster.nodes.row_of[node.name]
+        pods = [cluster.pods.records[index] for index in cluster.usage.pods[row]]
+        pods_to_move = [
+            as_unbound(pod)
+            for pod in pods
+            if not (counts_as_daemon_set_pod(pod.pod) or is_static_pod(pod.pod) or self._is_long_terminating(pod.pod))
+        ]
+        if any(self._utilization_blockers(node)):  # which already accounts for the pods that are on their way
+            pods_to_move = [pod for pod in pods_to_move if pod.id not in self._pending_pod_ids]
+        pods_to_move.sort(key=lambda pod: (*(-n for n in pod.pod_class.demand.non_zero_requests), pod.full_name))
+        pod_names_by_cause: dict[str, list[str]] = {}
+        with trial.fork():
+            for pod in pods:
+                cluster.remove(pod.id)
+            # The node stays in the model, empty and tainted, so it is still a topology domain.
+            cluster.patch_nodes([with_taint(cluster.nodes.objects[row], _DELETION_TAINT)])
+            for pod in pods_to_move:
+                if not trial.place_anywhere(pod, except_row=row):
+                    pod_names_by_cause.setdefault(self._commonest_rejection(pod, row), []).append(pod.full_name)
+        return Removal(
+            [
+                ScaleDownBlocker(BlockerCode.NO_OTHER_NODE, cause, pods=tuple(sorted(pod_names)))
+                for cause, pod_names in pod_names_by_cause.items()
+            ]
+        )
+
+    def _commonest_rejection(self, pod: PodRecord, own_row: int) -> str:
+        cluster = self._cluster
+        rows = cluster.present.order[: _SAMPLED_NODES + 1].tolist()
+        statuses = self._trial.filter_statuses(pod, [cluster.nodes.names[row] for row in rows if row != own_row])
+        reason_counts = Counter(reason for status in statuses if status is not None for reason in status.reasons)
+        return max(reason_counts, key=reason_counts.__getitem__, default="")
+
     def pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         """Apply upstream's drainability rules in order, but continue after the first one that blocks."""
-        if is_static_pod(pod) or pod.is_terminating or is_expendable(pod, self.flags):
+        if is_static_pod(pod) or self._is_long_terminating(pod) or is_expendable(pod, self.flags):
             return
+        for blocker in self._drainability_blockers(pod):
+            yield replace(blocker, condition="until it ends") if pod.is_terminating else blocker
+
+    def _drainability_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         if self.flags.skip_nodes_with_custom_controller_pods:
             yield from self._replica_blockers(pod)
         if counts_as_daemon_set_pod(pod):
@@ -243,7 +334,12 @@ class ClusterAutoscalerRules:
     def _snapshot_time(self) -> int:
         """The snapshot time. A dump has none, but it is no older than its newest pod."""
         creation_times = (pod.metadata.creation_timestamp or "" for pod in self._api_state.original.all(Pod))
-        return self._cluster.looked_at or parse_start_time(max(creation_times, default=""))
+        newest_time = parse_start_time(max(creation_times, default=""))
+        return self._cluster.looked_at or (0 if newest_time == NO_START_TIME else newest_time)
+
+
+def _gpu_resource(node: Node) -> str:
+    return next(filter(node_allocatable(node).get, _GPU_RESOURCES), "")
 
 
 def _format_percent(utilization_share: float) -> str:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from functools import cached_property
 from typing import Final
 
+from kschedctl.autoscaling.karpenter.consolidation import EMPTY_NODE_COST, disruption_cost
 from kschedctl.autoscaling.karpenter.pod_batch import has_do_not_disrupt
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.int_or_percent import scaled_value
@@ -20,8 +22,9 @@ from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
 from kschedctl.scheduler.framework.configuration.duration import parse_duration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
-from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, ScaleDownBlocker, pdb_blockers
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, Removal, ScaleDownBlocker, pdb_blockers
+from kschedctl.whatif.disruption.scale_down.karpenter_removal import KarpenterRemovals
+from kschedctl.workloads.controllers import is_static_pod
 
 _CRON_ALIASES: Final = {
     "@hourly": "0 * * * *",
@@ -64,10 +67,7 @@ class KarpenterRules:
             yield ScaleDownBlocker(BlockerCode.NODE_ANNOTATION, field=DO_NOT_DISRUPT, value="true")
         if (node_pool := self._node_pools_by_name.get(self.node_pool_name(node) or "")) is None:
             return
-        is_empty = all(
-            is_daemon_set_pod(pod) or is_static_pod(pod) or pod.is_terminating
-            for pod in self._api_state.pods_on([node.name])
-        )
+        is_empty = self._is_empty(node)
         node_pool_title, disruption = f"NodePool {node_pool.name}", node_pool.spec.disruption
         if node_pool.spec.replicas is not None:
             yield ScaleDownBlocker(
@@ -80,6 +80,18 @@ class KarpenterRules:
                 BlockerCode.DISABLED, node_pool_title, "spec.disruption.consolidationPolicy", "WhenEmpty"
             )
         yield from self._budget_blockers(node_pool, "Empty" if is_empty else "Underutilized")
+
+    def _is_empty(self, node: Node) -> bool:
+        return disruption_cost(self._api_state.pods_on([node.name])) <= EMPTY_NODE_COST
+
+    @cached_property
+    def _removals(self) -> KarpenterRemovals:
+        return KarpenterRemovals(self._api_state)
+
+    def simulate_removal(self, node: Node) -> Removal:
+        """Decide whether the node's pods fit on the other nodes and at most one cheaper new one."""
+        node_pool = self._node_pools_by_name.get(self.node_pool_name(node) or "")
+        return Removal() if self._is_empty(node) else self._removals.simulate(node, node_pool)
 
     def _budget_blockers(self, node_pool: NodePool, disruption_reason: str) -> Iterator[ScaleDownBlocker]:
         pool_size, disrupted_node_count = (

@@ -3,30 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
 from typing import Final
 
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
-from kschedctl.autoscaling.cluster_autoscaler.pending_pods import remove_expendable_pods
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.cluster_autoscaler import SAFE_TO_EVICT, SCALE_DOWN_DISABLED
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, NodePool
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.controllers.cluster_autoscaler import trial_cluster
 from kschedctl.simulation.controllers.node_drainer import DrainAction, drain_action
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-from kschedctl.simulation.session import as_unbound
 from kschedctl.whatif.disruption.scale_down.blockers import (
+    NOT_SIMULATED,
     BlockerCode,
     NodeScaleDown,
+    Removal,
     ScaleDownBlocker,
     merge_blockers_by_reason,
     pdb_blockers,
 )
-from kschedctl.whatif.disruption.scale_down.cluster_autoscaler import ClusterAutoscalerRules, counts_as_daemon_set_pod
+from kschedctl.whatif.disruption.scale_down.cluster_autoscaler import ClusterAutoscalerRules
 from kschedctl.whatif.disruption.scale_down.karpenter import KarpenterRules
-from kschedctl.workloads.controllers import is_static_pod
 
 AutoscalerRules = KarpenterRules | ClusterAutoscalerRules
 _ELIGIBILITY_CODES: Final = (BlockerCode.DISABLED, BlockerCode.UTILIZATION, BlockerCode.NOT_INITIALIZED)
@@ -48,12 +47,37 @@ class ScaleDownRules:
 
     def explain(self, node: Node) -> NodeScaleDown | None:
         """Return all blockers of a node, or None if the cluster has no autoscaler."""
-        if (autoscaler_rules := self._rules_for(node)) is not None:
-            blockers = [*self._blockers(autoscaler_rules, node), *self._capacity_blockers(autoscaler_rules, node)]
-            pool = autoscaler_rules.node_pool_name(node) or ""
-            return NodeScaleDown(
-                node.name, autoscaler_rules.name, pool, blockers, list(autoscaler_rules.assumptions(node))
-            )
+        return next(iter(self.explain_each([node])), None)
+
+    def explain_each(self, nodes: Sequence[Node], max_simulations: int | None = None) -> list[NodeScaleDown]:
+        """Check each node on its own.
+
+        With `max_simulations`, the pods of only that many nodes are moved, and only if nothing else keeps them.
+        """
+        results, simulation_count = [], 0
+        with self._cluster_autoscaler.own_view() if self._cluster_autoscaler else nullcontext():
+            for node in nodes:
+                if (rules := self._rules_for(node)) is None:
+                    results += filter(None, [self._unmanaged(node)])
+                    continue
+                blockers, removal = list(self._blockers(rules, node)), Removal()
+                if max_simulations is None or (not blockers and simulation_count < max_simulations):
+                    removal, simulation_count = rules.simulate_removal(node), simulation_count + 1
+                elif not blockers:
+                    removal = Removal(assumptions=[NOT_SIMULATED])
+                results.append(
+                    NodeScaleDown(
+                        node.name,
+                        rules.name,
+                        rules.node_pool_name(node) or "",
+                        [*blockers, *removal.blockers],
+                        [*rules.assumptions(node), *removal.assumptions],
+                        removal.replacement,
+                    )
+                )
+        return results
+
+    def _unmanaged(self, node: Node) -> NodeScaleDown | None:
         if self._cluster_autoscaler is not None:
             autoscaler_name, pool = AutoscalerName.CLUSTER_AUTOSCALER, "autoscaled node group"
         elif self._api_state.all(NodePool):
@@ -119,29 +143,3 @@ class ScaleDownRules:
                 if pod.metadata.annotations.get(annotation_key) == annotation_value:
                     yield ScaleDownBlocker(BlockerCode.POD_ANNOTATION, field=annotation_key, value=annotation_value)
             yield from pdb_blockers(self._pdbs.refusing(pod))
-
-    def _capacity_blockers(self, autoscaler_rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
-        """Move the node's pods to the other nodes, largest first. Neither autoscaler preempts."""
-        rescheduling_trial = trial_cluster(self._api_state)
-        cluster, node_row = rescheduling_trial.cluster, rescheduling_trial.cluster.nodes.row_of[node.name]
-        with rescheduling_trial.fork():
-            if isinstance(autoscaler_rules, ClusterAutoscalerRules):
-                remove_expendable_pods(rescheduling_trial, autoscaler_rules.flags)
-            pods = [cluster.pods.records[index] for index in cluster.usage.pods[node_row]]
-            for pod in pods:
-                cluster.remove(pod.id)
-            cluster.lose_nodes([node_row])
-            pods_to_move = [
-                pod
-                for pod in pods
-                if not (counts_as_daemon_set_pod(pod.pod) or is_static_pod(pod.pod) or pod.pod.is_terminating)
-            ]
-            pods_to_move.sort(
-                key=lambda pod: (*(-amount for amount in pod.pod_class.demand.non_zero_requests), pod.full_name)
-            )
-            unplaceable_pods = sorted(
-                pod.full_name for pod in pods_to_move if not rescheduling_trial.place_anywhere(as_unbound(pod))
-            )
-        if unplaceable_pods:
-            condition = "unless a cheaper node can replace this one" if autoscaler_rules is self._karpenter else ""
-            yield ScaleDownBlocker(BlockerCode.NO_OTHER_NODE, condition=condition, pods=tuple(unplaceable_pods))

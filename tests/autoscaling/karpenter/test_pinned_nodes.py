@@ -1,0 +1,100 @@
+"""The pod and constraint that keep Karpenter from consolidating a node."""
+
+import pytest
+
+from kschedctl.objects.well_known import HOSTNAME, ZONE
+from tests.autoscaling.karpenter.clusters import managed, pool, requirement
+from tests.consistency import cli
+from tests.simulation.files import catalogue
+from tests.whatif.builders import replica
+
+ON_DEMAND = requirement("karpenter.sh/capacity-type", "In", "on-demand")
+NODES = [*managed("a", "a"), *managed("b", "b")]
+WEB = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": HOSTNAME}
+REQUIRED, PREFERRED = (f"{kind}DuringSchedulingIgnoredDuringExecution" for kind in ("required", "preferred"))
+PREFERS_APART = {"affinity": {"podAntiAffinity": {PREFERRED: [{"weight": 1, "podAffinityTerm": WEB}]}}}
+PREFERS_A = [{"weight": 1, "preference": {"matchExpressions": [requirement(ZONE, "In", "zone-a")]}}]
+ZONE_SPREAD = WEB | {"topologyKey": ZONE, "maxSkew": 1, "whenUnsatisfiable": "ScheduleAnyway"}
+
+
+def web(nodes="ab", cpu="1", **spec):
+    return [replica(f"web{i}", name, cpu=cpu, labels={"app": "web"}, **spec) for i, name in enumerate(nodes)]
+
+
+@pytest.fixture
+def scale_down(ask):
+    def run(*objects, node_pool=None, types=None):
+        flags = " --instance-types t.json" if types else ""
+        cluster = [*NODES, node_pool or pool(ON_DEMAND), *objects]
+        (result,) = ask(f"drain a -c c.json{flags}", c=cluster, t=types)[1]["scaleDown"]
+        return result
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("pods", "field", "subject"),
+    [
+        (web(**PREFERS_APART), "spec.affinity.podAntiAffinity", f"preferred pod anti-affinity on {HOSTNAME}"),
+        (
+            web(affinity={"podAntiAffinity": {REQUIRED: [WEB]}}),
+            "spec.affinity.podAntiAffinity",
+            f"required pod anti-affinity on {HOSTNAME}",
+        ),
+        (
+            web(topologySpreadConstraints=[ZONE_SPREAD]),
+            "spec.topologySpreadConstraints",
+            f"preferred topology spread on {ZONE}",
+        ),
+        (
+            web("a", affinity={"nodeAffinity": {PREFERRED: PREFERS_A}}),
+            "spec.affinity.nodeAffinity",
+            f"preferred node affinity on {ZONE}",
+        ),
+        (web("a", nodeSelector={ZONE: "zone-a"}), "spec.nodeSelector", f"nodeSelector on {ZONE}"),
+        (web(cpu="3"), "spec.containers[].resources.requests", "insufficient cpu"),
+    ],
+)
+def test_blocker_names_the_pod_and_its_constraint(scale_down, pods, field, subject):
+    (blocker,) = scale_down(*pods)["blockers"]
+    assert (blocker["field"], blocker["subject"], len(blocker["pods"])) == (field, subject, 1)
+    assert blocker["pods"][0].startswith("default/web0")
+
+
+def test_pods_without_constraints_do_not_pin_a_node(scale_down):
+    assert scale_down(*web())["blockers"] == []
+
+
+def test_pods_that_prefer_separate_nodes_need_several_new_ones(scale_down):
+    (blocker,) = scale_down(*web("aab", **PREFERS_APART))["blockers"]
+    assert (blocker["code"], blocker["value"], blocker["condition"]) == ("several-new-nodes", "2", "")
+
+
+def test_limits_of_the_node_pool_are_named(scale_down):
+    (blocker,) = scale_down(*web(cpu="3"), node_pool=pool(ON_DEMAND, limits={"cpu": "4"}))["blockers"]
+    assert (blocker["code"], blocker["field"]) == ("no-other-node", "spec.limits")
+
+
+@pytest.mark.parametrize(("price", "codes", "replacement"), [(0.5, [], "other"), (1, ["no-cheaper-node"], "")])
+def test_node_is_replaced_only_by_a_cheaper_one(scale_down, price, codes, replacement):
+    types = catalogue("a", "m5.xlarge")
+    types["shapes"] += catalogue("a", "other", pricePerHour=price)["shapes"]
+    result = scale_down(*web(cpu="3"), types=types)
+    assert ([blocker["code"] for blocker in result["blockers"]], result["replacement"]) == (codes, replacement)
+
+
+def test_plan_shrink_lists_what_keeps_every_node(ask):
+    cluster = [*NODES, *managed("c", "a"), pool(ON_DEMAND), *web(affinity={"podAntiAffinity": {REQUIRED: [WEB]}})]
+    cluster.append(replica("full", "c", cpu="4"))
+    _, report = ask("plan --shrink -c c.json", c=cluster)
+    fields = {result["node"]: [blocker["field"] for blocker in result["blockers"]] for result in report["scaleDown"]}
+    pinned, full = ["spec.affinity.podAntiAffinity"], ["spec.containers[].resources.requests"]
+    assert fields == {"a": pinned, "b": pinned, "c": full}
+    assert cli.run("plan", "--shrink", "-c", "c.json", "-o", "markdown").stdout.count("required pod anti") == 1
+
+
+def test_pods_are_tried_on_the_other_nodes_even_without_node_pools(ask):
+    (result,) = ask("drain a -c c.json", c=[*NODES, *web(cpu="3")])[1]["scaleDown"]
+    assert [(blocker["code"], bool(blocker["condition"])) for blocker in result["blockers"]] == [
+        ("no-other-node", True)
+    ]
