@@ -169,6 +169,10 @@ def patched(objects, kind, part, **fields):
 
 
 GRACE = {"terminationGracePeriod": "1h"}
+WITH_PDB = [
+    *protected("false"),
+    manifest("policy/v1", "PodDisruptionBudget", "db", maxUnavailable=0, selector={"matchLabels": {"app": "db"}}),
+]
 DRIFT = {
     "pod": (cluster(pool(), *protected()), 2, False),
     "pod without its NodePool": (cluster(*protected()), 2, True),
@@ -176,6 +180,9 @@ DRIFT = {
     "pod that finishes": (cluster(pool(), *protected(restartPolicy="Never")), None, True),
     "grace period": (patched(cluster(pool(), *protected()), "NodeClaim", "spec", **GRACE), None, True),
     "grace period for new nodes only": (cluster(pool(template=GRACE), *protected()), 2, False),
+    "PDB": (cluster(pool(), *WITH_PDB), 2, False),
+    "PDB and grace period": (patched(cluster(pool(), *WITH_PDB), "NodeClaim", "spec", **GRACE), None, True),
+    "PDB and grace period for new nodes only": (cluster(pool(template=GRACE), *WITH_PDB), 2, False),
     "node": (patched(cluster(pool()), "Node", "metadata", annotations={DO_NOT_DISRUPT: "true"}), 1, False),
     "budget": (with_budget(nodes="0%"), 1, False),
     "drift budget": (with_budget(nodes="0", reasons=["Drifted"]), 1, False),

@@ -169,9 +169,31 @@ class UpgradeSimulation(DrainSimulation):
         _cordon(api_state, nodes)
         self.nodes, start_seconds = tuple(node.name for node in nodes), simulator.loop.seconds
         pods = self._evict(self.nodes)
+        if NODE_POOL in nodes[0].metadata.labels:
+            self._outlast_pdbs(nodes)
         terminating_pods = [pod.full_name for pod in api_state.pods_on(self.nodes) if pod.is_terminating]
         drain_seconds = simulator.loop.seconds - start_seconds
         self.steps.append(UpgradeStep(pool, surge_nodes, nodes, removes_surge, pods, drain_seconds, terminating_pods))
+
+    def _outlast_pdbs(self, nodes: Sequence[Node]) -> None:
+        """Delete the pods that PDBs protect, as Karpenter does once a node's terminationGracePeriod is over."""
+        from kschedctl.whatif.disruption.upgrade_karpenter import termination_grace_periods
+
+        blocked_pods = self.pdb_blocked_pods
+        grace_periods = termination_grace_periods(self.api_state, nodes) if blocked_pods else {}
+        if not (expiring_pods := [drained_pod for drained_pod in blocked_pods if drained_pod.node in grace_periods]):
+            return
+        self.waves += 1
+        for drained_pod in expiring_pods:
+            drained_pod.wave, drained_pod.deletion = self.waves, self.api_state.evict_pod(drained_pod.pod)
+            pdb_names = " and ".join(pdb.name for pdb in drained_pod.blocking_pdbs)
+            obstacle_text = (
+                f"PDB {pdb_names} blocks evictions until the terminationGracePeriod of "
+                f"{grace_periods[drained_pod.node]} ends and Karpenter deletes its pods anyway"
+            )
+            self.karpenter_obstacles[obstacle_text] = False
+        self.simulator.settle()
+        self.tasks = self.simulator.tasks
 
     def _complete_step(
         self, take_nodes_down: Callable[[ApiState], None], finish_replacement: Callable[[ApiState], None]

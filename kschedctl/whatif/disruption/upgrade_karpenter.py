@@ -59,6 +59,21 @@ def _capacity(node: Node) -> Amounts:
     return parse_amounts(node.status.capacity or node.status.allocatable) | {NODES: NANOS_PER_UNIT}
 
 
+def termination_grace_periods(api_state: ApiState, nodes: Sequence[Node]) -> dict[str, str]:
+    """Return how long Karpenter drains each node before it deletes the remaining pods, if that is limited.
+
+    A NodeClaim keeps the value that its NodePool had when it was created.
+    """
+    spec_by_provider_id = {claim.status.provider_id: claim.spec for claim in api_state.all(NodeClaim)}
+    grace_periods = {}
+    for node in nodes:
+        node_pool = api_state.find(NodePool, node.metadata.labels.get(NODE_POOL, "")) or NodePool()
+        spec = spec_by_provider_id.get(node.spec.provider_id, node_pool.spec.template.spec)
+        if spec.termination_grace_period:
+            grace_periods[node.name] = spec.termination_grace_period
+    return grace_periods
+
+
 def drift_obstacles(api_state: ApiState, nodes: Sequence[Node]) -> Iterator[tuple[str, bool]]:
     """Yield what keeps Karpenter from replacing nodes of one NodePool, and whether it lasts until a user acts."""
     assert api_state.session is not None
@@ -76,16 +91,13 @@ def drift_obstacles(api_state: ApiState, nodes: Sequence[Node]) -> Iterator[tupl
             yield f"NodePool {node_pool.name} has a disruption budget of 0{schedule_text}", not schedule_text
     permanent_blockers = [node.name for node in nodes if node.metadata.annotations.get(DO_NOT_DISRUPT) == "true"]
     temporary_blockers: list[str] = []
-    claim_by_provider_id = {node_claim.status.provider_id: node_claim.spec for node_claim in api_state.all(NodeClaim)}
-    claim_spec_by_node = {
-        node.name: claim_by_provider_id.get(node.spec.provider_id, node_pool.spec.template.spec) for node in nodes
-    }
+    grace_period_by_node = termination_grace_periods(api_state, nodes)
     for pod in api_state.pods_on(node_names):
         if not pod.is_terminating and has_do_not_disrupt(pod, now):
             is_temporary = (
                 pod.metadata.annotations[DO_NOT_DISRUPT] != "true"
                 or pod.spec.restart_policy in ("Never", "OnFailure")
-                or claim_spec_by_node[pod.spec.node_name].termination_grace_period
+                or pod.spec.node_name in grace_period_by_node
             )
             (temporary_blockers if is_temporary else permanent_blockers).append(pod.full_name)
     for annotated_names in filter(None, (permanent_blockers, temporary_blockers)):
