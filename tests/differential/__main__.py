@@ -22,20 +22,35 @@ def read_records(path: Path) -> list[dict]:
 
 
 def _record(options):
+    options.records.mkdir(parents=True, exist_ok=True)
+    _run(options, range(options.start, options.start + options.count), lambda recorder, seed: recorder.record(seed))
+    return 0
+
+
+def _rerun(options):
+    def add_run(recorder, seed):
+        record = json.loads((options.records / f"{seed}.json").read_text())
+        return record | {"reruns": [*record.get("reruns", ()), recorder.rerun(record)]}
+
+    _run(options, [record["seed"] for record in _selected_records(options)] * options.count, add_run)
+    return 0
+
+
+def _run(options, seeds, make_record):
     from tests.e2e.control_plane import ControlPlane
 
     from .record import FLAGS, Recorder, UnusableScenarioError
 
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    options.records.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as logs, ControlPlane(options.binaries.resolve(), Path(logs), FLAGS) as plane:
         recorder = Recorder(plane)
-        for seed in range(options.start, options.start + options.count):
+        for seed in seeds:
             try:
-                (options.records / f"{seed}.json").write_text(json.dumps(recorder.record(seed)))
+                record = make_record(recorder, seed)
             except UnusableScenarioError as error:
                 print(f"{seed}: skipped, as {error}", flush=True)
-    return 0
+            else:
+                (options.records / f"{seed}.json").write_text(json.dumps(record))
 
 
 def _compare(options):
@@ -74,6 +89,7 @@ def main():
     commands = parser.add_subparsers(required=True)
     for name, run, description in (
         ("record", _record, "Run scenarios on a control plane."),
+        ("rerun", _rerun, "Repeat recorded scenarios from the same placement."),
         ("compare", _compare, "Print the disagreements and totals. Exit with 1 after a false pass."),
         ("extract", _extract, "Write the inputs of scenarios, and print their commands."),
         ("pack", _pack, "Write records to one compressed file."),
@@ -81,10 +97,11 @@ def main():
         command = commands.add_parser(name, help=description)
         command.set_defaults(run=run)
         command.add_argument("records", type=Path, help="a directory of records, or a packed file")
-        if run is _record:
+        if run in (_record, _rerun):
             command.add_argument("--binaries", type=Path, required=True, help="the directory with the servers")
+            command.add_argument("--count", type=int, required=True, help="how many scenarios, or reruns of each")
+        if run is _record:
             command.add_argument("--start", type=int, default=1, help="the first seed")
-            command.add_argument("--count", type=int, default=100)
         else:
             command.add_argument("--seeds", type=int, nargs="+", help="default: all")
         if run in (_extract, _pack):

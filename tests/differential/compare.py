@@ -21,14 +21,24 @@ _UNSCHEDULED_GROUPS = ("pending", "notCreated", "refused")
 
 @dataclass(frozen=True)
 class Outcome:
-    """Whether a change succeeds, the workloads that it leaves short of pods, and the ids of the unknowns."""
+    """Whether a change succeeds, and the workloads that it leaves short of pods.
+
+    A prediction has the ids of its unknowns. A real outcome `varies` if a rerun had the other verdict.
+    """
 
     passes: bool
     short: frozenset[str]
     unknowns: frozenset[str] = frozenset()
+    varies: bool = False
 
 
 def real_outcome(record) -> Outcome:
+    first, *reruns = (_run_outcome(record | run) for run in ({}, *record.get("reruns", ())))
+    varies = any(rerun.passes != first.passes for rerun in reruns)
+    return Outcome(first.passes and not varies, first.short, varies=varies)
+
+
+def _run_outcome(record):
     """A drain answers for the pods that it evicts; a release for its own workloads and for every pending pod."""
     before, after = record["before"], record["after"]
     short = {name for name in before if _lacking(after[name]) > _lacking(before[name])}
@@ -62,9 +72,9 @@ def predicted_outcome(record, directory: Path) -> Outcome:
 
 
 def classify(real: Outcome, predicted: Outcome) -> str:
-    """Name the pair of verdicts. A pass with an unknown is not a pass in strict mode."""
+    """Name the pair of verdicts. A pass with an unknown is no pass, and neither is a real outcome that varies."""
     if predicted.passes and predicted.unknowns:
-        return "unknown, succeeds" if real.passes else "unknown, fails"
+        return f"unknown, {'succeeds' if real.passes else 'varies' if real.varies else 'fails'}"
     if predicted.passes:
         return "both pass" if real.passes else "false pass"
     return "false alarm" if real.passes else "both fail"
@@ -77,6 +87,10 @@ def summary(pairs: list[tuple[Outcome, Outcome]]) -> str:
         "Agreeing verdicts, unknowns left out": (counts["both pass"] + counts["both fail"], len(decided)),
         "Agreeing exit codes": (sum(real.passes == predicted.passes for real, predicted in pairs), len(pairs)),
         "Same short workloads": (sum(real.short == predicted.short for real, predicted in pairs), len(pairs)),
+        "False alarms that name an unknown": (
+            sum(classify(*pair) == "false alarm" and bool(pair[1].unknowns) for pair in pairs),
+            counts["false alarm"],
+        ),
         "Successes that are unknown": (counts["unknown, succeeds"], sum(real.passes for real, _ in pairs)),
     }
     lines = [f"{len(pairs)} scenarios: " + "; ".join(f"{name}: {count}" for name, count in sorted(counts.items()))]

@@ -51,6 +51,10 @@ _PATHS = {  # in the order of deletion
     "Event": "/api/v1/{}events?fieldSelector=type=Warning",
 }
 _KEPT_KINDS = ("StorageClass", "PriorityClass", "Namespace", "ServiceAccount", "Event")
+_RESTORED_KINDS = (
+    *("Node", "StorageClass", "PriorityClass", "PersistentVolumeClaim", "PersistentVolume", "Pod"),
+    *("ResourceQuota", "ControllerRevision", "ReplicaSet", *WORKLOAD_KINDS, "PodDisruptionBudget"),
+)
 _MAX_SECONDS = 240
 
 
@@ -70,12 +74,23 @@ class Recorder:
         change = self._build(seed)
         before = self._workloads()
         record = {"seed": seed, **change, "takenAt": timestamp(), "cluster": self._dump(), "before": before}
+        return record | self._make_change(record)
+
+    def rerun(self, record) -> dict:
+        """Make a recorded change again from the same placement, with other start and stop times."""
+        self._clear()
+        self._restore(record["cluster"], f"{record['seed']}.{len(record.get('reruns', ()))}")
+        if self._workloads() != record["before"]:
+            raise UnusableScenarioError("the starting state cannot be restored")
+        return self._make_change(record)
+
+    def _make_change(self, record):
         self._kubelet.preempted.clear()
         self._kubelet.pace = "timed"
-        kubectl = self._drain(change["drain"]) if "drain" in change else self._apply(change["release"])
+        kubectl = self._drain(record["drain"]) if "drain" in record else self._apply(record["release"])
         after = self._converge()
         victims = sorted({_owner(pod) for pod in self._kubelet.preempted.values()})
-        return record | {"kubectl": kubectl, "after": after, "preempted": victims}
+        return {"kubectl": kubectl, "after": after, "preempted": victims}
 
     # The starting state
 
@@ -93,8 +108,7 @@ class Recorder:
 
     def _build(self, seed):
         objects = generate.cluster(seed)
-        nodes = [item["metadata"] for item in objects if item["kind"] == "Node"]
-        self._kubelet.reset(seed, {node["name"]: node["labels"][m.ZONE] for node in nodes})
+        self._kubelet.reset(seed, _zones(objects))
         for item in objects:
             self._put(item)
             if item["kind"] == "DaemonSet":  # its pods need their nodes before those fill up
@@ -106,6 +120,29 @@ class Recorder:
         change = generate.change(seed, objects)
         self._cause_trouble(change["trouble"], change["troubled"], change.pop("earlier"))
         return change
+
+    def _restore(self, dump, seed):
+        """Create the objects without owners, pods before controllers, so that each controller adopts its pods."""
+        self._kubelet.reset(seed, _zones(dump))
+        self._kubelet.pace = "frozen"
+        for item in sorted((item for item in dump if item["kind"] in _RESTORED_KINDS), key=_restore_order):
+            metadata, body = item["metadata"], copy.deepcopy(item)
+            body["metadata"] = {
+                f: metadata[f] for f in ("name", "namespace", "labels", "annotations") if f in metadata
+            }
+            if item["kind"] == "Job":
+                body["spec"]["manualSelector"] = True
+            elif item["kind"] == "PersistentVolume":
+                del body["spec"]["claimRef"]["uid"]
+            path = _path(item["kind"], metadata.get("namespace"))
+            if not metadata["name"].startswith("system-"):
+                self._plane.request("POST", path, body, allow=(409,))
+            if item["kind"] == "Pod" and "nodeName" in item["spec"]:
+                self._plane.request("PATCH", f"{pod_path(item)}/status", {"status": item["status"]})
+                if is_terminating(item):
+                    self._plane.request("DELETE", pod_path(item))
+        self._plane.wait("quota usage", lambda: all(item["status"] for item in self._list("ResourceQuota")))
+        self._settle(1)
 
     def _shrink_to_fit(self, objects):
         for _ in range(4):
@@ -246,6 +283,16 @@ class Recorder:
     def _list(self, kind):
         response = self._plane.request("GET", _path(kind)).json()
         return [{"apiVersion": response["apiVersion"], "kind": kind, **item} for item in response["items"]]
+
+
+def _restore_order(item):
+    """Pending pods follow bound ones, and a default PriorityClass follows the pods that predate it."""
+    kind = "ResourceQuota" if item.get("globalDefault") else item["kind"]
+    return _RESTORED_KINDS.index(kind), "nodeName" not in item.get("spec", {})
+
+
+def _zones(objects):
+    return {item["metadata"]["name"]: item["metadata"]["labels"][m.ZONE] for item in objects if item["kind"] == "Node"}
 
 
 def _is_current(item, pods):
