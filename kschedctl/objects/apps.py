@@ -261,10 +261,9 @@ class CronJobSpec(KubeObject, frozen=True):
 
     suspend: bool | None = None
     job_template: JobTemplateSpec = JobTemplateSpec()
+    concurrency_policy: str = ""
 
-    unread_fields = (
-        "concurrencyPolicy failedJobsHistoryLimit schedule startingDeadlineSeconds successfulJobsHistoryLimit timeZone"
-    )
+    unread_fields = "failedJobsHistoryLimit schedule startingDeadlineSeconds successfulJobsHistoryLimit timeZone"
 
 
 class CronJob(TopLevel, frozen=True):

@@ -18,7 +18,7 @@ from kschedctl.objects.dra import DeviceClass, ResourceClaim
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import Condition, TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -66,6 +66,7 @@ class AppliedWorkload(Struct, frozen=True):
         old: The pods that its rollout had to replace at that time.
         rolls: Whether its template changed, so that a rollout starts.
         scaled: Whether it was scaled after it was applied.
+        template: The template in the manifest. A paused Deployment is stored with that of its pods.
     """
 
     rollout: RolloutMode
@@ -73,6 +74,7 @@ class AppliedWorkload(Struct, frozen=True):
     old: tuple[Pod, ...] = ()
     rolls: bool = False
     scaled: bool = False
+    template: PodTemplateSpec | None = None
 
 
 class WatchEvents(Struct):

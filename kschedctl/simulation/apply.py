@@ -108,6 +108,7 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
         old_workload = with_rollback_template(
             old_workload, pod_template(workload), api_state.replica_sets_of(old_workload)
         )
+    template = pod_template(workload)
     workload = with_default_queue(_with_live_state(workload, old_workload), old_workload, api_state.find)
     display_key, pods = user_facing_key(workload), _old_pods(api_state, workload)
     if rollout_mode is RolloutMode.ROLLING and (
@@ -132,7 +133,7 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
         delete_old_pods(api_state, workload)
     api_state.put(workload)
     applied_workload = api_state.deployed[workload_key(workload)] = AppliedWorkload(
-        rollout_mode, old_workload, tuple(pods) if starts_rollout else (), starts_rollout
+        rollout_mode, old_workload, tuple(pods) if starts_rollout else (), starts_rollout, template=template
     )
     is_unchanged = is_unchanged and not pods_left_to_roll(api_state, workload, applied_workload)
     if no_op_note := _no_op_reason(api_state, workload, is_unchanged_rollout=is_unchanged):

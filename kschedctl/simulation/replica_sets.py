@@ -6,17 +6,17 @@ from collections.abc import Iterable, Sequence
 from itertools import islice
 
 from kschedctl.objects.apps import Deployment, ReplicaSet
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.simulation.store import pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.workloads import Workload, generated_names
+from kschedctl.workloads import Workload, generated_names, replica_count
 from kschedctl.workloads.deletion_order import replica_deletion_order
-from kschedctl.workloads.deployment import ReplicaSetSize, is_rolling_update, scale
+from kschedctl.workloads.deployment import ReplicaSetSize, is_rolling_update, is_scaling_event, scale
 from kschedctl.workloads.limits import split_pod_count
 from kschedctl.workloads.replacement_pods import template_node_name
-from kschedctl.workloads.replica_sets import expand_replicas
+from kschedctl.workloads.replica_sets import expand_replicas, is_same_template
 
 _SIMULATED = "9999"
 """Sorts after every creation timestamp."""
@@ -62,8 +62,13 @@ def add_replicas(api_state: ApiState, pods: Sequence[Pod], size: int) -> list[Tr
     ]
 
 
-def scale_proportionally(api_state: ApiState, workload: Workload, previous: Workload | None) -> bool:
-    """Resize the ReplicaSets of a Deployment in the middle of a rollout. Return False for any other workload."""
+def scale_proportionally(
+    api_state: ApiState, workload: Workload, previous: Workload | None, template: PodTemplateSpec | None = None
+) -> bool:
+    """Resize the ReplicaSets of a Deployment in the middle of a rollout. Return False for any other workload.
+
+    `template` is the applied one, if `workload` is paused and has another.
+    """
     if not (isinstance(workload, Deployment) and isinstance(previous, Deployment) and is_rolling_update(workload)):
         return False
     active_pods = list(filter(api_state.is_active, api_state.pods_of(workload)))
@@ -71,12 +76,31 @@ def scale_proportionally(api_state: ApiState, workload: Workload, previous: Work
     if len(replica_sets) < 2:
         return False
     sizes = [ReplicaSetSize(len(pods), 0) for pods in replica_sets]
-    scale(workload, previous, sizes)
+    template = template or workload.spec.template
+    saturated_pods = next((pods for pods in replica_sets if _is_saturated(api_state, workload, template, pods)), None)
+    if saturated_pods is None or is_scaling_event(workload, previous):
+        scale(workload, previous, sizes)
+    else:
+        sizes = [ReplicaSetSize(len(pods) if pods is saturated_pods else 0, 0) for pods in replica_sets]
     for pods, size in zip(replica_sets, sizes, strict=True):
         for pod in get_pods_to_delete(api_state, pods, size.replicas, active_pods):
             api_state.remove(pod)
         add_replicas(api_state, pods, size.replicas)
     return True
+
+
+def _is_saturated(api_state: ApiState, deployment: Deployment, template: PodTemplateSpec, pods: Sequence[Pod]) -> bool:
+    """Return whether the pods are of the new ReplicaSet, and all of the Deployment's replicas, and available."""
+    replica_set = api_state.find(ReplicaSet, _owner_name(pods[0]), deployment.namespace)
+    return (
+        len(pods) == replica_count(deployment)
+        and all(map(api_state.is_available, pods))
+        and replica_set is not None
+        and is_same_template(template, replica_set.spec.template)
+        # Revisions that differ only in fields which a snapshot drops cannot be told apart.
+        and sum(is_same_template(template, other.spec.template) for other in api_state.replica_sets_of(deployment))
+        == 1
+    )
 
 
 def _owner_name(pod: Pod) -> str:

@@ -208,7 +208,7 @@ def start_simulator(
     with paused_gc():
         # Pods are not counted against the nodes' pod limits if an autoscaler may add nodes.
         configuration = None if base_session.autoscaling.enabled else base_session.scheduler.configuration
-        api_state = build_api_state(base_session.objects, spec, configuration)
+        api_state = build_api_state(base_session.objects, spec, configuration, session=base_session)
         simulator = Simulator.start(api_state, base_session, options, pending=pending)
     if spec.measures_slack:
         simulator.measure_slack()
@@ -227,13 +227,17 @@ def build_api_state(
     configuration: SchedulerConfiguration | None = None,
     *,
     runs_in_phases: bool = True,
+    session: Session | None = None,
 ) -> ApiState:
     """Return the objects after a plan's manifests and changes, before any controller has reconciled them.
 
     `spec.counts` applies only with a `configuration`. Without `runs_in_phases`, hooks and sync waves start together.
+    The `session` supplies the snapshot's time, by which a scale-down ranks pods.
     """
     api_state = ApiState(objects)
     api_state.order = spec.order
+    if session is not None:
+        api_state.configure(session)
     # A replay is not idle until its end, so it cannot wait for hooks.
     install_release(
         api_state,

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.pod import Pod
 from kschedctl.products.platforms import FARGATE_SCHEDULER
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
 from kschedctl.simulation.apply import pods_left_to_roll
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.daemon_set import DaemonSetRollout
@@ -15,6 +15,7 @@ from kschedctl.simulation.controllers.deployment import DeploymentRollout
 from kschedctl.simulation.controllers.rollout import RecreateRollout, WorkloadRollout
 from kschedctl.simulation.controllers.stateful_set import StatefulSetRollout
 from kschedctl.simulation.modes import RolloutMode
+from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.replica_sets import scale_proportionally
 from kschedctl.simulation.replicas import condemned_pods, create_expansion, create_missing_pods, delete_surplus_pods
 from kschedctl.workloads import Expansion, Workload, WorkloadKey, expand, workload_key
@@ -101,10 +102,15 @@ class WorkloadController(Controller):
             else pods_left_to_roll(api_state, workload, applied_workload)
         )
         if not old_pods and _is_scale_only(workload, applied_workload):
-            if not (is_paused(workload) and scale_proportionally(api_state, workload, applied_workload.before)):
+            if not (
+                is_paused(workload)
+                and scale_proportionally(api_state, workload, applied_workload.before, applied_workload.template)
+            ):
                 delete_surplus_pods(api_state, workload, is_graceful=True)
                 self._finish_scaling(api_state, workload)
             return
+        if isinstance(workload, CronJob) and applied_workload.rollout is RolloutMode.ROLLING:
+            _end_previous_runs(api_state, workload)
         expansion = _expand_applied_workload(api_state, workload, applied_workload, old_pods)
         create_expansion(
             api_state, workload, Expansion((), expansion.others, expansion.counted) if old_pods else expansion
@@ -131,6 +137,16 @@ def _new_rollout(
             return DaemonSetRollout(api_state, workload, new_pods, updated_pods)
         case _:
             return RecreateRollout(api_state, workload, new_pods, updated_pods)
+
+
+def _end_previous_runs(api_state: ApiState, cron_job: CronJob) -> None:
+    """Follow upstream syncCronJob: with Forbid the next run waits for the running one, and Replace deletes it."""
+    policy = cron_job.spec.concurrency_policy
+    if policy not in ("Forbid", "Replace") or cron_job.spec.suspend or not (pods := api_state.pods_of(cron_job)):
+        return
+    api_state.notes.append(f"{workload_key(cron_job)}: the next run takes the place of the running one ({policy})")
+    for pod in pods:
+        api_state.delete_pod(pod, shutdown_mode(api_state, pod) if policy == "Replace" else ShutdownMode.IMMEDIATE)
 
 
 def _is_scale_only(workload: Workload, applied_workload: AppliedWorkload) -> bool:

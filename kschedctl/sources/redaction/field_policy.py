@@ -89,6 +89,7 @@ KEPT: Final = MappingProxyType(
         apps.DaemonSetUpdateStrategy: ("type",),
         apps.RollingUpdateDaemonSet: ("max_unavailable", "max_surge"),
         apps.JobSpec: ("completion_mode", "pod_replacement_policy"),
+        apps.CronJobSpec: ("concurrency_policy",),
         apps.PodFailureRule: ("action",),
         apps.PodConditionPattern: ("type", "status"),
         apps.JobStatus: ("completed_indexes", "failed_indexes", "start_time"),
