@@ -53,7 +53,7 @@ _PATHS = {  # in the order of deletion
 _KEPT_KINDS = ("StorageClass", "PriorityClass", "Namespace", "ServiceAccount", "Event")
 _RESTORED_KINDS = (
     *("Node", "StorageClass", "PriorityClass", "PersistentVolumeClaim", "PersistentVolume", "Pod"),
-    *("ResourceQuota", "ControllerRevision", "ReplicaSet", *WORKLOAD_KINDS, "PodDisruptionBudget"),
+    *("ResourceQuota", "ReplicaSet", *WORKLOAD_KINDS, "PodDisruptionBudget"),
 )
 _MAX_SECONDS = 240
 
