@@ -16,6 +16,7 @@ from msgspec import field
 from kschedctl.errors import InputError
 from kschedctl.objects.kind_names import suggest_kind
 from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, KIND_BY_GVK, Kind
+from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import with_digest
@@ -242,7 +243,8 @@ class ObjectCollector(CollectedObjects):
         try:
             obj = decode_auxiliary(raw_object, kind) if kind.auxiliary else decode(raw_object, kind.type)
         except SchemaMismatchError as error:
-            if kind.auxiliary and not self.check_fields:
+            # Without one of Kueue's objects, a queue would seem to have less quota, or more.
+            if kind.auxiliary and not self.check_fields and kind.group != KUEUE_GROUP:
                 self.notes.append(malformed_note(raw_object, kind, error))
                 return
             for mismatch in error.mismatches:

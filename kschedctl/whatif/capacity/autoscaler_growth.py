@@ -21,6 +21,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.headroom import Headroom, without_headroom
+from kschedctl.workloads.limits import SUPPORTED_PODS
 
 _FIRST_BATCH: Final = 128
 _MAX_PODS: Final = 5000
@@ -98,7 +99,7 @@ class ClusterGrowth:
             if any(pod_record is None for pod_record in next_pods):
                 fill_result.exhausted = True
                 return []
-            admitted_pods = NewPods(session).admit(list(filter(None, next_pods)))
+            admitted_pods = NewPods(session, SUPPORTED_PODS).admit(list(filter(None, next_pods)))
             with Simulator.attach(session).fork() as forked_simulator:
                 for pod_record in (pod_record for pod_record in admitted_pods if isinstance(pod_record, PodRecord)):
                     GroupMembers.for_cluster(session.cluster).add_queued_pod(pod_record)
