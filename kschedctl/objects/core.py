@@ -13,17 +13,35 @@ class Namespace(TopLevel, frozen=True):
     unread_fields = "spec"
 
 
+class ServicePort(KubeObject, frozen=True):
+    """A port of a Service."""
+
+    port: Int32 = 0
+    protocol: str = ""
+
+    unread_fields = "appProtocol name nodePort targetPort"
+
+
 class ServiceSpec(KubeObject, frozen=True):
-    """`spec` of a service."""
+    """`spec` of a service. Snapshots store only the selector."""
 
     selector: dict[str, str] | None = None
+    type: str = ""
+    load_balancer_class: str = ""
+    ports: tuple[ServicePort, ...] = ()
 
     unread_fields = (
         "allocateLoadBalancerNodePorts clusterIP clusterIPs externalIPs externalName "
         "externalTrafficPolicy healthCheckNodePort internalTrafficPolicy ipFamilies ipFamilyPolicy "
-        "loadBalancerClass loadBalancerIP loadBalancerSourceRanges ports publishNotReadyAddresses "
-        "sessionAffinity sessionAffinityConfig trafficDistribution type"
+        "loadBalancerIP loadBalancerSourceRanges publishNotReadyAddresses "
+        "sessionAffinity sessionAffinityConfig trafficDistribution"
     )
+
+    @property
+    def load_balancer_ports(self) -> set[tuple[str, int]]:
+        """The protocol and number of each port that the cluster's default load balancer serves."""
+        is_served = self.type == "LoadBalancer" and not self.load_balancer_class
+        return {(port.protocol or "TCP", port.port) for port in self.ports if is_served and port.port}
 
 
 class Service(TopLevel, frozen=True):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.objects.meta import Int32, KubeObject, ResourceList, TopLevel
+from kschedctl.objects.meta import Int32, KubeObject, OpaqueField, ResourceList, TopLevel
 
 KEDA_PAUSED: Final = "autoscaling.keda.sh/paused"
 KEDA_PAUSED_REPLICAS: Final = "autoscaling.keda.sh/paused-replicas"
@@ -50,16 +50,40 @@ class KedaFallback(KubeObject, frozen=True):
         return self.behavior not in ("currentReplicas", "currentReplicasIfLower", "scalingModifiers")
 
 
+class KedaTriggerMetadata(OpaqueField, frozen=True):
+    """The settings of a trigger. They can hold credentials, so only a cron trigger's count is read."""
+
+    desired_replicas: Int32 | str = 0
+
+
+class KedaTrigger(OpaqueField, frozen=True):
+    """One entry of `spec.triggers`."""
+
+    metadata: KedaTriggerMetadata = KedaTriggerMetadata()
+
+    @property
+    def desired_replicas(self) -> int:
+        """The count during a cron trigger's window, or 0."""
+        text = str(self.metadata.desired_replicas)
+        return int(text) if text.isascii() and text.isdecimal() and len(text) < 10 else 0
+
+
 class ScaledObjectSpec(KubeObject, frozen=True):
-    """`spec` of a ScaledObject. Triggers can hold credentials and are not read."""
+    """`spec` of a ScaledObject."""
 
     scale_target_ref: AutoscalerTarget = AutoscalerTarget()
     min_replica_count: Int32 = 0
     max_replica_count: Int32 | None = None
     idle_replica_count: Int32 | None = None
     fallback: KedaFallback | None = None
+    triggers: tuple[KedaTrigger, ...] = ()
 
-    unread_fields = "advanced cooldownPeriod initialCooldownPeriod pollingInterval triggers"
+    unread_fields = "advanced cooldownPeriod initialCooldownPeriod pollingInterval"
+
+    @property
+    def scheduled_replicas(self) -> int:
+        """The highest count that a cron trigger asks for, or 0."""
+        return max((trigger.desired_replicas for trigger in self.triggers), default=0)
 
     @property
     def maximum(self) -> int:

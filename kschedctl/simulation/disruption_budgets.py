@@ -14,6 +14,7 @@ from kschedctl.objects.meta import OwnerReference
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import NOTHING, Selector, SelectorError, parse_label_selector
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.operator_budgets import is_lifted, lifting_rule
 from kschedctl.simulation.store import Key, Store
 from kschedctl.workloads import replica_count
 from kschedctl.workloads.readiness import is_ready
@@ -117,6 +118,7 @@ class DisruptionBudgets:
             pdb_state
             for pdb_state in pdb_states
             if self._last_status_inputs.get(pdb_state) == self._status_inputs(pdb_state)
+            and lifting_rule(pdb_state.source) is None  # its operator looks at other pods
         }
 
     def _status_inputs(self, pdb_state: PdbState) -> object:
@@ -140,7 +142,11 @@ class DisruptionBudgets:
                 (candidate_pdb for candidate_pdb in candidate_pdbs if candidate_pdb.selects(pod)),
                 key=lambda pdb_state: pdb_state.name,
             )
-        return [self._sync_status(pdb_state) for pdb_state in self._pdbs_by_labels[labels_key]]
+        return [
+            self._sync_status(pdb_state)
+            for pdb_state in self._pdbs_by_labels[labels_key]
+            if not is_lifted(self._api_state, pdb_state.source, pod)
+        ]
 
     def refusing(self, pod: Pod) -> list[PdbState]:
         """Return the PDBs that block a pod's eviction. The Eviction API always rejects a pod that has several."""

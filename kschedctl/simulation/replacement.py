@@ -15,6 +15,7 @@ from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec, PodStatus
 from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.products.pod_controllers import is_node_agent
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import Deletion
 from kschedctl.workloads.controllers import is_static_pod
@@ -39,7 +40,7 @@ def replacement_for(store: Store, deletion: Deletion, *, is_deleted: bool) -> Po
     `podReplacementPolicy: Failed` wait until it is gone.
     """
     pod, owner = deletion.pod, deletion.pod.metadata.controller
-    if owner is None or deletion.replacement is not None or is_static_pod(pod):
+    if owner is None or deletion.replacement is not None or is_static_pod(pod) or is_node_agent(owner):
         return None
     if owner.kind == "DaemonSet":
         return _replacement_daemon_pod(store, pod, owner.name) if is_deleted else None

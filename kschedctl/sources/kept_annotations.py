@@ -11,6 +11,7 @@ from kschedctl.objects.kueue import MIN_PARALLELISM, POD_GROUP_SIZE, TOPOLOGY_AN
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP_ANNOTATION
 from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS
 from kschedctl.products.platforms import AUTOPILOT_ANNOTATION
+from kschedctl.products.pod_controllers import GANG_ANNOTATION_KEYS
 from kschedctl.products.scaling_annotations import SCALING_SWITCHES
 from kschedctl.products.sidecar_injectors import INJECTION_ANNOTATIONS
 
@@ -34,6 +35,7 @@ KEPT_ANNOTATIONS = frozenset(
         "scheduler.alpha.kubernetes.io/defaultTolerations",
         *NODE_SELECTOR_ANNOTATIONS,
         *INJECTION_ANNOTATIONS,
+        *GANG_ANNOTATION_KEYS,
         AUTOPILOT_ANNOTATION,
         *(MIN_PARALLELISM, POD_GROUP_SIZE, *TOPOLOGY_ANNOTATIONS),
         *(switch.key for switch in SCALING_SWITCHES),

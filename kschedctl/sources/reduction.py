@@ -15,6 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.containers import Container
+from kschedctl.objects.core import ServiceSpec
 from kschedctl.objects.meta import Condition, ObjectMeta, TimedCondition, TopLevel
 from kschedctl.objects.node import NodeStatus, NodeSystemInfo
 from kschedctl.objects.platforms import AksSchedulerSpec
@@ -23,6 +24,7 @@ from kschedctl.objects.pod_groups import WorkloadSpec
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED
 from kschedctl.objects.pod_volumes import AzureFile, Volume
 from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, VolumeAttributesClass
+from kschedctl.objects.workload_autoscalers import KedaTrigger, KedaTriggerMetadata, ScaledObjectSpec
 from kschedctl.sources.auxiliary_objects import embedded_configuration
 from kschedctl.sources.evidence import bounded
 from kschedctl.sources.field_types import ContainerKind, FieldType, field_types
@@ -235,6 +237,10 @@ _RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
     PodSpec: _reduce_pod_spec,
     NodeStatus: lambda status, _: replace(status, conditions=(), node_info=_reduce_node_info(status.node_info)),
     PersistentVolumeSpec: lambda spec, _: _reduce_volume_spec(spec),
+    ServiceSpec: lambda spec, _: ServiceSpec(spec.selector),
+    ScaledObjectSpec: lambda spec, _: replace(
+        spec, triggers=(KedaTrigger(KedaTriggerMetadata(spec.scheduled_replicas)),) if spec.scheduled_replicas else ()
+    ),
     StorageClass: lambda obj, _: replace(obj, parameters={}),
     VolumeAttributesClass: lambda obj, _: replace(obj, parameters={}),
     WorkloadSpec: lambda spec, _: replace(spec, pod_group_templates=(), composite_pod_group_templates=()),

@@ -197,7 +197,7 @@ class Cluster:
     def _eviction_is_denied(self, pod):
         eviction = m.manifest("policy/v1", "Eviction", pod["metadata"]["name"], self.namespace)
         path = f"{pod_path(pod)}/eviction?dryRun=All"
-        return self.plane.request("POST", path, eviction, allow=(404, 409, 429, 500)).status_code == 429
+        return self.plane.request("POST", path, eviction, allow=(403, 404, 409, 429, 500)).status_code == 429
 
     def _new_file(self, name):
         return self.directory / f"{next(self._file_numbers):02}-{name}"

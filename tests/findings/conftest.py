@@ -29,6 +29,8 @@ def run(in_tmp_path, capsys, monkeypatch):
             Path(f"{name}.json").write_text(json.dumps(data))
         if command in ("gate", "sweep"):
             arguments = [f"{command}.json", *(["--jobs", "1"] if command == "sweep" else [])]
+        elif command == "drain":
+            arguments = []
         else:
             own = {"plan": ["--catalogue", "catalogue.json"], "compare": ["--to-version", "1.37"]}
             arguments = ["-f", "m.json", *own.get(command, ()), *(["--drain", drain] if drain else ())]

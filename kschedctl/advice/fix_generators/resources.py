@@ -63,6 +63,8 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
         max_request -= max_request % 2**20
     spec, request = context.spec, context.requests[resource_name]
     new_spec = (_with_lower_request(spec, resource_name, max_request) if max_request else None) or spec
+    if _changes_injected_container(spec, new_spec, context.document):
+        return None
     operations = tuple(_resource_patch_operations(spec, new_spec, context.document, resource_name))
     if not operations or any(operation["value"] == "0" for operation in operations):
         return None
@@ -238,6 +240,22 @@ def quantity_text(resource_name: str, amount: int) -> str:
     return str(amount)
 
 
+def _container_index(document: dict[str, Any], json_field: str, name: str) -> int | None:
+    """Return a container's position in the manifest, which lacks those that a webhook injects."""
+    names = [container.get("name", "") for container in document["spec"].get(json_field) or ()]
+    return names.index(name) if name in names else None
+
+
+def _changes_injected_container(old_spec: PodSpec, new_spec: PodSpec, document: dict[str, Any]) -> bool:
+    return any(
+        old_container != new_container and _container_index(document, json_field, old_container.name) is None
+        for attribute, json_field in (("containers", "containers"), ("init_containers", "initContainers"))
+        for old_container, new_container in zip(
+            getattr(old_spec, attribute), getattr(new_spec, attribute), strict=True
+        )
+    )
+
+
 def _resource_patch_operations(
     old_spec: PodSpec, new_spec: PodSpec, document: dict[str, Any], resource_name: str
 ) -> Iterator[Operation]:
@@ -248,7 +266,9 @@ def _resource_patch_operations(
         )
     for spec_attribute, json_field in (("containers", "containers"), ("init_containers", "initContainers")):
         container_pairs = zip(getattr(old_spec, spec_attribute), getattr(new_spec, spec_attribute), strict=True)
-        for index, (old_container, new_container) in enumerate(container_pairs):
+        for old_container, new_container in container_pairs:
+            if (index := _container_index(document, json_field, old_container.name)) is None:
+                continue
             path = ("spec", json_field, index, "resources")
             for resources_field in ("requests", "limits"):
                 amount = getattr(new_container.resources, resources_field).get(resource_name)

@@ -16,12 +16,17 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.products.platforms import EKS_FARGATE, LIMITED_PRIORITIES
+from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.mutation.fargate import is_pinned_to_fargate
+from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.workload import pod_template
 
 PRIORITY_NEEDS_QUOTA = register(
@@ -39,6 +44,14 @@ PLATFORM_UNSUPPORTED = register(
     "A pod uses a feature that its serverless platform does not support.",
     "the platform cannot run {}",
     "Remove that setting, or run the workload on ordinary nodes",
+)
+LOAD_BALANCER_PORT = register(
+    "load-balancer-port",
+    Stage.SCHEDULE,
+    Weight.BLOCKER,
+    "A host port that a LoadBalancer Service needs is taken on every node. A note if its pods already exist.",
+    "{} gets no load balancer",
+    "Choose another port in the Service, or use type ClusterIP and an Ingress",
 )
 
 
@@ -134,3 +147,36 @@ def _storage_drivers(pod: AdmittedPod, objects: ObjectStore) -> Iterator[str]:
             yield volume.spec.csi.driver
         elif storage_class := objects.find(StorageClass, claim.spec.storage_class_name or ""):
             yield storage_class.provisioner
+
+
+@runs_on(CreatedPods)
+def load_balancer_pods(created: CreatedPods) -> Iterator[Finding]:
+    """Name the Service behind load balancer pods that find their host port taken."""
+    cluster = created.session.cluster
+    for row in HOST_PORT_BALANCERS:
+        records_by_service: dict[WorkloadKey, list[PodRecord]] = {}
+        for record in created.pods:
+            if name := record.pod.labels.get(row.name_label):
+                service = WorkloadKey("Service", record.pod.labels.get(row.namespace_label, ""), name)
+                records_by_service.setdefault(service, []).append(record)
+        for service, records in records_by_service.items():
+            if any(cluster.pods.node[record.id] >= 0 for record in records):
+                continue
+            # One node with a free port is enough to serve the Service.
+            nodes = (pinned_node(running_pod(record.pod, "")) for record in records)
+            rows = [cluster.nodes.row_of[node] for node in nodes if node in cluster.nodes.row_of]
+            if rows and (
+                taken := sorted(
+                    f"{port[2]}/{port[1]}"
+                    for port in records[0].pod_class.ports
+                    if Rows(cluster).port_conflicts(port)[rows].all()
+                )
+            ):
+                pod = records[0].pod
+                yield LOAD_BALANCER_PORT.finding(
+                    f"{row.name} runs {root_owner(pod, cluster.objects)} for LoadBalancer Service "
+                    f"{service.namespace}/{service.name}, whose port {format_names(taken)} is taken. "
+                    "The fix belongs in that Service",
+                    [service],
+                    weight=Weight.NOTE if created.simulator is None or pod.metadata.creation_timestamp else None,
+                )

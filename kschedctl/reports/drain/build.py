@@ -136,6 +136,7 @@ def _drained_pod_report(drained_pod: PodOnDrainedNode) -> DrainedPod:
         waited_for=[pdb_state.name for pdb_state in drained_pod.blocking_pdbs],
         placed_on=drained_pod.task.node if drained_pod.task else None,
         not_created=drained_pod.task is not None and drained_pod.task.not_created,
+        replaced=drained_pod.deletion is None or drained_pod.task is not None,
         refused=drained_pod.task is not None and drained_pod.task.kubelet_rejection is not None,
     )
 
@@ -178,6 +179,11 @@ def _pdb_next_step(blocking_pdb: BlockingPdb, covering_pdbs: Sequence[PdbState])
     pdb_spec, pdb_title = pdb_state.source.spec, f"PDB {pdb_state.name}"
     if blocking_pdb.pending_pods:
         return "Before draining, fix what would keep pods pending; their PDBs then allow the other evictions"
+    if (operator := pdb_state.source.metadata.controller) and pdb_state.healthy >= pdb_state.expected_pods:
+        return (
+            f"{operator.kind} {operator.name} owns {pdb_title}, so its operator would undo an edit. Change the "
+            "replicas or the disruption settings in that resource, unless the operator lifts the PDB after a cordon"
+        )
     if pdb_spec.min_available is None and pdb_spec.max_unavailable is None:
         return f"Ask the owner of {pdb_title} to set minAvailable or maxUnavailable"
     if not pdb_state.expected_pods:

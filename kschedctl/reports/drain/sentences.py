@@ -249,7 +249,7 @@ def destination_text(pod: DrainedPod, other_scheduler_pod_names: Collection[str]
 
     `other_scheduler_pod_names` lists the pods of other schedulers.
     """
-    if pod.placed_on or pod.treatment == "delete":
+    if pod.placed_on or pod.treatment == "delete" or not pod.replaced:
         return pod.placed_on or "<deleted>"
     if pod.refused:
         return "<rejected>"

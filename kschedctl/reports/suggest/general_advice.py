@@ -8,6 +8,7 @@ from typing import Final
 
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
+from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.reports.explain.cause_summary import SHORTAGE_CODES, hardest_reasons, reason_difficulty, reasons_by_node
 from kschedctl.reports.explain.model import DeviceHolder, Holder, ReasonGroup
 from kschedctl.reports.node_names import nodes_phrase
@@ -18,7 +19,7 @@ from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
 ADVICE_BY_OUTCOME: Final[Mapping[str, str]] = {
     "NoProfile": "Check that a scheduler with that name runs in the cluster; without one, the pod stays Pending. "
-    "To simulate it, pass its KubeSchedulerConfiguration with --scheduler-config FILE",
+    "If it is based on kube-scheduler, pass its configuration with --scheduler-config FILE",
     "Gated": "Check the controller that should remove the scheduling gate, or create the pod group and all its pods",
     "Invalid": "Correct the manifest, which the API server would reject",
 }
@@ -45,6 +46,10 @@ _RESERVED_NODES_ADVICE: Final = (
     ". It requests no {key}, and the taint reserves those nodes for pods that do. "
     "Tolerate the taint only if the pod must run next to them"
 )
+_BALANCER_PORT_ADVICE: Final = (
+    " holds port {key} on every node for another LoadBalancer Service. "
+    "Choose another port, or share this one through an Ingress"
+)
 _DEFAULT_ADVICE: Final = "Check each node's reasons with: kschedctl explain POD -o wide"
 _ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
     CauseCode.INSUFFICIENT_RESOURCE: "Check whether other pods on {nodes} can move or finish to free {key}",
@@ -58,7 +63,8 @@ _ADVICE_BY_CAUSE: Final[Mapping[str, str]] = {
     CauseCode.PROFILE_NODE_AFFINITY: "The pod could use {nodes}, but its scheduler profile forbids that. "
     "If it can run elsewhere, let its nodeSelector or node affinity allow the profile's nodes",
     CauseCode.NODE_FEATURE: "Upgrade or configure a node's kubelet to support {key}",
-    CauseCode.HOST_PORT: "Check whether both pods need host port {key}. If so, they need separate nodes",
+    CauseCode.HOST_PORT: "Check whether both pods need host port {key}. If so, they need separate nodes. "
+    "Pods that run on every node need different ports",
     CauseCode.POD_AFFINITY: "Check that the pods that the affinity selects run on nodes that this pod can use",
     CauseCode.POD_ANTI_AFFINITY: _ANTI_AFFINITY_ADVICE,
     CauseCode.EXISTING_POD_ANTI_AFFINITY: _ANTI_AFFINITY_ADVICE,
@@ -109,6 +115,10 @@ def next_steps(
     advice_template = _ADVICE_BY_CAUSE.get(cause_code, _DEFAULT_ADVICE)
     if cause_code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
         advice_template = _LARGER_NODE_ADVICE
+    elif cause_code == CauseCode.HOST_PORT and (
+        balancer := next((row for row in HOST_PORT_BALANCERS if reason.cause.name.startswith(row.prefix)), None)
+    ):
+        advice_template = f"{balancer.name}{_BALANCER_PORT_ADVICE}"
     elif cause_code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY) and reason.cause.key == HOSTNAME:
         advice_template = _PINNED_POD_ADVICE
     elif cause_code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.startswith(_STATUS_TAINTS):

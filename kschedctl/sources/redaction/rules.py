@@ -33,6 +33,7 @@ from kschedctl.objects.kinds import KIND_BY_TYPE, kind_of
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS
 from kschedctl.objects.well_known import ZONE
 from kschedctl.products.platforms import OPENSHIFT
+from kschedctl.products.pod_controllers import is_catch_all
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.cluster_autoscaler import redact_command
 from kschedctl.sources.redaction.kueue import KUEUE_RULES
@@ -297,7 +298,7 @@ RULES: Final[dict[type, Rule]] = {
     m.TimedCondition: lambda condition, _: replace(condition, message=""),
     events.Event: _redact_event,
     extensions.Webhook: lambda webhook, redaction_scope: replace(
-        webhook, name=redaction_scope.names.text(webhook.name)
+        webhook, name=webhook.name if is_catch_all(webhook.name) else redaction_scope.names.text(webhook.name)
     ),
     extensions.WebhookService: lambda service, redaction_scope: extensions.WebhookService(
         redaction_scope.names.namespace(service.namespace),

@@ -13,6 +13,8 @@ from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.kinds import Kind, RedactedName
 from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
 from kschedctl.products import platforms
+from kschedctl.products.operator_budgets import LIFTED_BUDGETS
+from kschedctl.products.pod_controllers import GANG_ANNOTATION_KEYS
 from kschedctl.products.sidecar_injectors import INJECTION_LABELS
 from kschedctl.sources.kept_annotations import NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.names import NameCategory, NameMapper
@@ -36,6 +38,7 @@ _KEPT_LABELS: Final = frozenset(
         karpenter_labels.INITIALIZED,
         karpenter_labels.REGISTERED,
         *INJECTION_LABELS,
+        *(key for row in LIFTED_BUDGETS for key in row.labels),
     }
 )
 _LABELS_WITH_NAMES: Final = frozenset(
@@ -111,7 +114,7 @@ def annotation_value(key: str, value: str, redaction_scope: RedactionScope) -> s
         return ",".join(f"{label}={label_text}" for label, label_text in selector.items())
     if key == SAFE_LOCAL_VOLUMES:
         return ",".join(map(redaction_scope.names.text, value.split(",")))
-    if key in (_POD_CLAIM_ANNOTATION, NODE_GROUP_ANNOTATION):
+    if key in (_POD_CLAIM_ANNOTATION, NODE_GROUP_ANNOTATION, *GANG_ANNOTATION_KEYS):
         return redaction_scope.names.text(value)
     return node_name(value, redaction_scope) if key == _NODE_ANNOTATION else value
 

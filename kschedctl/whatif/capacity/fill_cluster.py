@@ -20,6 +20,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object, apply_without_pods
 from kschedctl.simulation.bulk.fill_cluster import FillResult, PodSupply, fill_cluster
 from kschedctl.simulation.bulk.pod_limit import total_allocatable_pods
+from kschedctl.simulation.controllers.gate_owners import without_foreign_gates
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.pod_groups import is_scheduled_as_group
 from kschedctl.simulation.quota import ExceededLimit
@@ -278,7 +279,7 @@ def _build_pod_supply(
 ) -> PodSupply:
     admitted_pods = []
     for pod in pods:
-        admitted_pod = session.admit(pod, existing=replica_source.is_admitted)
+        admitted_pod = session.admit(without_foreign_gates(pod), existing=replica_source.is_admitted)
         if isinstance(admitted_pod, AdmissionRejection):
             raise UsageError(
                 f"the API server would reject {replica_source.key}: {admitted_pod}", hint=admitted_pod.hint

@@ -1,0 +1,50 @@
+"""Which requests the API server sends to an admission webhook."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.extensions import Webhook, WebhookRule
+from kschedctl.objects.meta import LabelSelector
+from kschedctl.objects.selectors import SelectorError, parse_label_selector
+
+_NAME_LABEL = "kubernetes.io/metadata.name"
+
+
+def intercepts_pod_create(webhook: Webhook, subresource: str = "") -> bool:
+    """Return whether a rule matches the creation of a pod, or of its subresource, as rules.Matcher does."""
+    return any(_matches(rule, subresource) for rule in webhook.rules)
+
+
+def _matches(rule: WebhookRule, subresource: str) -> bool:
+    resources = (entry.partition("/") for entry in rule.resources)
+    return (
+        rule.scope != "Cluster"
+        and not {"*", "CREATE"}.isdisjoint(rule.operations)
+        and not {"*", ""}.isdisjoint(rule.api_groups)
+        and not {"*", "v1"}.isdisjoint(rule.api_versions)
+        and any(name in ("*", "pods") and part in ("*", subresource) for name, _, part in resources)
+    )
+
+
+def may_select(webhook: Webhook, name: str, namespace: Namespace | None, labels: Mapping[str, str]) -> bool:
+    """Return whether the selectors admit an object with these labels in the named namespace.
+
+    If the input lacks the Namespace, only its name can rule the webhook out.
+    """
+    selector = webhook.namespace_selector
+    if namespace is None and selector is not None:
+        selector = LabelSelector(
+            match_labels={key: value for key, value in selector.match_labels.items() if key == _NAME_LABEL},
+            match_expressions=tuple(entry for entry in selector.match_expressions if entry.key == _NAME_LABEL),
+        )
+    namespace_labels = {**(namespace.metadata.labels if namespace else {}), _NAME_LABEL: name}
+    return _selects(selector, namespace_labels) and _selects(webhook.object_selector, labels)
+
+
+def _selects(selector: LabelSelector | None, labels: Mapping[str, str]) -> bool:
+    try:
+        return selector is None or parse_label_selector(selector).matches(labels)
+    except SelectorError:
+        return True

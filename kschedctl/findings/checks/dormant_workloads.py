@@ -1,0 +1,119 @@
+"""Checks for applied workloads whose pods something else creates later."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import SettledCluster
+from kschedctl.objects.apps import Deployment, Job, ReplicaSet, StatefulSet
+from kschedctl.objects.kinds import is_upstream_group
+from kschedctl.objects.workload_autoscalers import ScaledObject
+from kschedctl.products.pod_controllers import is_simulated_key
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.stages import Stage
+from kschedctl.workloads import replica_count, workload_key
+from kschedctl.workloads.replica_bounds import ReplicaBounds
+
+if TYPE_CHECKING:
+    from kschedctl.simulation.simulator import Simulator
+
+LATER_PODS_PENDING = register(
+    "later-pods-pending",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "An autoscaler or a controller will scale up an applied workload, and those pods would not run.",
+    "later pods of {} would not run",
+)
+FOREIGN_SUSPEND = register(
+    "foreign-suspend",
+    Stage.HOLD,
+    Weight.UNKNOWN,
+    "A queue or controller that is not simulated decides when a suspended Job starts.",
+    "another controller starts {}",
+)
+
+_MAX_TRIAL_PODS: Final = 5000
+
+
+@runs_on(SettledCluster)
+def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
+    """Start each dormant workload of the manifests in a fork, and report what stops its pods."""
+    from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
+
+    api_state, simulator = settled.result.api_state, settled.result.simulator
+    keys = [
+        workload_key(obj) for obj in settled.result.spec.manifests if isinstance(obj, Deployment | StatefulSet | Job)
+    ]
+    bounds_by_workload = replica_bounds_by_workload(api_state) if keys else {}
+    for key in dict.fromkeys(keys):
+        workload = api_state.ownership.workload(key)
+        if isinstance(workload, Job) and (manager := _manager_of(workload)):
+            problem = _trial(simulator, replace(workload, spec=replace(workload.spec, suspend=False)))
+            outlook = f"If it started now, {problem}" if problem else "Its pods would fit now"
+            yield FOREIGN_SUSPEND.finding(f"{key} is suspended until {manager} starts it. {outlook}", [key])
+        elif isinstance(workload, Deployment | StatefulSet):
+            starter, replicas = _later_scale(api_state, workload, bounds_by_workload.get(key))
+            scaled = replace(workload, spec=replace(workload.spec, replicas=min(replicas, _MAX_TRIAL_PODS)))
+            if replicas > (replica_count(workload) or 0) and (problem := _trial(simulator, scaled)):
+                yield LATER_PODS_PENDING.finding(f"when {starter}, {problem}", [key])
+
+
+def _manager_of(job: Job) -> str:
+    """Name what will resume a suspended Job, if anything shows it."""
+    metadata = job.metadata
+    if not job.spec.suspend or any(map(is_simulated_key, metadata.labels)):
+        return ""
+    if (owner := metadata.controller) and not is_upstream_group(owner.api_version):
+        return f"{owner.kind} {owner.name}"
+    keys = (key for key in sorted(metadata.labels | metadata.annotations) if "queue" in key.lower() and "/" in key)
+    return next((f"the controller of {key}" for key in keys), "")
+
+
+def _later_scale(
+    api_state: ApiState, workload: Deployment | StatefulSet, bounds: ReplicaBounds | None
+) -> tuple[str, int]:
+    """Return what will scale a workload up, and to at least how many replicas."""
+    key, replicas = workload_key(workload), replica_count(workload) or 0
+    if bounds is not None:
+        if not (bounds.is_active(replicas) and bounds.scales_out):
+            return "", 0
+        scheduled = bounds.source.spec.scheduled_replicas if isinstance(bounds.source, ScaledObject) else 0
+        later = bounds.clamp(max(scheduled, 1))
+        return f"{workload_key(bounds.source)} scales {key} to {later}", later
+    if replicas:
+        return "", 0
+    # A controller that borrows the template, as a Rollout's workloadRef does, has ReplicaSets with its labels.
+    labels = workload.spec.template.metadata.labels.items()
+    for replica_set in api_state.all(ReplicaSet):
+        if (
+            (owner := replica_set.metadata.controller)
+            and not is_upstream_group(owner.api_version)
+            and replica_set.namespace == key.namespace
+            and replica_count(replica_set)
+            and labels
+            and replica_set.spec.template.metadata.labels.items() >= labels
+            and api_state.loaded.find(ReplicaSet, replica_set.name, key.namespace) is replica_set
+            and api_state.pods_of(replica_set)
+        ):
+            return f"{owner.kind}/{owner.name} rolls out the template of {key}", 1
+    live = api_state.loaded.ownership.workload(key)
+    if (owner := (live or workload).metadata.controller) is not None:
+        return f"{owner.kind}/{owner.name} starts {key}", 1
+    return "", 0
+
+
+def _trial(simulator: Simulator, started: Deployment | StatefulSet | Job) -> str:
+    """Return why pods of a workload would not run in this form, or "" if they would."""
+    with simulator.fork() as fork:
+        fork.api_state.put(started)
+        fork.api_state.scaled_workloads[workload_key(started)] = None
+        fork.settle()
+        if not (failed := fork.newly_unscheduled):
+            return ""
+        fork.explain(failed[:1])
+        return f"{failed[0].name} would not run: {failed[0].cause.rstrip('.')}"

@@ -1,0 +1,196 @@
+"""Checks for the general signs that something else decides when new pods start. They know no product."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.defaults import DEFAULT_SCHEDULER
+from kschedctl.admission.webhook_rules import intercepts_pod_create, may_select
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import CreatedPods, SettledCluster
+from kschedctl.objects.core import Namespace, Service
+from kschedctl.objects.extensions import MutatingWebhookConfiguration, ValidatingWebhookConfiguration, WebhookService
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod import Pod
+from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER
+from kschedctl.products.pod_controllers import is_simulated_key
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.simulation.controllers.gate_owners import foreign_gates
+from kschedctl.simulation.replacement import replacement_pod, running_pod
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import Stage
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.replacement_pods import controller_template_spec
+from kschedctl.workloads.workload import pod_template
+
+FOREIGN_GATE = register(
+    "foreign-gate",
+    Stage.HOLD,
+    Weight.UNKNOWN,
+    "New pods have a scheduling gate. They were scheduled as if its controller had removed it.",
+    "a scheduling gate holds {}",
+)
+FOREIGN_POD_GROUP = register(
+    "foreign-pod-group",
+    Stage.HOLD,
+    Weight.UNKNOWN,
+    "Pods belong to a group of another scheduler, whose minimum size and queue are not simulated.",
+    "another scheduler decides for a pod group",
+)
+WEBHOOK_UNAVAILABLE = register(
+    "webhook-unavailable",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "A webhook that new pods must pass has no Service or no ready pod.",
+    "{} may reject all new pods",
+    "Repair the webhook's Service and pods. If its product was uninstalled, delete the webhook configuration",
+)
+
+_GROUP_KEY: Final = re.compile(r"(pod|task)-?group|\bgang\b|group-name")
+_MAX_GROUPS: Final = 8
+_MAX_GROUP_TRIAL: Final = 200
+
+
+@runs_on(SettledCluster)
+def scheduling_gates(settled: SettledCluster) -> Iterator[Finding]:
+    """Name the gates that new pods start with. A replacement is a copy without them, so its template counts."""
+    workloads_by_gates: dict[tuple[str, ...], list[WorkloadKey]] = {}
+    api_state = settled.result.api_state
+    tasks = {(task.workload, bool(task.running_on)): task for task in settled.result.tasks if not task.was_pending}
+    for task in tasks.values():
+        spec = (task.running_on and controller_template_spec(task.pod, api_state.find)) or task.pod.spec
+        if gates := tuple(foreign_gates(spec)):
+            workloads_by_gates.setdefault(gates, []).append(task.workload)
+    for gates, workloads in workloads_by_gates.items():
+        yield _gate_finding(gates, list(dict.fromkeys(workloads)))
+
+
+@runs_on(CreatedPods)
+def gates_of_copies(created: CreatedPods) -> Iterator[Finding]:
+    """Name the gates in the templates of pods that were counted or tried without them."""
+    if created.simulator is not None:
+        return
+    objects, workloads_by_gates = created.session.cluster.objects, dict[tuple[str, ...], dict[WorkloadKey, None]]()
+    manifests = {workload_key(obj): obj for obj in created.manifests if isinstance(obj, (Pod, *WORKLOAD_TYPES))}
+    for pod in {record.pod_class.index: record.pod for record in created.pods}.values():
+        if pod.metadata.creation_timestamp or pod.spec.scheduling_gates:
+            continue
+        owner = root_owner(pod, objects)
+        specs = {
+            key: (obj if isinstance(obj, Pod) else pod_template(obj)).spec
+            for key, obj in manifests.items()
+            if key == owner or key.kind == owner.kind == "Pod"  # the copies of a pod have other names
+        } or {owner: controller_template_spec(Pod(metadata=pod.metadata), objects.find) or pod.spec}
+        for workload, spec in specs.items():
+            if gates := tuple(foreign_gates(spec)):
+                workloads_by_gates.setdefault(gates, {})[workload] = None
+    yield from (_gate_finding(gates, list(workloads)) for gates, workloads in workloads_by_gates.items())
+
+
+def _gate_finding(gates: Sequence[str], workloads: Sequence[WorkloadKey]) -> Finding:
+    return FOREIGN_GATE.finding(
+        f"new pods of {format_names(list(map(str, workloads)))} wait for the controller that removes scheduling gate "
+        f"{format_names(gates)}; assuming that it does, and changes nothing else",
+        workloads,
+    )
+
+
+def _foreign_group(pod: AdmittedPod) -> tuple[str, str, str] | None:
+    """Return the scheduler, namespace and name of a pod's group, if a label or annotation names one."""
+    scheduler = pod.spec.scheduler_name
+    if scheduler == DEFAULT_SCHEDULER or scheduler in PLATFORM_BY_SCHEDULER:
+        return None
+    names = (
+        value
+        for key, value in sorted((pod.labels | pod.metadata.annotations).items())
+        if _GROUP_KEY.search(key) and not is_simulated_key(key) and value
+    )
+    name = min(names, key=str.isdecimal, default=None)  # a number is the group's size
+    return None if name is None else (scheduler, pod.namespace, name)
+
+
+@runs_on(CreatedPods)
+def foreign_groups(created: CreatedPods) -> Iterator[Finding]:
+    """Name the groups of other schedulers. For a pod that was evaluated alone, try its pending group together."""
+    pods_by_group = {group: record.pod for record in created.pods if (group := _foreign_group(record.pod))}
+    for group, pod in list(pods_by_group.items())[:_MAX_GROUPS]:
+        is_alone = created.simulator is None and not created.is_trial
+        yield FOREIGN_POD_GROUP.finding(
+            f"scheduler {group[0]} starts pod group {group[1]}/{group[2]} only when its minimum fits at once and its "
+            f"queue admits it, which is not simulated{_group_fit(created.session, group) if is_alone else ''}",
+            [root_owner(pod, created.session.cluster.objects)],
+        )
+
+
+def _group_fit(session: Session, group: tuple[str, str, str]) -> str:
+    members = [record for record in session.pending() if _foreign_group(record.pod) == group]
+    if not 1 < len(members) <= _MAX_GROUP_TRIAL or DEFAULT_SCHEDULER not in session.scheduler_names:
+        return ""
+    from kschedctl.simulation.simulator import Simulator
+
+    with Simulator.attach(session).fork() as fork:
+        copies = (replacement_pod(running_pod(record.pod, "")) for record in members)
+        tasks = [
+            fork.api_state.create_pod(
+                replace(pod, spec=replace(pod.spec, scheduler_name=DEFAULT_SCHEDULER)), is_admitted=True
+            )
+            for pod in copies
+        ]
+        fork.settle()
+        fit_count = sum(task.placed for task in tasks)
+    return f". Under default-scheduler, {fit_count} of its {plural(len(members), 'pending pod')} would fit together"
+
+
+@runs_on(CreatedPods)
+def unavailable_webhooks(created: CreatedPods) -> Iterator[Finding]:
+    """Name the webhooks that fail closed for new pods and have nothing behind them."""
+    objects = created.session.cluster.objects
+    pods = {
+        record.pod_class.index: record.pod for record in created.pods if not record.pod.metadata.creation_timestamp
+    }.values()
+    for kind in (MutatingWebhookConfiguration, ValidatingWebhookConfiguration) if pods else ():
+        for configuration in objects.all(kind).values():
+            for webhook in configuration.webhooks:
+                service = webhook.client_config.service
+                if webhook.failure_policy == "Ignore" or service is None or not intercepts_pod_create(webhook):
+                    continue
+                # A webhook that comes with the release gets its pods from it.
+                if configuration in created.manifests:
+                    continue
+                workloads = {
+                    str(root_owner(pod, objects))
+                    for pod in pods
+                    if may_select(webhook, pod.namespace, objects.find(Namespace, pod.namespace), pod.labels)
+                }
+                if workloads and (problem := _backend_problem(created.session, service)):
+                    yield WEBHOOK_UNAVAILABLE.finding(
+                        f"new pods of {format_names(sorted(workloads))} must pass webhook {webhook.name} "
+                        f"(failurePolicy Fail), but its Service {service.namespace}/{service.name} {problem}",
+                        [WorkloadKey(kind.__name__, "", configuration.name)],
+                    )
+
+
+def _backend_problem(session: Session, reference: WebhookService) -> str:
+    cluster = session.cluster
+    service = cluster.objects.find(Service, reference.name, reference.namespace)
+    if service is None:
+        # Every cluster has this Service, so an input without it does not list them all.
+        return "does not exist" if cluster.objects.find(Service, "kubernetes", "default") else ""
+    if not service.spec.selector:
+        return ""
+    labels = service.spec.selector.items()
+    has_backend = any(
+        record.namespace == reference.namespace
+        and record.pod.labels.items() >= labels
+        and cluster.pods.node[record.id] >= 0
+        and is_ready(running_pod(record.pod, record.pod.node_name or "new"))
+        for record in cluster.pods.records
+    )
+    return "" if has_backend else "has no ready pod"

@@ -1,0 +1,144 @@
+"""Checks for webhooks and operators that have a say in what happens to evicted pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.webhook_rules import intercepts_pod_create, may_select
+from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import Disruptions, SettledCluster
+from kschedctl.objects.core import Namespace, PodDisruptionBudget
+from kschedctl.objects.extensions import MutatingWebhookConfiguration, ValidatingWebhookConfiguration
+from kschedctl.objects.kinds import is_upstream_group
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
+from kschedctl.products.operator_budgets import LiftedBudget
+from kschedctl.products.pod_controllers import is_catch_all, is_node_agent
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.operator_budgets import has_standby, lifting_rule
+from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.store import pod_key
+from kschedctl.simulation.tracked_pod import PodOrigin
+from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+
+EVICTION_WEBHOOK = register(
+    "eviction-webhook",
+    Stage.EVICT,
+    Weight.UNKNOWN,
+    "An admission webhook can deny evictions. A note for a policy engine that receives every request.",
+    "a webhook can deny evictions",
+    "To ask the webhook, run kubectl drain NODE --ignore-daemonsets --dry-run=server",
+)
+PDB_LIFTED = register(
+    "pdb-lifted",
+    Stage.EVICT,
+    Weight.UNKNOWN,
+    "An operator is assumed to lift its PDB after the cordon. A note if the input shows that it can.",
+    "an operator must lift its PDB",
+)
+UNKNOWN_CONTROLLER = register(
+    "unknown-controller",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "An unknown controller owns an evicted pod, and is assumed to recreate it unchanged.",
+    "{} may not replace its pods",
+)
+
+
+@runs_on(SettledCluster)
+def simulated_evictions(settled: SettledCluster) -> Iterator[Finding]:
+    """Check the pods that a drain or a failure displaced."""
+    from kschedctl.whatif.changes.changes import DrainNodes
+
+    result, api_state = settled.result, settled.result.api_state
+    displaced = [task.pod for task in result.tasks if task.running_on and task.origin is PodOrigin.DISPLACED]
+    yield from _unknown_controllers(displaced)
+    has_drain = any(isinstance(change, DrainNodes) for change in result.spec.changes)
+    if has_drain or (settled.further.drains and settled.further.changes):
+        # Pods that get no replacement have no task.
+        nodes = {node.name for node in api_state.nodes if not node.spec.unschedulable}
+        nodes = {node.name for node in api_state.loaded.nodes} - nodes
+        nodes |= {task.running_on for task in result.tasks if task.running_on and task.origin is PodOrigin.DISPLACED}
+        gone = [pod for pod in api_state.loaded.pods_on(sorted(nodes)) if api_state.pod(pod_key(pod)) is not pod]
+        yield from _eviction_findings(api_state, [*displaced, *gone])
+
+
+@runs_on(Disruptions)
+def tried_evictions(disruptions: Disruptions) -> Iterator[Finding]:
+    """Check the pods that one of the expected drains or failures would displace."""
+    from kschedctl.whatif.changes.targets import find_nodes_to_drain
+
+    api_state = disruptions.result.api_state
+    if disruptions.survival.is_required or disruptions.drains:
+        yield from _unknown_controllers(record.pod for record in disruptions.displaced)
+    if disruptions.drains:
+        nodes = find_nodes_to_drain(api_state, *(drain.nodes for drain in disruptions.drains))
+        yield from _eviction_findings(api_state, api_state.pods_on(node.name for node in nodes))
+
+
+def _eviction_findings(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Finding]:
+    pods = [pod for pod in pods if not (is_daemon_set_pod(pod) or is_static_pod(pod) or pod.is_terminating)]
+    yield from _eviction_webhooks(api_state, sorted({pod.namespace for pod in pods}))
+    yield from _lifted_budgets(api_state, pods)
+
+
+def _eviction_webhooks(api_state: ApiState, namespaces: Sequence[str]) -> Iterator[Finding]:
+    for configuration in (
+        *api_state.all(MutatingWebhookConfiguration),
+        *api_state.all(ValidatingWebhookConfiguration),
+    ):
+        for webhook in configuration.webhooks:
+            # The objectSelector applies to the Eviction, which has no labels.
+            if intercepts_pod_create(webhook, "eviction") and (
+                selected := [
+                    name for name in namespaces if may_select(webhook, name, api_state.find(Namespace, name), {})
+                ]
+            ):
+                yield EVICTION_WEBHOOK.finding(
+                    f"webhook {webhook.name} can deny or delay evictions in {format_names(selected)}; "
+                    "assuming that it allows them",
+                    [WorkloadKey(type(configuration).__name__, "", configuration.name)],
+                    weight=unknown_if(not is_catch_all(webhook.name)),
+                )
+
+
+def _lifted_budgets(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Finding]:
+    rules: dict[str, tuple[LiftedBudget, list[WorkloadKey]]] = {}
+    for pdb in api_state.all(PodDisruptionBudget):
+        if (rule := lifting_rule(pdb)) is None or pdb.spec.selector is None or not has_standby(api_state, pdb):
+            continue
+        labels = pdb.spec.selector.match_labels.items()
+        if any(pod.namespace == pdb.namespace and pod.metadata.labels.items() >= labels for pod in pods):
+            rules.setdefault(rule.operator, (rule, []))[1].append(workload_key(pdb))
+    for rule, pdbs in rules.values():
+        yield PDB_LIFTED.finding(
+            f"PDB {format_names([f'{pdb.namespace}/{pdb.name}' for pdb in pdbs], 2)} allows no eviction; "
+            f"assuming that {rule.operator} {rule.action} after the cordon"
+            + (f". It does so only if {rule.condition}" if rule.condition else ""),
+            pdbs,
+            weight=unknown_if(bool(rule.condition)),
+        )
+
+
+def _unknown_controllers(pods: Iterable[Pod | AdmittedPod]) -> Iterator[Finding]:
+    owners_by_kind: dict[tuple[str, str], set[WorkloadKey]] = {}
+    for pod in pods:
+        if (
+            (owner := pod.metadata.controller)
+            and not is_upstream_group(owner.api_version)
+            and not is_node_agent(owner)
+        ):
+            group_kind = owner.api_version.rpartition("/")[0], owner.kind
+            owners_by_kind.setdefault(group_kind, set()).add(WorkloadKey(owner.kind, pod.namespace, owner.name))
+    for (group, kind), owners in sorted(owners_by_kind.items()):
+        from kschedctl.sources.custom_workloads import built_in_rules
+
+        if (group, kind) not in built_in_rules():
+            yield UNKNOWN_CONTROLLER.finding(
+                f"the controller of {group} owns the pods of {format_names(sorted(map(str, owners)))}; assuming that "
+                "it recreates them unchanged, on any node that fits",
+                sorted(owners),
+            )

@@ -1,0 +1,45 @@
+"""PDBs that an operator gets out of the way once a node is cordoned."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from kschedctl.products.fact import ProductFact
+
+
+class LiftedBudget(ProductFact, frozen=True):
+    """A PDB that never allows an eviction, but does not block a drain.
+
+    Attributes:
+        operator: The product name.
+        labels: Entries of the PDB's `matchLabels` that identify it.
+        action: What the operator does, as it continues its name.
+        standby: The labels, in place of `labels`, of a pod that must be ready on a schedulable node.
+        condition: What else must hold that the input does not show. Empty if nothing does.
+    """
+
+    operator: str
+    labels: Mapping[str, str]
+    action: str
+    standby: Mapping[str, str] | None = None
+    condition: str = ""
+
+
+LIFTED_BUDGETS: Final = (
+    LiftedBudget(
+        "CloudNativePG",
+        {"cnpg.io/instanceRole": "primary"},
+        "switches over to a replica",
+        standby={"cnpg.io/instanceRole": "replica"},
+        source="cloudnative-pg/cloudnative-pg: internal/controller/replicas.go, setPrimaryOnSchedulableNode",
+    ),
+    LiftedBudget(
+        "Longhorn",
+        {"longhorn.io/component": "instance-manager"},
+        "deletes the PDB",
+        condition="the node's volumes detach and its Node Drain Policy allows it, "
+        "which by default needs a healthy replica of each volume elsewhere",
+        source="longhorn/longhorn-manager: controller/instance_manager_controller.go, canDeleteInstanceManagerPDB",
+    ),
+)

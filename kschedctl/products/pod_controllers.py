@@ -1,0 +1,75 @@
+"""Controllers outside Kubernetes that own, hold, group or guard pods."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kschedctl.objects.meta import OwnerReference
+from kschedctl.products.fact import ProductFact
+
+
+class NodeAgentKind(ProductFact, frozen=True):
+    """A kind whose pod serves one node, and is not recreated on another."""
+
+    group: str
+    kind: str
+
+
+NODE_AGENT_KINDS: Final = (
+    NodeAgentKind(
+        "longhorn.io", "InstanceManager", source="longhorn/longhorn-manager: controller/instance_manager_controller.go"
+    ),
+)
+
+
+def is_node_agent(owner: OwnerReference) -> bool:
+    """Return whether the pods of an owner stay with their node."""
+    return any(owner.kind == row.kind and owner.api_version.startswith(f"{row.group}/") for row in NODE_AGENT_KINDS)
+
+
+class SimulatedQueue(ProductFact, frozen=True):
+    """A queue whose admission is simulated, so that its gates and labels are no sign of foreign control."""
+
+    prefix: str
+
+
+SIMULATED_QUEUES: Final = (SimulatedQueue("kueue.x-k8s.io/", source="kubernetes-sigs/kueue"),)
+
+
+def is_simulated_key(key: str) -> bool:
+    """Return whether a label key, a scheduling gate or a controller name belongs to a simulated queue."""
+    return any(key.startswith(row.prefix) for row in SIMULATED_QUEUES)
+
+
+class GangAnnotations(ProductFact, frozen=True):
+    """The pod annotations that form a group for another scheduler. Snapshots keep them, as they do all labels."""
+
+    keys: tuple[str, ...]
+
+
+GANG_ANNOTATIONS: Final = (
+    GangAnnotations(
+        ("scheduling.k8s.io/group-name", "scheduling.volcano.sh/group-name"),
+        source="volcano-sh/apis: pkg/apis/scheduling/v1beta1/labels.go",
+    ),
+    GangAnnotations(
+        ("yunikorn.apache.org/task-group-name",), source="apache/yunikorn-k8shim: pkg/common/constants/constants.go"
+    ),
+)
+GANG_ANNOTATION_KEYS: Final = tuple(key for row in GANG_ANNOTATIONS for key in row.keys)
+
+
+class CatchAllWebhook(ProductFact, frozen=True):
+    """A policy engine's webhook that registers for every request, whether or not a policy concerns it."""
+
+    name: str
+
+
+CATCH_ALL_WEBHOOKS: Final = (
+    CatchAllWebhook("validation.gatekeeper.sh", source="open-policy-agent/gatekeeper: pkg/webhook/policy.go"),
+)
+
+
+def is_catch_all(webhook_name: str) -> bool:
+    """Return whether a webhook's rules say nothing about its intent."""
+    return any(webhook_name == row.name for row in CATCH_ALL_WEBHOOKS)

@@ -1,0 +1,249 @@
+"""What the rows about platforms, operators and injectors do to a verdict, each with a healthy twin."""
+
+import json
+from importlib import import_module
+from pathlib import Path
+from pkgutil import iter_modules
+
+import pytest
+
+from kschedctl import products
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.node import Node
+from kschedctl.products.fact import ProductFact
+from kschedctl.products.platforms import PLATFORMS
+from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings, upgrade_pools
+from tests.consistency import manifests as m
+from tests.findings.asking import (
+    BASE,
+    DRAINS,
+    NODES,
+    SPEC,
+    YES,
+    budget,
+    custom_pod,
+    live_deployment,
+    outcome,
+    report_of,
+    scaled_object,
+    service,
+)
+from tests.simulation.owned import running
+
+
+def test_every_row_has_a_source():
+    modules = [import_module(f"{products.__name__}.{module.name}") for module in iter_modules(products.__path__)]
+    values = [value for module in modules for value in vars(module).values()]
+    rows = [row for value in values for row in (value if isinstance(value, tuple) else [value])]
+    facts = [row for row in rows if isinstance(row, ProductFact)]
+    assert len(facts) > 50
+    assert {getattr(fact, "name", fact) for fact in facts if not fact.source} <= {"auto", "generic"}
+    assert [platform.name for platform in PLATFORMS.values() if not platform.source] == ["auto", "none"]
+
+
+def critical_quota(name, namespace):
+    selector = {
+        "matchExpressions": [{"scopeName": "PriorityClass", "operator": "In", "values": ["system-node-critical"]}]
+    }
+    return m.manifest("v1", "ResourceQuota", name, namespace, spec={"hard": {"pods": "9"}, "scopeSelector": selector})
+
+
+@pytest.mark.parametrize("question", ["explain", "simulate", "gate", "capacity"])
+def test_gke_needs_a_quota_for_system_priorities(run, question):
+    release = [m.deployment("agent", 1, SPEC | {"priorityClassName": "system-node-critical"})]
+    gke = [*BASE, critical_quota("gcp-critical-pods", "kube-system")]
+    assert outcome(run, question, gke, release) == (1, {"priority-needs-quota"})
+    assert outcome(run, question, [*gke, m.quota({"pods": "9"})], release) == (1, {"priority-needs-quota"})
+    assert outcome(run, question, BASE, release, "--platform", "gke") == (2, {"priority-needs-quota"})
+    assert outcome(run, question, gke, [critical_quota("agents", m.NAMESPACE), *release]) == YES
+    assert outcome(run, question, BASE, release) == YES
+
+
+def with_container(**fields):
+    return {"containers": [SPEC["containers"][0] | fields]}
+
+
+@pytest.mark.parametrize("question", ["explain", "gate"])
+@pytest.mark.parametrize(
+    ("spec", "code"),
+    [
+        (SPEC | {"hostNetwork": True}, 1),
+        (with_container(ports=[{"containerPort": 80, "hostPort": 80}]), 1),
+        (with_container(securityContext={"privileged": True}), 1),
+        (with_container(resources={"requests": {"memory": "120Gi"}}), 1),
+        (with_container(resources={"requests": {"memory": "119Gi"}}, securityContext={"privileged": False}), 0),
+    ],
+)
+def test_fargate_refuses_what_it_does_not_support(run, question, spec, code):
+    release = [m.deployment("api", 1, spec | {"schedulerName": "fargate-scheduler"})]
+    assert outcome(run, question, BASE, release, "--platform", "eks")[0] == code
+
+
+def service_lb():
+    labels = {"svccontroller.k3s.cattle.io/svcname": "edge", "svccontroller.k3s.cattle.io/svcnamespace": m.NAMESPACE}
+    spec = with_container(ports=[{"containerPort": 80, "hostPort": 80}])
+    daemon_set = m.workload("DaemonSet", "svclb-edge", spec)
+    daemon_set["spec"]["template"]["metadata"]["labels"] |= labels
+    return [daemon_set, *(running(daemon_set, f"svclb-edge-{node}", spec, node) for node in ("a1", "a2"))]
+
+
+@pytest.mark.parametrize(
+    ("cluster", "services", "is_taken"),
+    [
+        (service_lb(), [service()], True),
+        (service_lb(), [service(port=81), service("other", 81)], True),
+        (service_lb(), [service(port=81)], False),
+        (service_lb(), [service(protocol="UDP")], False),
+        (service_lb(), [service("edge")], False),
+        (service_lb(), [service("edge", 81), service()], False),
+        (service_lb(), [service(type="ClusterIP")], False),
+        (service_lb(), [service(loadBalancerClass="example.com/other")], False),
+        ([], [service()], False),
+    ],
+)
+def test_service_lb_needs_a_free_host_port(run, cluster, services, is_taken):
+    code, findings = outcome(
+        run, "gate", [*BASE, *cluster], [*services, m.deployment("api", 1, SPEC)], "--orders", "1"
+    )
+    assert (code, "load-balancer-port" in findings) == (int(is_taken), is_taken)
+
+
+def postgres(*nodes):
+    owner = m.manifest("postgresql.cnpg.io/v1", "Cluster", "pg")
+    labels = [{"cnpg.io/cluster": "pg", "cnpg.io/instanceRole": role} for role in ("primary", "replica")]
+    pods = [custom_pod(owner, f"pg-{index}", node, labels[bool(index)]) for index, node in enumerate(nodes)]
+    return [*pods, budget("pg-primary", labels[0])]
+
+
+@pytest.mark.parametrize("question", DRAINS)
+def test_postgres_primary_switches_over_only_if_it_has_a_replica(run, question):
+    assert outcome(run, question, [*BASE, *postgres("a1", "a2")]) == YES
+    assert outcome(run, question, [*BASE, *postgres("a1")])[0] == 1
+
+
+def test_postgres_primary_waits_until_its_replica_has_moved(run):
+    code, report = report_of(run, "drain", [*BASE, *postgres("a1", "a1")])
+    assert (code, [pod["wave"] for pod in report["pods"]]) == (0, [2, 1])
+
+
+@pytest.mark.parametrize(
+    ("spec", "code"),
+    [
+        ({"instances": 1}, 1),
+        ({"instances": 1, "enablePDB": False}, 0),
+        ({"instances": 1, "nodeMaintenanceWindow": {"inProgress": True}}, 0),
+        ({"instances": 3}, 0),
+    ],
+)
+def test_new_postgres_cluster_gets_its_pdbs(run, spec, code):
+    spec |= {"affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [ON_A1]}}}
+    release = [m.manifest("postgresql.cnpg.io/v1", "Cluster", "pg", m.NAMESPACE, spec=spec)]
+    assert outcome(run, "drainable", BASE, release)[0] == code
+
+
+ON_A1 = {"weight": 100, "preference": {"matchExpressions": [{"key": m.HOSTNAME, "operator": "In", "values": ["a1"]}]}}
+
+
+@pytest.mark.parametrize("question", DRAINS)
+def test_longhorn_lifts_its_pdb_and_its_pod_needs_no_other_node(run, question):
+    labels = {"longhorn.io/component": "instance-manager"}
+    pod = custom_pod(m.manifest("longhorn.io/v1beta2", "InstanceManager", "im"), "im", "a1", labels, m.pod_spec(3995))
+    assert outcome(run, question, [*BASE, pod, budget("im", labels)]) == (2, {"pdb-lifted"})
+
+
+PROXY = {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"cpu": "2", "memory": "1Gi"}}
+ISTIO, LINKERD = "sidecar.istio.io/proxy", "config.linkerd.io/proxy-"
+
+
+def meshed(name, resources, **namespace):
+    sidecar = {"name": name, "image": name, "resources": resources}
+    peer = live_deployment(pod_spec={"containers": [*SPEC["containers"], sidecar]})
+    return [*NODES, m.manifest("v1", "Namespace", "", metadata={"name": m.NAMESPACE, **namespace}), *peer]
+
+
+ISTIO_CLUSTER = meshed("istio-proxy", PROXY, labels={"istio-injection": "enabled"})
+LINKERD_CLUSTER = meshed("linkerd-proxy", {}, annotations={"linkerd.io/inject": "enabled"})
+LIMITED = m.manifest(
+    "v1", "Namespace", "", metadata={"name": m.NAMESPACE, "annotations": {f"{LINKERD}cpu-limit": "4"}}
+)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "annotations", "other", "code"),
+    [
+        (ISTIO_CLUSTER, {f"{ISTIO}CPULimit": "4"}, [], 1),
+        (ISTIO_CLUSTER, {f"{ISTIO}CPULimit": "4", f"{ISTIO}CPU": "50m"}, [], 0),
+        (LINKERD_CLUSTER, {f"{LINKERD}cpu-limit": "4"}, [], 1),
+        (LINKERD_CLUSTER, {}, [LIMITED], 1),
+        (LINKERD_CLUSTER, {f"{LINKERD}cpu-limit": "1"}, [LIMITED], 0),
+    ],
+)
+def test_sidecar_request_defaults_to_its_annotated_limit(run, cluster, annotations, other, code):
+    release = m.deployment("api", 1, SPEC)
+    release["spec"]["template"]["metadata"]["annotations"] = annotations
+    assert outcome(run, "gate", cluster, [*other, release])[0] == code
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"), [({"startupBoost": {"cpu": {"factor": 9}}}, (2, {"mutation-unknown"})), ({}, YES)]
+)
+def test_vpa_boosts_even_if_its_updates_are_off(run, fields, expected):
+    spec = {"targetRef": {"kind": "Deployment", "name": "api"}, "updatePolicy": {"updateMode": "Off"}, **fields}
+    vpa = m.manifest("autoscaling.k8s.io/v1", "VerticalPodAutoscaler", "api", m.NAMESPACE, spec=spec)
+    assert outcome(run, "gate", BASE, [vpa, m.deployment("api", 1, SPEC)]) == expected
+
+
+@pytest.mark.parametrize(
+    ("annotation", "replicas", "mode", "expected"),
+    [
+        ("force-activation", 0, "current", 1),
+        ("paused-scale-out", 2, "max", 2),
+        ("paused-scale-in", 2, "min", 2),
+        ("paused-scale-in", 2, "max", 5),
+    ],
+)
+def test_keda_annotations_change_the_replica_count(run, annotation, replicas, mode, expected):
+    keda = scaled_object({f"autoscaling.keda.sh/{annotation}": "true"}, maxReplicaCount=5)
+    _, report = report_of(run, "simulate", BASE, [keda, m.deployment("api", replicas, SPEC)], "--replicas", mode)
+    assert report["placed"] == expected
+
+
+def gateway(class_name):
+    return m.manifest(
+        "gateway.networking.k8s.io/v1", "Gateway", "edge", m.NAMESPACE, spec={"gatewayClassName": class_name}
+    )
+
+
+@pytest.mark.parametrize(
+    ("resource", "placed", "code"),
+    [
+        (gateway("istio"), 2, 0),
+        (gateway("gke-l7-rilb"), 1, 0),
+        (gateway("other"), 1, 2),
+        (m.manifest("gateway.networking.k8s.io/v1", "HTTPRoute", "web"), 1, 0),
+        (m.manifest("kafka.strimzi.io/v1", "KafkaTopic", "orders"), 1, 0),
+        (m.manifest("kafka.strimzi.io/v1", "Kafka", "orders"), 1, 2),
+        (m.manifest("source.toolkit.fluxcd.io/v1", "HelmRepository", "charts"), 1, 0),
+        (m.manifest("kyverno.io/v1", "ClusterPolicy", "labels"), 1, 0),
+        (m.manifest("operator.victoriametrics.com/v1beta1", "VMServiceScrape", "web"), 1, 0),
+    ],
+)
+def test_only_kinds_that_may_create_uncounted_pods_are_unknown(run, resource, placed, code):
+    exit_code, report = report_of(run, "simulate", BASE, [resource, m.deployment("api", 1, SPEC)])
+    assert (exit_code, report["placed"]) == (code, placed)
+
+
+def test_declaring_one_kind_podless_accepts_no_other(run):
+    kinds = [{"group": "example.com", "kind": "Dashboard", "pods": []}]
+    Path("kinds.json").write_text(
+        json.dumps({"apiVersion": "kschedctl.dev/v1alpha1", "kind": "PodTemplates", "kinds": kinds})
+    )
+    for kind, expected in (("Dashboard", YES), ("Ledger", (2, {"kinds-not-evaluated"}))):
+        release = [m.manifest("example.com/v1", kind, "one"), m.deployment("api", 1, SPEC)]
+        assert outcome(run, "gate", BASE, release, "--pod-templates", "kinds.json") == expected
+
+
+@pytest.mark.parametrize(("platform", "count", "surge"), [("aks", 10, 1), ("aks", 11, 2), ("gke", 11, 1)])
+def test_aks_surges_by_a_tenth(platform, count, surge):
+    nodes = [Node(metadata=ObjectMeta(name=f"n{index}")) for index in range(count)]
+    assert [pool.max_surge for pool in upgrade_pools(nodes, platform, UpgradeSettings())] == [surge]

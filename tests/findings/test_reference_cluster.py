@@ -1,0 +1,50 @@
+"""The guard against false alarms: nothing is unknown on a healthy cluster with the usual add-ons."""
+
+import json
+from itertools import product
+from pathlib import Path
+
+import pytest
+
+from commands import main
+from tests.consistency import manifests as m
+from tests.findings.asking import SPEC, service
+from tests.reference_cluster import reference_cluster
+
+STORAGE = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+RELEASE = [
+    m.deployment("web", 3, m.pod_spec(200, image="example.com/app:2")),
+    m.deployment("orders", 2, SPEC | m.one_per_node("orders")),
+    m.pdb("orders", maxUnavailable=1),
+    service(),
+    m.stateful_set("cache", 2, SPEC, volumeClaimTemplates=[{"metadata": {"name": "data"}, "spec": STORAGE}]),
+    m.manifest("cert-manager.io/v1", "Certificate", "orders", m.NAMESPACE),
+    m.manifest("monitoring.coreos.com/v1", "ServiceMonitor", "orders", m.NAMESPACE),
+    m.manifest("networking.istio.io/v1", "VirtualService", "orders", m.NAMESPACE),
+]
+EXPECTATIONS = {"schedulable": "all", "drainable": "*"}
+
+
+def exit_code(*arguments):
+    with pytest.raises(SystemExit) as exit_:
+        main.run(list(arguments))
+    return int(exit_.value.code or 0)
+
+
+@pytest.mark.parametrize(
+    ("question", "convert"),
+    [
+        *product(["explain", "explain -n shop deploy/web", "drain a1", "gate gate.json"], [None, ""]),
+        ("drain -l kubernetes.io/arch=amd64 --replace --allow-caveat upgrade-assumed", "--redact names"),
+    ],
+)
+def test_healthy_cluster_passes_in_strict_mode(in_tmp_path, capsys, question, convert):
+    gate = m.manifest("kschedctl.dev/v1alpha1", "Scenario", "release", manifests=["m.json"], expectations=EXPECTATIONS)
+    for name, data in {"c": m.as_list(reference_cluster()), "m": m.as_list(RELEASE), "gate": gate}.items():
+        Path(f"{name}.json").write_text(json.dumps(data))
+    if convert is not None:
+        assert exit_code("snapshot", "convert", "c.json", "-o", "s.json", *convert.split()) == 0
+        capsys.readouterr()
+    code = exit_code(*question.split(), "-c", "c.json" if convert is None else "s.json", "--strict-caveats")
+    out = capsys.readouterr().out
+    assert (code, out[0]) == (0, "✓"), out
