@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -30,6 +30,7 @@ from .options import (
 
 if TYPE_CHECKING:
     from kschedctl.operations.node_details import NodeDetailSelection
+    from kschedctl.reports.explain.model import Explanation
 
 WRITERS = REPORT_KINDS["Explanation"].writers
 
@@ -111,8 +112,8 @@ def explain(
         list[str] | None,
         typer.Argument(
             metavar="[FILE | POD | TYPE/NAME]...",
-            help="Pods or workloads, each evaluated separately. Names may start with NAMESPACE/. Defaults to all "
-            "pending pods.",
+            help="Pods or workloads, each evaluated separately. Names may start with NAMESPACE/. Defaults to "
+            "every workload that is short of pods.",
             show_default=False,
         ),
     ] = None,
@@ -121,7 +122,8 @@ def explain(
     """Show where a pod would be scheduled, or why it is unschedulable.
 
     Pass a manifest, or name a pod or workload in the cluster. A running pod is evaluated as if it were
-    recreated. For a workload, one additional replica is evaluated.
+    recreated. For a workload, its missing pods are explained, and then one additional replica. Without arguments,
+    list what is stuck, grouped by cause.
 
     Exit codes: 0 all pods are schedulable, 1 a pod is unschedulable or blocked, 2 error or no verdict.
     """
@@ -157,22 +159,28 @@ def explain(
             every_failure=True,
             selector=selector,
             timings=timings,
-            with_not_started=True,
+            with_shortfalls=True,
             allowed=report.allowed,
         )
         node_count = selected_pods.requests[0].cluster.session.cluster.nodes.count if selected_pods.requests else 0
         search_limits = (
             FULL_LIMITS if suggestions.suggest else default_limits_for(len(selected_pods.requests), node_count)
         )
-        explanations = selected_pods.evaluate(
-            partial(
-                explain_request,
-                search_limits=search_limits,
-                fix_costs=costs,
-                detail_nodes=nodes,
-                with_node_capacities=report.includes_node_details and not selected_pods.pending,
-            )
+        has_details, stuck = suggestions.suggest or nodes is not None, selected_pods.stuck
+        explain_one = partial(
+            explain_request,
+            search_limits=search_limits if selected_pods.shows_reports(report, has_details=has_details) else None,
+            fix_costs=costs,
+            detail_nodes=nodes,
+            with_node_capacities=report.includes_node_details and not selected_pods.pending,
         )
+        explanations: Iterable[Explanation]
+        if any(request.workload and request.is_from_cluster for request in selected_pods.requests):
+            from kschedctl.operations.shortfalls import explain_missing_first
+
+            explanations = list(explain_missing_first(selected_pods.requests, explain_one))
+        else:
+            explanations = chain(selected_pods.evaluate(explain_one), stuck.reports if stuck else ())
         return print_pod_results(
-            selected_pods, chain(explanations, selected_pods.not_started), write_report, explain_headline, report
+            selected_pods, explanations, write_report, explain_headline, report, has_details=has_details
         )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from io import BytesIO
 from typing import TYPE_CHECKING, BinaryIO, Generic, TypeVar
@@ -13,7 +14,6 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT
-from kschedctl.operations.explain import explain_not_started
 from kschedctl.operations.pod_selection import (
     PodEvaluationRequest,
     overview_of,
@@ -23,7 +23,6 @@ from kschedctl.operations.pod_selection import (
     requests_from_manifests,
 )
 from kschedctl.reports.document import Headline, ReportDocument
-from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.pending_overview import HeadlineBuilder, overview_document
 from kschedctl.reports.model import Report
@@ -31,6 +30,7 @@ from kschedctl.reports.tone import Tone
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.whatif.evaluation.references import resolve_reference
+from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import Writer
 
 from .change_options import PreparedChanges
@@ -42,6 +42,7 @@ from .output import ReportedAnswers, display_options, emit_chunks
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
     from kschedctl.operations.cluster import Cluster
+    from kschedctl.operations.shortfalls import StuckWorkloads
     from kschedctl.reports.versions.model import ExplanationVersions
     from kschedctl.scheduler.cache.pod_table import PodRecord
     from kschedctl.scheduler.framework.timings import Timings
@@ -54,10 +55,15 @@ class SelectedPods(Struct, frozen=True):
 
     requests: Sequence[PodEvaluationRequest]
     pending: bool = False
-    not_started: Sequence[Explanation] = ()
-    """If no pod was named: reports on the pods that are bound but still Pending."""
+    stuck: StuckWorkloads | None = None
+    """If no pod was named: everything that the workloads lack. `requests` are its unscheduled pods."""
     resizes: Sequence[PodEvaluationRequest] = ()
     """If no pod was named: the running pods whose deferred resize kube-scheduler would evaluate."""
+
+    def shows_reports(self, report: ReportOptions, *, has_details: bool) -> bool:
+        """Return whether the reports are printed. In the default format, a long list has only its overview."""
+        is_default_output = report.output is Format.TABLE and not report.quiet and not has_details
+        return not (is_default_output and self.stuck is not None and self.stuck.is_long)
 
     def evaluate(self, evaluate_pod: Callable[[PodEvaluationRequest], A]) -> Iterable[A]:
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""
@@ -100,7 +106,7 @@ def select_pods(
     selector: str | None = None,
     every_failure: bool = False,
     timings: Timings | None = None,
-    with_not_started: bool = False,
+    with_shortfalls: bool = False,
     with_resizes: bool = False,
     allowed: Sequence[str] = (),
 ) -> SelectedPods:
@@ -126,18 +132,24 @@ def select_pods(
         return _selection_for_pods(loaded_cluster, _select_by_label(loaded_cluster, selector, manifest_options))
     if not manifest_paths and not object_references:
         namespace = explicit_namespace(namespace)
-        pending_requests = requests_for_pending_pods(loaded_cluster, namespace)
-        not_started = explain_not_started(loaded_cluster, namespace) if with_not_started else []
+        stuck = _stuck_workloads(loaded_cluster, namespace) if with_shortfalls else None
+        pending_requests = stuck.pending if stuck else requests_for_pending_pods(loaded_cluster, namespace)
         resize_requests = requests_for_resizes(loaded_cluster, namespace) if with_resizes else []
         if (
-            not (pending_requests or not_started or resize_requests)
+            not (pending_requests or (stuck and stuck.reports) or resize_requests)
             and (namespace_error := _wrong_namespace_error(loaded_cluster, namespace)) is not None
         ):
             raise namespace_error
-        return SelectedPods(pending_requests, pending=True, not_started=not_started, resizes=resize_requests)
+        return SelectedPods(pending_requests, pending=True, stuck=stuck, resizes=resize_requests)
     return SelectedPods(
         _pod_requests(loaded_cluster, manifest_paths, object_references, namespace, sys.stdin.buffer, observer)
     )
+
+
+def _stuck_workloads(cluster: Cluster, namespace: str | None) -> StuckWorkloads:
+    from kschedctl.operations.shortfalls import StuckWorkloads
+
+    return StuckWorkloads(cluster, namespace)
 
 
 def explain_with_versions(
@@ -294,15 +306,21 @@ def print_pod_results(
     write_report: Writer[A],
     headline: HeadlineBuilder,
     report: ReportOptions,
+    *,
+    has_details: bool = False,
 ) -> ExitCode:
     """Print the results and return the exit code.
 
-    A list of several pending pods starts with an overview.
+    A list of several pending pods or stuck workloads starts with an overview. `has_details` says that an
+    option asks for more.
     """
     leading_documents: list[ReportDocument] = []
-    if selection.pending and not (selection.requests or selection.not_started or selection.resizes):
+    stuck, shows_reports = selection.stuck, selection.shows_reports(report, has_details=has_details)
+    if selection.pending and not (selection.requests or (stuck and stuck.reports) or selection.resizes):
         leading_documents = [ReportDocument(Headline(Tone.YES, "No pending pods in the cluster"))]
-    if selection.pending and selection.requests[1:]:
+    elif stuck is not None and stuck.has_several_causes:
+        leading_documents = [stuck.overview_document(headline, has_details=shows_reports)]
+    elif selection.pending and selection.requests[1:]:
         # Building the overview raises any error before output starts.
         overview = overview_of(selection.requests)
         first_request, overview_headline = selection.requests[0], headline(overview)
@@ -311,5 +329,9 @@ def print_pod_results(
             summary, overview_headline = (scale_up.summarize(summary), f"{overview_headline} (with autoscaling)")
         leading_documents = [overview_document(overview, overview_headline, summary)]
     outcome_recorder = _OutcomeRecorder(pod_reports, ReportedAnswers())
-    emit_chunks(write_report(outcome_recorder, display_options(report), leading_documents), report)
+    if not shows_reports:
+        deque(outcome_recorder, maxlen=0)  # the exit code depends on every report
+    emit_chunks(
+        write_report(outcome_recorder if shows_reports else (), display_options(report), leading_documents), report
+    )
     return outcome_recorder.verdicts.exit_code(report)

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from kschedctl.operations.plan import PlanQuestion, plan
     from kschedctl.operations.preempt import preempt, preempt_existing, preempt_pending, preempt_pod
     from kschedctl.operations.scheduler import scheduler_of
+    from kschedctl.operations.shortfalls import explain_stuck
     from kschedctl.operations.simulate import SimulationQuestion, simulate
     from kschedctl.operations.sweep import SweepQuestion, clusters_at, sweep
     from kschedctl.operations.transaction import Transaction, pods_in
@@ -103,6 +104,7 @@ __all__ = [
     "explain_existing",
     "explain_pending",
     "explain_pod",
+    "explain_stuck",
     "gate",
     "plan",
     "pods_in",
@@ -128,6 +130,7 @@ _EXPORTS: Final = {
     "operations.compare": ("ComparisonQuestion", "compare"),
     "operations.consolidate": ("ConsolidationQuestion", "consolidate"),
     "operations.drain": ("DrainQuestion", "drain"),
+    "operations.shortfalls": ("explain_stuck",),
     "operations.explain": ("explain", "explain_existing", "explain_pending", "explain_pod"),
     "operations.gate": ("gate",),
     "operations.plan": ("PlanQuestion", "plan"),

@@ -13,6 +13,7 @@ from kschedctl.objects.meta import TopLevel
 if TYPE_CHECKING:
     from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
     from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+    from kschedctl.sources.snapshot import Header
 else:  # help() evaluates field annotations, and the readers are slow to import
     InstanceTypeFile = NodeGroupFile = object
 
@@ -25,13 +26,13 @@ class LoadedCluster:
     A pool can still launch a type of node after the last such node has failed, so templates come from here.
     """
 
-    def __init__(self, objects: Sequence[TopLevel]) -> None:
-        self.objects = objects
+    def __init__(self, objects: Sequence[TopLevel], headers: Sequence[Header] = ()) -> None:
+        self.objects, self.headers = objects, headers
         self._derived_cache: dict[Hashable, Any] = {}
 
-    def __reduce__(self) -> tuple[type[LoadedCluster], tuple[Sequence[TopLevel]]]:
+    def __reduce__(self) -> tuple[type[LoadedCluster], tuple[Sequence[TopLevel], Sequence[Header]]]:
         """Pickle without the derived values."""
-        return LoadedCluster, (self.objects,)
+        return LoadedCluster, (self.objects, self.headers)
 
     def cached(self, cache_key: Hashable, build_value: Callable[[], T]) -> T:
         """Build a value once. It may depend on `objects`, the instance types and the node groups."""

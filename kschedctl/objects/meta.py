@@ -138,6 +138,7 @@ class TimedCondition(Condition, frozen=True):
 
     last_transition_time: str | None = None
     last_update_time: str | None = None
+    last_heartbeat_time: str | None = None
 
 
 Scope = Literal["Namespaced", "Cluster"]

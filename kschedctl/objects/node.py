@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from msgspec import field
 
-from kschedctl.objects.meta import Condition, Int64, KubeObject, ResourceList, TopLevel
+from kschedctl.objects.meta import Int64, KubeObject, ResourceList, TimedCondition, TopLevel
 
 
 class Taint(KubeObject, frozen=True):
@@ -68,7 +68,7 @@ class NodeStatus(KubeObject, frozen=True):
     capacity: ResourceList = {}
     allocatable: ResourceList = {}
     images: tuple[ContainerImage, ...] = ()
-    conditions: tuple[Condition, ...] = ()
+    conditions: tuple[TimedCondition, ...] = ()
     declared_features: tuple[str, ...] = ()
     node_info: NodeSystemInfo | None = None
 

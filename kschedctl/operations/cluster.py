@@ -38,6 +38,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.extenders.transport import Transport
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.scheduler.framework.configuration.platforms import with_platform_profiles
+from kschedctl.simulation.records import Records
 from kschedctl.simulation.session import Session
 from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.load import LoadedObjects, load
@@ -182,7 +183,7 @@ class Cluster(Struct, frozen=True, dict=True):
             written=given_settings,
             left_out=loaded.skipped_directories,
             mutator=PodMutator(loaded.objects, platform, learn=scheduler_settings.learn_mutations),
-            autoscaling=AutoscalingSettings(LoadedCluster(loaded.objects)),
+            autoscaling=AutoscalingSettings(LoadedCluster(loaded.objects, headers)),
             unstored=loaded.unstored,
             kubelet_version=newest_kubelet_version,
         )
@@ -247,12 +248,12 @@ class Cluster(Struct, frozen=True, dict=True):
             InputError: A file is invalid.
             UsageError: EC2 instance types are given for a redacted snapshot.
         """
-        current_settings = self.autoscaling or AutoscalingSettings(LoadedCluster(self.objects))
+        current_settings = self.autoscaling or AutoscalingSettings(LoadedCluster(self.objects, self.headers))
         if enabled == current_settings.enabled and instance_types is None and node_groups is None:
             return self
         autoscaling_settings = replace(
             current_settings,
-            loaded=LoadedCluster(current_settings.loaded.objects),
+            loaded=LoadedCluster(current_settings.loaded.objects, self.headers),
             enabled=enabled,
             instance_types=read_instance_types(instance_types) or current_settings.instance_types,
             node_groups=read_node_groups(node_groups) or current_settings.node_groups,
@@ -354,6 +355,11 @@ class Cluster(Struct, frozen=True, dict=True):
         ]
         summary = cluster_summary(self.session.cluster, self.source, change_caveats, self.taken_at, self.changes)
         return self.checked(replace(summary, live_context=self.live_context), self.input)
+
+    @cached_property
+    def records(self) -> Records:
+        """The current Events and conditions."""
+        return Records(self.objects, self.headers)
 
     @cached_property
     def gaps(self) -> Gaps:

@@ -38,9 +38,10 @@ from kschedctl.operations.pod_selection import (
 from kschedctl.operations.spread_policies import spread_policy_notes
 from kschedctl.reports.explain.blocked_rollout import predecessors_report
 from kschedctl.reports.explain.build import ReportHeader, bound_explanation, build_explanation, invalid_pod_explanation
-from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.model import Explanation, RecordReport
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
+from kschedctl.reports.explain.shortfalls import record_report
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
@@ -48,6 +49,8 @@ from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
 from kschedctl.whatif.evaluation.evaluate_pod import current_node_name, evaluate_pod
+
+_MAX_RECORDS = 3
 
 
 def explain(
@@ -102,25 +105,40 @@ def explain_not_started(cluster: Cluster, namespace: str | None = None) -> list[
         for pod_record in pod_records
         if is_not_started(pod_record.pod) and namespace in (None, pod_record.namespace)
     ]
-    return _explain_bound(cluster, not_started_pods) if not_started_pods else []
+    return explain_bound(cluster, not_started_pods)
 
 
-def _explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Explanation]:
+def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Explanation]:
+    """Explain pods that are bound to a node but still Pending."""
+    if not pod_records:
+        return []
     cluster_state = cluster.session.cluster
     report_header, claim_users = (
         ReportHeader(cluster.scheduler_summary(None), cluster.summary),
         ClaimUsers(cluster_state),
     )
     return [
-        bound_explanation(
-            not_started_report(pod_record, cluster_state, claim_users),
-            report_header,
-            PodEvaluationRequest(cluster, pod_record, cluster.place).pod_summary(
-                priority=pod_record.priority, running_on=pod_record.pod.node_name
+        msgspec.structs.replace(
+            bound_explanation(
+                not_started_report(pod_record, cluster_state, claim_users),
+                report_header,
+                PodEvaluationRequest(cluster, pod_record, cluster.place).pod_summary(
+                    priority=pod_record.priority, running_on=pod_record.pod.node_name
+                ),
             ),
+            records=_records_of(cluster, pod_record),
         )
         for pod_record in pod_records
     ]
+
+
+def _records_of(cluster: Cluster, pod_record: PodRecord) -> list[RecordReport]:
+    """Return what the cluster recorded about one of its Pending pods."""
+    if (pod := pod_record.pod.source) is None:
+        return []
+    records = cluster.records
+    pod_records = [records.start_failure(pod)] if pod.spec.node_name else records.of_unbound_pod(pod)[:_MAX_RECORDS]
+    return [record_report(record) for record in pod_records if record is not None]
 
 
 def explain_pod(cluster: Cluster, pod: Pod, place: Place | None = None) -> Explanation:
@@ -153,7 +171,7 @@ def explain_request(
         and isinstance(evaluation_request.pod, PodRecord)
         and is_not_started(evaluation_request.pod.pod)
     ):
-        return _explain_bound(evaluation_request.cluster, [evaluation_request.pod])[0]
+        return explain_bound(evaluation_request.cluster, [evaluation_request.pod])[0]
     if (scale_up := evaluation_request.simulate_scale_up()) is None:
         return _explain(
             evaluation_request, search_limits, fix_costs, detail_nodes, with_node_capacities=with_node_capacities
@@ -241,7 +259,9 @@ def _explain(
             queue_report = queue_state(decision)
             if explanation.scheduled and any(caveat.code == "scheduler-differs" for caveat in cluster_summary.caveats):
                 queue_report = under_other_configuration(queue_report)
-            explanation = msgspec.structs.replace(explanation, queue=queue_report)
+            explanation = msgspec.structs.replace(
+                explanation, queue=queue_report, records=_records_of(cluster, evaluation_request.pod)
+            )
         if (
             current_node is None
             and (event_comparison := evaluation_request.compare_with_recorded(decision)) is not None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, BinaryIO
 
@@ -237,7 +237,9 @@ def _possible_gang_members(pod: Pod, pods: Sequence[Pod]) -> tuple[Pod, ...]:
     )
 
 
-def requests_for_pending_pods(cluster: Cluster, namespace: str | None = None) -> list[PodEvaluationRequest]:
+def requests_for_pending_pods(
+    cluster: Cluster, namespace: str | None = None, is_selected: Callable[[PodRecord], bool] | None = None
+) -> list[PodEvaluationRequest]:
     """Select one pod from each set of equivalent unscheduled pods, in one namespace or in all.
 
     Prefers a pod for which kube-scheduler has recorded a message.
@@ -245,6 +247,7 @@ def requests_for_pending_pods(cluster: Cluster, namespace: str | None = None) ->
     pending_pods = [
         pod_record for pod_record in cluster.session.pending() if namespace in (None, pod_record.namespace)
     ]
+    pending_pods = list(filter(is_selected, pending_pods))
     evaluation_requests = []
     for equivalence_group in group_equivalent_pods(cluster.session, pending_pods):
         representative_pod, *equivalent_pods = sorted(

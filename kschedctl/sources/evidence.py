@@ -25,6 +25,7 @@ _T = TypeVar("_T", bound=TopLevel)
 MAX_MESSAGE_LENGTH: Final = 1024
 """The limit that the events.k8s.io API enforces. The core API has none."""
 _MAX_WORD_LENGTH: Final = 128
+_CONDITION_TIMES: Final = ("last_transition_time", "last_update_time", "last_heartbeat_time")
 _ROUTINE: Final = frozenset(ROUTINE_REASONS)
 _NEW_EVENT: Final = ("events.k8s.io/v1", "Event")
 _CORE_FIELDS: Final = {
@@ -131,13 +132,15 @@ def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
         return list(objects)
     owner_kinds = {owner.kind for obj in objects for owner in obj.metadata.owner_references}
     failing_pods = {(obj.namespace, obj.name) for obj in objects if type(obj) is Pod and not _is_healthy(obj)}
-    read_kinds = {KIND_BY_TYPE[type_].kind for type_ in set(map(type, objects))} | owner_kinds | {"NodeClaim"}
+    read_kinds = (
+        {KIND_BY_TYPE[type_].kind for type_ in set(map(type, objects))} | owner_kinds | {"NodeClaim", "ConfigMap"}
+    )
 
     def is_relevant(event: Event) -> bool:
         involved = event.involved_object
         if involved.kind == "Pod":
             return (involved.namespace or event.namespace, involved.name) in failing_pods
-        return involved.kind in read_kinds and involved.kind != "Service"
+        return (involved.kind in read_kinds and involved.kind != "Service") or event.reason == "FailedCreate"
 
     return [obj for obj in objects if type(obj) is not Event or is_relevant(obj)]
 
@@ -145,6 +148,21 @@ def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
 def _is_healthy(pod: Pod) -> bool:
     is_unready = any(condition.type == "Ready" and condition.status != "True" for condition in pod.status.conditions)
     return pod.status.phase == "Succeeded" or (pod.status.phase == "Running" and not is_unready)
+
+
+def latest_time(objects: Iterable[TopLevel]) -> str:
+    """Return the latest time that the objects mention, before which they cannot have been read. May be empty."""
+    times = set[str | None]()
+    for obj in objects:
+        times.add(obj.metadata.creation_timestamp)
+        if isinstance(obj, Pod):
+            times.add(obj.status.start_time)
+        elif isinstance(obj, Event):
+            times.add(obj.last_seen)
+        else:
+            for condition in getattr(getattr(obj, "status", None), "conditions", ()):
+                times.update(getattr(condition, name, None) for name in _CONDITION_TIMES)
+    return max(((seconds, time) for time in times if time and (seconds := epoch_seconds(time))), default=(0, ""))[1]
 
 
 def custom_owner_types(objects: Iterable[TopLevel]) -> list[tuple[str, str]]:

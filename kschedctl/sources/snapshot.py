@@ -87,6 +87,8 @@ class Header(_HeaderPart, frozen=True):
     """Patterns for the annotations kept in addition to those that kschedctl reads."""
     stored_kinds: tuple[str, ...] = ()
     """The kinds that were stored, as `plural.group`. If empty, they are those that the `taken_by` release stores."""
+    latest_time: str = ""
+    """Without `taken_at`: the latest time that the converted objects mentioned, if it was not stored with them."""
 
     @property
     def is_reduced(self) -> bool:

@@ -13,7 +13,7 @@ from kschedctl.errors import printable_path
 from kschedctl.objects.kinds import kind_of
 from kschedctl.sources.atomic_write import open_atomic
 from kschedctl.sources.completeness import skipped_directories_note
-from kschedctl.sources.evidence import without_irrelevant_events
+from kschedctl.sources.evidence import latest_time, without_irrelevant_events
 from kschedctl.sources.kept_annotations import AnnotationFilter, common_patterns
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.missing_kinds import unsupported_version
@@ -58,6 +58,8 @@ def to_snapshot(
         notes=tuple(dict.fromkeys(notes)),
         kept_annotations=reduce(common_patterns, previous_kept_patterns, annotation_filter.intact_patterns),
     )
+    if not header.taken_at and (input_time := latest_time(loaded_objects.objects)) != latest_time(objects):
+        header = replace(header, latest_time=input_time)
     return Snapshot(with_unstored_kinds(header, loaded_objects.unstored), objects)
 
 

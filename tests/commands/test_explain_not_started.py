@@ -29,7 +29,7 @@ def cluster(*pods):
 def test_container_waiting_reason_is_reported(run, target, output):
     result = run("explain", *target, "-c", cluster(stuck()), "-o", output)
 
-    assert result.code == 0
+    assert result.code == (0 if target else 1)
     assert "default/web is bound to n1 but has not started" in result.out
     assert "ImagePullBackOff (container main)" in result.out
     assert "No pending pods" not in result.out

@@ -13,7 +13,15 @@ from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.explain.closest_node import closest_node, nearest_nodes
 from kschedctl.reports.explain.events import scheduler_event
 from kschedctl.reports.explain.implicit_behavior import implicit_behavior_notes
-from kschedctl.reports.explain.model import Comparison, Explanation, FaultReport, NotStarted, ScoreGap, Ties
+from kschedctl.reports.explain.model import (
+    Comparison,
+    Explanation,
+    FaultReport,
+    NotStarted,
+    ScoreGap,
+    ShortfallReport,
+    Ties,
+)
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.plugin_context import background_report
 from kschedctl.reports.explain.pod_group_report import group_report
@@ -143,6 +151,17 @@ def bound_explanation(not_started_state: NotStarted, header: ReportHeader, pod: 
         _explanation_without_nodes(Outcome.SCHEDULED, header, pod),
         selected_node=not_started_state.node,
         not_started=not_started_state,
+    )
+
+
+def shortfall_explanation(shortfall: ShortfallReport, header: ReportHeader, pod: PodSummary) -> Explanation:
+    """Build the report for pods that a workload lacks. They are bound if `pod` has a node."""
+    return replace(
+        _explanation_without_nodes(Outcome.SCHEDULED if pod.running_on else Outcome.NOT_CREATED, header, pod),
+        message=shortfall.blocked_by.message,
+        selected_node=pod.running_on,
+        blocked_by=None if pod.running_on else shortfall.blocked_by,
+        shortfall=shortfall,
     )
 
 

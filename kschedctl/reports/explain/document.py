@@ -33,6 +33,7 @@ from kschedctl.reports.explain.pod_group_document import group_block
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.rejection_reasons import eligible_first, natural_key
 from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
+from kschedctl.reports.explain.shortfalls import shortfall_document
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
 from kschedctl.reports.header import header_line
@@ -70,6 +71,9 @@ def documents(reports: Iterable[Explanation], context: DocumentContext) -> Itera
     for report in reports:
         if report.not_started is not None:
             not_started_reports.append(report)
+            continue
+        if report.shortfall is not None:
+            yield shortfall_document(report, report.shortfall, context)
             continue
         yield document(_without_repeated_group_caveat(report, printed_caveats), context, printed_groups)
         report_count += 1
@@ -110,7 +114,8 @@ def _without_repeated_group_caveat(report: Explanation, printed_caveats: set[str
 def names(reports: Iterable[Explanation]) -> Iterator[str]:
     """Yield each pod's node, or `<none>`, for `-o name`."""
     for report in reports:
-        for _ in range(report.pod.count):
+        is_pending_or_asked_for = report.shortfall is None or report.not_started is not None
+        for _ in range(report.pod.count if is_pending_or_asked_for else 0):
             yield report.selected_node or "<none>"
 
 
@@ -120,6 +125,8 @@ def document(
     """Build a report's document. `printed_groups` collects the pod groups already printed, which are not repeated."""
     if report.not_started is not None:
         return not_started_document([report], context)
+    if report.shortfall is not None:
+        return shortfall_document(report, report.shortfall, context)
     group = report.group
     if printed_groups is not None and group is not None:
         if group in printed_groups:

@@ -20,6 +20,7 @@ from kschedctl.reports.model import (
     ClusterSummary,
     Code,
     Findings,
+    NamedObject,
     PodSummary,
     Report,
     ReportObject,
@@ -30,6 +31,7 @@ from kschedctl.reports.model import (
 )
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.framework.rejection_cause import Cause
+from kschedctl.workloads import WorkloadKey
 
 OutcomeName = Literal[
     "Scheduled", "Unschedulable", "Gated", "Error", "Invalid", "NoProfile", "Terminating", "NotCreated"
@@ -311,6 +313,28 @@ class NotStarted(ReportObject, frozen=True, kw_only=True):
     containers: Annotated[list[WaitingContainer], doc("The containers that hold up the pod.")]
     pvc: Annotated[str | None, doc("A ReadWriteOnce PVC of the pod that is in use on another node.")]
     pvc_user: Annotated[str | None, doc("The pod that uses that PVC, as namespace/name.")]
+    starting: Annotated[bool, doc("Whether it is known to be new and shows no failure. Set only in lists.")] = False
+
+
+class RecordReport(ReportObject, frozen=True, kw_only=True):
+    """An Event, condition or container state that the cluster recorded and that is still current."""
+
+    object: Annotated[NamedObject, doc("The object that it is about.")]
+    reason: Annotated[str, doc("Its reason, such as FailedCreate.")]
+    message: Annotated[str, doc("Its message, at most 1024 characters. Empty in a redacted snapshot.")]
+    component: Annotated[str | None, doc("The component that reported it, if known.")]
+    time: Annotated[str | None, doc("When it was last reported (RFC 3339), if known.")]
+
+
+class ShortfallReport(ReportObject, frozen=True, kw_only=True):
+    """Pods that a workload lacks now, for a cause other than scheduling."""
+
+    workload: Annotated[NamedObject, doc("The workload, or a pod without a controller.")]
+    ready: Annotated[int, doc("Its ready pods.")]
+    desired: Annotated[int | None, doc("Its desired pods, if known.")]
+    count: Annotated[int, doc("The pods that it lacks for this cause.")]
+    blocked_by: Annotated[BlockedBy, doc("The stage and the cause.")]
+    certain: Annotated[bool, doc("False if the state may be intended or temporary.")]
 
 
 class Predecessors(ReportObject, frozen=True, kw_only=True):
@@ -391,6 +415,12 @@ class Explanation(Report, frozen=True, kw_only=True):
     blocked_by: Annotated[
         BlockedBy | None, doc("For outcomes Gated and NotCreated: what keeps the pod from the scheduler.")
     ] = None
+    shortfall: Annotated[
+        ShortfallReport | None, doc("Set for pods that a workload lacks now. No node is evaluated then.")
+    ] = None
+    records: Annotated[
+        list[RecordReport], doc("What components other than kube-scheduler recorded about the pod or its PVCs.")
+    ] = []
 
     @property
     def needs_preemption(self) -> bool:
@@ -410,10 +440,16 @@ class Explanation(Report, frozen=True, kw_only=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
+        if self.shortfall is not None:
+            return "no" if self.shortfall.certain else "yes"
         return pod_answer(self.outcome, self.cluster)
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
+        if self.shortfall is not None:
+            workload = self.shortfall.workload
+            key = WorkloadKey(workload.kind, workload.namespace or "", workload.name)
+            return [self.shortfall.blocked_by.failure([str(key)])]
         return [
             pod_failure(
                 self.outcome, self.message or (self.event.message if self.event else ""), self.pod, self.blocked_by

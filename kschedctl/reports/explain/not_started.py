@@ -8,8 +8,10 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.objects.phrases import plural
 from kschedctl.reports.document import DocumentContext, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
+from kschedctl.reports.explain.shortfalls import record_rows
 from kschedctl.reports.header import header_line
 from kschedctl.reports.model import PodSummary
 from kschedctl.reports.node_names import NamedNode
@@ -63,20 +65,25 @@ def not_started_report(pod_record: PodRecord, cluster: ClusterState, claim_users
 
 def not_started_document(reports: Sequence[Explanation], context: DocumentContext) -> ReportDocument:
     """Describe one such pod in full, or several in a table."""
+    reports = [report for report in reports if not (report.not_started and report.not_started.starting)] or reports
     pods = [(report.pod, report.not_started) for report in reports if report.not_started is not None]
     pod, not_started_state = pods[0]
+    if all(state.starting for _, state in pods):
+        verdict = f"{plural(len(pods), 'bound pod')} {'is' if len(pods) == 1 else 'are'} starting normally"
+        return with_findings(ReportDocument(Headline(Tone.YES, verdict)), reports[0].cluster.caveats)
     fact_rows = [("cause", "Scheduling succeeded. The problem is on the node (kubelet).")]
     tables = []
     if len(pods) == 1:
         verdict = f"{pod.full_name} is bound to {not_started_state.node} but has not started"
         fact_rows += _waiting_detail_rows(not_started_state)
+        fact_rows += record_rows([record for record in reports[0].records if record.message])
     else:
         verdict = f"{len(pods):,} Pending pods are bound to a node but have not started"
         tables.append(_not_started_table(pods))
     fact_rows.append(("next step", f"kubectl describe pod {quote(pod.name)} -n {quote(pod.namespace)}"))
     fact_rows += caveat_facts(caveat for caveat in reports[0].cluster.caveats if caveat.may_change_answer)
     report_document = ReportDocument(
-        Headline(Tone.MIXED, verdict),
+        Headline(Tone.NO if any(report.shortfall for report in reports) else Tone.MIXED, verdict),
         header_line=header_line(reports[0], context.now),
         changes=reports[0].cluster.changes,
         blocks=[*tables, FactList.from_pairs(fact_rows)],

@@ -10,6 +10,7 @@ from kschedctl.reports.explain.blocked_rollout import rollout_notes
 from kschedctl.reports.explain.model import Explanation, PreemptionReport
 from kschedctl.reports.explain.resource_consumers import blocked_by_rows, device_consumer_rows
 from kschedctl.reports.explain.resource_shortage import request_with_decimal_suffix, shortage_texts
+from kschedctl.reports.explain.shortfalls import record_rows
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.sentences import join_names, pod_notes
 from kschedctl.reports.suggest.general_advice import ADVICE_BY_OUTCOME, fallback_clause, is_alternative, next_steps
@@ -51,6 +52,7 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
             for i, note_text in enumerate(sentences.preemption_effects(report.preemption))
         ]
     note_rows += [("" if i else "note", note_text) for i, note_text in enumerate(report.surprises)]
+    note_rows += record_rows(report.records)
     blocking_caveats = [
         cluster_caveat
         for cluster_caveat in report.cluster.caveats
@@ -96,6 +98,8 @@ def _next_steps(report: Explanation) -> list[str]:
         return caveat_steps(report.cluster.caveats)
     if report.advice or report.predecessors or report.needs_preemption:
         return []
+    if recorded_step := _step_for_records(report):
+        return [recorded_step]
     if (blocker := report.blocked_by) is not None and blocker.kind not in (None, "Pod"):
         return [f"Check {blocker.kind} {blocker.name}, which keeps the pod from the scheduler"]
     if report.outcome in ADVICE_BY_OUTCOME and not report.suggestions:
@@ -121,6 +125,22 @@ def _next_steps(report: Explanation) -> list[str]:
         if is_rejected_everywhere
         else []
     )
+
+
+def _step_for_records(report: Explanation) -> str:
+    """Point at a PVC that fails to provision, or at an empty node group that the autoscaler declined to grow."""
+    for record in report.records:
+        if record.reason == "ProvisioningFailed":
+            return f"Resolve the recorded failure of PVC {record.object.name}: check its StorageClass and provisioner"
+    scale_up = report.cluster.scale_up
+    reasons = [reason for group in (scale_up.no_node if scale_up else ()) for reason in group.reasons]
+    groups = [reason.pool for reason in reasons if reason.code == "unknown" and reason.pool]
+    if groups and any(record.reason == "NotTriggerScaleUp" for record in report.records):
+        return (
+            f"Check node group {join_names(groups, 2)} against the recorded reason. Cluster Autoscaler knows an empty "
+            "group only from its cloud tags or template, not from a real node"
+        )
+    return ""
 
 
 def event_notes(report: Explanation, *, show_all: bool = True) -> list[tuple[str, str]]:

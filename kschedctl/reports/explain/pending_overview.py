@@ -85,7 +85,7 @@ class PendingOverview(Struct, frozen=True):
 HeadlineBuilder = Callable[[PendingOverview], str]
 """Builds an overview's headline."""
 
-_EVALUATED_ALONE_NOTE: Final = "Each pod was evaluated alone. To schedule them together: "
+EVALUATED_ALONE_NOTE: Final = "Each pod was evaluated alone. To schedule them together: "
 
 _REASON_COLUMN_TITLE: Final = "main reason"
 
@@ -97,7 +97,7 @@ def overview_document(overview: PendingOverview, headline: str, cluster: Cluster
     rows = [Row([reason.text, reason.pods, reason.pods_text]) for reason in reasons]
     report_document = ReportDocument(
         Headline(Tone.NO if reasons else Tone.YES, headline),
-        lead_lines=[_EVALUATED_ALONE_NOTE, follow_up_command("simulate", cluster)],
+        lead_lines=[EVALUATED_ALONE_NOTE, follow_up_command("simulate", cluster)],
         blocks=[Table(columns, rows, row_noun="reason", limits=SHORT_ROW_LIMITS)] if reasons else [],
         is_summary=True,
     )

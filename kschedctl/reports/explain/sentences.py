@@ -46,6 +46,8 @@ def cause_sentence(report: Explanation) -> str:
     if report.outcome != "Unschedulable" or report.feasible or report.predecessors or report.group:
         return ""
     cause_summary = "" if report.cluster.unevaluated else cause_text(report.reasons)
+    if cause_summary and any(record.reason == "NotTriggerScaleUp" for record in report.records):
+        return f"{cause_summary}, and Cluster Autoscaler declined to add a node"
     if cause_summary and (consumer := pod_spared_by_never_policy(report)):
         return f"{cause_summary}; preemptionPolicy: Never keeps it from evicting the lower-priority pod {consumer.pod}"
     if cause_summary and any(change.kind == "wait" for fix in report.suggestions[:1] for change in fix.changes):

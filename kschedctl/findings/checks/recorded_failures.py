@@ -1,0 +1,247 @@
+"""Checks for predictions that depend on something that is failing now, for a reason that is not simulated."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Final
+
+from kschedctl.findings.finding import CheckResult, Finding, Weight, unknown_if
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import (
+    CreatedPods,
+    Disruptions,
+    NodeAutoscaling,
+    PlannedNodes,
+    SettledCluster,
+    SinglePod,
+)
+from kschedctl.objects.apps import Job
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.events import Event
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.scheduler.queue.timed_changes import to_api_pod
+from kschedctl.simulation.stages import Stage
+from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.daemon_set import should_run_on
+from kschedctl.workloads.replica_sets import template_changed
+
+if TYPE_CHECKING:
+    from kschedctl.findings.subjects import ClusterInput
+    from kschedctl.objects.meta import TopLevel
+    from kschedctl.scheduler.cache.pod_table import PodRecord
+    from kschedctl.simulation.session import Session
+    from kschedctl.whatif.contradictions import Contradiction, Contradictions
+    from kschedctl.whatif.simulate import SimulationResult
+
+_NEXT_STEP: Final = "Resolve the recorded failure first; kschedctl explain without arguments lists what is stuck"
+RECORDED_CREATE_FAILURE = register(
+    "recorded-create-failure",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "The API server refuses pods that the simulation admits.",
+    "the cluster refuses such pods now",
+    _NEXT_STEP,
+)
+RECORDED_SCHEDULING_FAILURE = register(
+    "recorded-scheduling-failure",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "The cluster's scheduler does not place a pod of the workload, although the simulation does.",
+    "the cluster does not schedule such pods now",
+    "Check that the scheduler runs, and pass its configuration with --scheduler-config FILE",
+)
+RECORDED_SCALE_UP_FAILURE = register(
+    "recorded-scale-up-failure",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "An autoscaler declined or failed to grow a pool that gets new nodes. A note unless new nodes count.",
+    "the autoscaler recorded a failed scale-up",
+    "Check the pool's settings and the cloud's capacity against the recorded reason",
+)
+RECORDED_START_FAILURE = register(
+    "recorded-start-failure",
+    Stage.START,
+    Weight.UNKNOWN,
+    "Pods with the same workload, image, node, PVC or StorageClass do not start.",
+    "such pods do not start now",
+    _NEXT_STEP,
+)
+WORKLOAD_WAITING = register(
+    "workload-waiting",
+    Stage.HOLD,
+    Weight.UNKNOWN,
+    "A workload lacks pods, and the input does not show whether that is intended or temporary.",
+    "{} lacks pods",
+)
+"""Reported by `explain`, for which the present state is the question."""
+
+_CHECK_BY_STAGE: Final = {
+    Stage.CREATE: RECORDED_CREATE_FAILURE,
+    Stage.SCHEDULE: RECORDED_SCHEDULING_FAILURE,
+    Stage.START: RECORDED_START_FAILURE,
+}
+_MAX_QUOTE: Final = 300
+
+PlacedPod = tuple["PodRecord", Sequence[str]]
+"""A pod, and the nodes that it may get."""
+
+
+def _contradictions(session: Session) -> Contradictions:
+    """Return those of the cluster as it was loaded, whatever has changed since."""
+    from kschedctl.simulation.records import Records
+    from kschedctl.whatif.contradictions import Contradictions
+
+    loaded = session.autoscaling.loaded
+    return loaded.cached(Contradictions, lambda: Contradictions(Records(loaded.objects, loaded.headers), session))
+
+
+def _may_have_failures(session: Session) -> bool:
+    """Look for any sign of a failure. Most inputs have none, and the comparison is slow to import."""
+    loaded = session.autoscaling.loaded
+    return loaded.cached(_may_have_failures, lambda: any(map(_is_sign_of_failure, loaded.objects)))
+
+
+def _is_sign_of_failure(obj: TopLevel) -> bool:
+    if type(obj) is Pod:
+        return obj.status.phase == "Pending"
+    conditions = getattr(getattr(obj, "status", None), "conditions", ())
+    return type(obj) is Event or any(condition.type == "ReplicaFailure" for condition in conditions)
+
+
+@runs_on(SinglePod)
+def failures_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
+    """Check a pod that gets a node, at once or by preemption."""
+    decision, session = single_pod.decision, single_pod.cluster.session
+    if decision is None or single_pod.is_resize or not _may_have_failures(session):
+        return
+    nodes = [decision.node_names[row] for row in decision.ties] or [*filter(None, [decision.selected_node])]
+    if nodes or decision.nominated_by_preemption:
+        yield from _pod_findings(
+            single_pod.cluster, session, [(decision.pod, nodes)], is_update=single_pod.may_replace_pods
+        )
+
+
+@runs_on(SettledCluster)
+def failures_of_simulation(settled: SettledCluster) -> Iterator[Finding]:
+    """Check the pods that a simulation placed, and the nodes that it added."""
+    return _simulation_findings(settled.cluster, settled.result)
+
+
+@runs_on(PlannedNodes)
+def failures_of_plan(planned: PlannedNodes) -> Iterator[Finding]:
+    """Check the simulation with the planned nodes."""
+    return _simulation_findings(planned.cluster, planned.result)
+
+
+def _simulation_findings(cluster: ClusterInput, result: SimulationResult) -> Iterator[Finding]:
+    if not _may_have_failures(cluster.session):
+        return
+    placed_pods = [
+        (task.record, [task.node])
+        for task in result.tasks
+        if task.record is not None and task.node and not (task.was_pending and result.spec.ignore_pending)
+    ]
+    yield from _pod_findings(cluster, result.session, placed_pods, result.spec.manifests)
+    yield from _pool_findings(cluster.session, [node.pool for node in result.api_state.scale_up.nodes])
+
+
+@runs_on(CreatedPods)
+def failures_of_copies(created: CreatedPods) -> Iterator[Finding]:
+    """Check counted copies and the replacements in trials, which may use any eligible node."""
+    if created.simulator is not None or not _may_have_failures(created.cluster.session):
+        return
+    state, contradictions = created.session.cluster, _contradictions(created.cluster.session)
+    pods = {pod.pod_class.index: pod for pod in created.pods if created.is_trial or state.pods.node[pod.id] >= 0}
+    rows = [state.nodes.row_of[name] for name in contradictions.node_names if name in state.nodes.row_of]
+    nodes = [node for row in rows if not (node := state.nodes.objects[row]).spec.unschedulable]
+    placed_pods = [(pod, [node.name for node in nodes if should_run_on(pod.pod.spec, node)]) for pod in pods.values()]
+    yield from _pod_findings(created.cluster, created.session, placed_pods, created.manifests)
+
+
+@runs_on(NodeAutoscaling)
+def failures_of_scale_up(autoscaling: NodeAutoscaling) -> Iterator[Finding]:
+    """Check the pools that get new nodes."""
+    if autoscaling.outcome is not None and _may_have_failures(autoscaling.session):
+        pools = [node.pool for node in autoscaling.outcome.scale_up.nodes]
+        yield from _pool_findings(autoscaling.session, pools, counted=autoscaling.counted)
+
+
+@runs_on(Disruptions)
+def failures_of_disruptions(disruptions: Disruptions) -> Iterator[Finding]:
+    """Check every pool, because the trials of failures and drains may grow any."""
+    session = disruptions.cluster.session
+    has_trials = disruptions.survival.is_required or disruptions.drains
+    if has_trials and session.autoscaling.enabled and _may_have_failures(session):
+        yield from _pool_findings(session, None)
+
+
+def _pool_findings(session: Session, pools: Sequence[str] | None, *, counted: bool = True) -> Iterator[Finding]:
+    for contradiction in _contradictions(session).of_pools(pools) if pools != [] else ():
+        yield _finding(RECORDED_SCALE_UP_FAILURE, contradiction, unknown_if(counted))
+
+
+def _pod_findings(
+    cluster: ClusterInput,
+    session: Session,
+    pods: Iterable[PlacedPod],
+    manifests: Sequence[TopLevel] = (),
+    *,
+    is_update: bool = False,
+) -> Iterator[Finding]:
+    from kschedctl.whatif.shortfalls import root_key
+
+    if not (contradictions := _contradictions(cluster.session)):
+        return
+    store, reported = contradictions.records.store, set[object]()
+    updated_workloads = {
+        workload_key(manifest)
+        for manifest in manifests
+        if isinstance(manifest, ROLLOUT_KINDS)
+        and (live := store.find(type(manifest), manifest.name, manifest.namespace)) is not None
+        and template_changed(live.spec.template, manifest.spec.template)
+    }
+    for pod_record, nodes in pods:
+        pod = pod_record.pod.source or to_api_pod(pod_record.pod)
+        workload = store.workload_of(pod)
+        if workload.kind == "Job" and (job := session.cluster.objects.find(Job, workload.name, workload.namespace)):
+            workload = root_key(contradictions.records, job)  # a CronJob's next Job is not in the store
+        scopes = [*contradictions.scopes_of(pod, workload, session), *(WorkloadKey("Node", "", n) for n in nodes)]
+        for contradiction in contradictions.within(scopes):
+            if contradiction.stage is Stage.CREATE and pod.metadata.creation_timestamp:
+                continue  # the API server has accepted this pod
+            is_updated = contradiction.scope == workload and (is_update or workload in updated_workloads)
+            if is_updated and _is_about_old_template(contradiction, cluster):
+                continue
+            if contradiction.record not in reported:
+                reported.add(contradiction.record)
+                yield _finding(_CHECK_BY_STAGE[contradiction.stage], contradiction)
+
+
+def _is_about_old_template(contradiction: Contradiction, cluster: ClusterInput) -> bool:
+    """Return whether a new template leaves a failure behind. Only a refusal that is not simulated carries over."""
+    if contradiction.stage is Stage.CREATE:
+        namespace = cluster.session.cluster.objects.find(Namespace, contradiction.scope.namespace)
+        return "violates PodSecurity" in contradiction.record.message and namespace is not None
+    return contradiction.stage is Stage.START
+
+
+def _finding(check: CheckResult, contradiction: Contradiction, weight: Weight | None = None) -> Finding:
+    from kschedctl.sources.evidence import bounded
+
+    record, scope = contradiction.record, contradiction.scope
+    clause = {
+        "Pool": f"pool {scope.name} may get no new node",
+        "Node": f"pods may not start on node {scope.name}",
+        "Image": f"image {scope.name} may not be pulled",
+        "StorageClass": f"StorageClass {scope.name} may provision no volume",
+        "PersistentVolumeClaim": f"PVC {scope.namespace}/{scope.name} may stay unbound",
+        "Namespace": f"new pods in namespace {scope.name} may be refused",
+        "PriorityClass": f"new pods with PriorityClass {scope.name} may be refused",
+    }.get(scope.kind) or {
+        Stage.CREATE: f"new pods of {scope} may be refused",
+        Stage.SCHEDULE: f"pods of {scope} may stay pending",
+        Stage.START: f"pods of {scope} may not start",
+    }[contradiction.stage]
+    message = f"{clause}. Recorded for {record.subject}: {bounded(record.text, _MAX_QUOTE)}"
+    return check.finding(message, [record.subject], weight=weight)

@@ -1,0 +1,183 @@
+"""What is stuck: reports on the workloads that are short of pods, at whatever stage."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
+from kschedctl.objects.apps import CronJob
+from kschedctl.objects.pod import Pod
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.explain import explain_bound, explain_request
+from kschedctl.operations.pod_selection import PodEvaluationRequest, overview_of, requests_for_pending_pods
+from kschedctl.reports.document import ReportDocument
+from kschedctl.reports.explain.build import ReportHeader, shortfall_explanation
+from kschedctl.reports.explain.model import Explanation, ShortfallReport
+from kschedctl.reports.explain.not_started import is_not_started
+from kschedctl.reports.explain.pending_overview import EVALUATED_ALONE_NOTE, HeadlineBuilder, PodOutcome
+from kschedctl.reports.explain.shortfalls import ShortWorkload, overview_document, record_report, shortfall_report
+from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.simulation.records import Records
+from kschedctl.whatif.shortfalls import Shortfall, desired_count, find_shortfalls
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.readiness import is_ready
+
+_MAX_REPORTS = 3
+
+
+def explain_stuck(cluster: Cluster, namespace: str | None = None) -> Iterator[Explanation]:
+    """Explain the pods that workloads lack, in one namespace or in all, as `explain` without arguments does.
+
+    The unscheduled pods come first, as from `explain_pending`. The other reports have `shortfall` or `not_started`.
+    """
+    stuck = StuckWorkloads(cluster, namespace)
+    yield from (explain_request(request, with_node_capacities=False) for request in stuck.pending)
+    yield from stuck.reports
+
+
+def explain_missing_first(
+    requests: Iterable[PodEvaluationRequest], explain: Callable[[PodEvaluationRequest], Explanation]
+) -> Iterator[Explanation]:
+    """Explain each request. For a workload in the cluster, first explain the pods that it already lacks."""
+    for request in requests:
+        if (workload := request.workload) is not None and workload.from_cluster:
+            stuck = StuckWorkloads(
+                request.cluster, None, WorkloadKey(workload.kind, workload.namespace, workload.name)
+            )
+            yield from map(explain, stuck.pending)
+            yield from (report for report in stuck.reports if report.shortfall is not None)
+        yield explain(request)
+
+
+class StuckWorkloads:
+    """The pods that a cluster lacks, optionally only in one namespace or of one workload."""
+
+    def __init__(self, cluster: Cluster, namespace: str | None = None, workload: WorkloadKey | None = None) -> None:
+        self.cluster, self._namespace, self._workload = cluster, namespace, workload
+        self._records: Records = cluster.records
+
+    @cached_property
+    def pending(self) -> list[PodEvaluationRequest]:
+        """One request for each set of equivalent unscheduled pods."""
+        return requests_for_pending_pods(self.cluster, self._namespace, self._is_selected)
+
+    def _is_selected(self, pod_record: PodRecord) -> bool:
+        pod = pod_record.pod.source
+        if self._workload is None or pod is None:
+            return self._workload is None and self._namespace in (None, pod_record.namespace)
+        return self._workload in self._records.store.ownership.owner_chain(pod)
+
+    @cached_property
+    def _shortfalls(self) -> list[Shortfall]:
+        return find_shortfalls(self._records, self.cluster.session, self._namespace, self._workload)
+
+    @cached_property
+    def reports(self) -> list[Explanation]:
+        """The reports on everything but unscheduled pods: first the shortfalls, then the bound Pending pods."""
+        cluster, records = self.cluster, self._records
+        bound_pods = [pod for pod in cluster.session.loaded_pods if is_not_started(pod.pod) and self._is_selected(pod)]
+        bound_names = {pod.full_name for pod in bound_pods}
+        shortfall_by_pod, groups = {}, dict[object, list[Shortfall]]()
+        for shortfall in self._shortfalls:
+            if shortfall.reason.code != "rollout-stuck" and {pod.full_name for pod in shortfall.pods} & bound_names:
+                shortfall_by_pod[shortfall.pods[0].full_name] = self._report([shortfall])
+            else:
+                groups.setdefault((shortfall.workload, shortfall.reason.text), []).append(shortfall)
+        # Without a clock, a pod that seems new may only be the newest object in the input.
+        has_clock = records.taken_at is not None or records.has_events
+        bound_reports = []
+        for pod, report in zip(bound_pods, explain_bound(cluster, bound_pods), strict=True):
+            assert report.not_started is not None
+            stuck_report = shortfall_by_pod.get(pod.full_name)
+            is_new = (
+                has_clock and records.age(pod.pod.status.start_time, pod.pod.metadata.creation_timestamp) is not None
+            )
+            not_started = replace(report.not_started, starting=is_new and stuck_report is None)
+            bound_reports.append(replace(report, not_started=not_started, shortfall=stuck_report))
+        return [*map(self._explanation, groups.values()), *bound_reports]
+
+    def _report(self, shortfalls: Sequence[Shortfall]) -> ShortfallReport:
+        count = sum(shortfall.count for shortfall in shortfalls)
+        return shortfall_report(shortfalls[0], count, *self._pod_counts(shortfalls[0].workload))
+
+    def _explanation(self, shortfalls: Sequence[Shortfall]) -> Explanation:
+        cluster, shortfall = self.cluster, shortfalls[0]
+        summary, workload = cluster.summary, shortfall.workload
+        if not shortfall.is_certain:
+            finding = WORKLOAD_WAITING.finding(f"{workload} lacks pods: {shortfall.reason.text}", [workload])
+            summary = with_caveats(summary, caveat_of(finding, cluster.allowed_caveats))
+        pods = [pod for each in shortfalls for pod in each.pods if not pod.is_terminating]
+        pod = pod_summary(
+            workload.namespace,
+            pods[0].name if pods else "",
+            running_on=pods[0].spec.node_name if pods else None,
+            equal_pods=[other.name for other in pods[1:]],
+        )
+        header = ReportHeader(cluster.scheduler_summary(None), summary)
+        records = [record_report(shortfall.record)] if shortfall.record else []
+        return replace(shortfall_explanation(self._report(shortfalls), header, pod), records=records)
+
+    @cached_property
+    def _counts_by_workload(self) -> dict[WorkloadKey, tuple[int, int | None]]:
+        return {}
+
+    def _pod_counts(self, key: WorkloadKey) -> tuple[int, int | None]:
+        """Return a workload's ready pods, and its desired ones if they are known."""
+        if key not in self._counts_by_workload:
+            store = self._records.store
+            workload = store.ownership.workload(key)
+            desired = None if workload is None or isinstance(workload, CronJob) else desired_count(workload) or None
+            self._counts_by_workload[key] = sum(map(is_ready, store.descendant_pods(key))), desired
+        return self._counts_by_workload[key]
+
+    @property
+    def _report_count(self) -> int:
+        return len(self.pending) + sum(report.shortfall is not None for report in self.reports)
+
+    @property
+    def has_several_causes(self) -> bool:
+        """Whether an overview is useful."""
+        return self._report_count > 1
+
+    @property
+    def is_long(self) -> bool:
+        """Whether the reports would push the overview off the screen."""
+        return self._report_count > _MAX_REPORTS
+
+    def overview_document(self, pending_headline: HeadlineBuilder, *, has_details: bool) -> ReportDocument:
+        """List the workloads by cause. `has_details` says that the reports follow.
+
+        Raises:
+            KschedError: A pod cannot be evaluated.
+        """
+        overview, summary = overview_of(self.pending), self.cluster.summary
+        lead_lines = []
+        if self.pending[1:]:
+            headline = pending_headline(overview)
+            if self.cluster.autoscales and (scale_up := self.pending[0].simulate_scale_up()):
+                summary, headline = scale_up.summarize(summary), f"{headline} (with autoscaling)"
+            lead_lines = [f"{headline}. {EVALUATED_ALONE_NOTE}", follow_up_command("simulate", summary)]
+        return overview_document(self._entries(overview.pod_outcomes), summary, lead_lines, not has_details)
+
+    def _entries(self, outcomes: Sequence[PodOutcome]) -> list[ShortWorkload]:
+        entries = []
+        for request, outcome in zip(self.pending, outcomes, strict=True):
+            assert isinstance(request.pod, PodRecord)
+            pods = [pod.pod.source for pod in (request.pod, *request.equivalent_pods) if pod.pod.source is not None]
+            entries += (self._unscheduled_entry(pod, outcome) for pod in pods)
+        for report in self.reports:
+            if report.shortfall is not None:
+                entries.append(ShortWorkload.of_report(report, report.shortfall))
+        return entries
+
+    def _unscheduled_entry(self, pod: Pod, outcome: PodOutcome) -> ShortWorkload:
+        workload = self._records.store.workload_of(pod)
+        record = next(iter(self._records.of_unbound_pod(pod)), None)
+        return ShortWorkload.of_pod(
+            pod, outcome, workload, self._pod_counts(workload), record and record_report(record)
+        )

@@ -1,0 +1,275 @@
+"""Reports on workloads that are short of pods: one cause in full, and all of them in an overview."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from shlex import quote
+from typing import TYPE_CHECKING, Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.reports.blocked_by import blocked_by
+from kschedctl.reports.document import (
+    RECORDED_LABEL,
+    DocumentContext,
+    Fact,
+    FactList,
+    Headline,
+    MediaSpecificBlock,
+    ReportDocument,
+)
+from kschedctl.reports.explain.model import Explanation, RecordReport, ShortfallReport
+from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.header import header_line
+from kschedctl.reports.model import ClusterSummary, NamedObject
+from kschedctl.reports.next_steps import QUOTA_ADVICE
+from kschedctl.reports.output_media import DEFAULT_MEDIA, NON_DEFAULT_MEDIA
+from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import caveat_facts, with_findings
+from kschedctl.sources.evidence import bounded
+from kschedctl.workloads import WorkloadKey
+
+if TYPE_CHECKING:
+    from kschedctl.objects.pod import Pod
+    from kschedctl.reports.explain.pending_overview import PodOutcome
+    from kschedctl.simulation.records import Record
+    from kschedctl.whatif.shortfalls import Shortfall
+
+_MAX_CAUSES: Final = 8
+_MAX_WORKLOADS: Final = 2
+_MAX_TEXT: Final = 220
+_STAGE_LABELS: Final = {"create": "not created", "hold": "held", "schedule": "unschedulable", "start": "not started"}
+_CODE_LABELS: Final = {
+    "job-failed": "failed",
+    "rollout-stuck": "stalled",
+    "node-not-ready": "not ready",
+    "earlier-replica": "waiting",
+}
+_SCHEDULABLE: Final = "schedulable"
+_LABEL_ORDER: Final = (*_STAGE_LABELS.values(), "not ready", "failed", "stalled", "pending", "waiting", _SCHEDULABLE)
+_EXPLAINED_KINDS: Final = ("Pod", "Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob")
+_QUOTA_AMOUNTS: Final = re.compile(r", requested: .*| \([^()]* requested\)")
+
+
+class ShortWorkload(Struct, frozen=True):
+    """Some pods that a workload lacks for one cause.
+
+    Attributes:
+        workload: The workload, or a pod without a controller.
+        pod_counts: Its ready pods, and its desired ones if they are known.
+        count: The number of pods that this cause keeps from being ready.
+        label: The stage in words.
+        cause: The cause in words.
+        group: Equal for entries that have the same cause, although `cause` may quote different names or numbers.
+        record: What the cluster recorded in addition to `cause`.
+        node: The node of a bound pod.
+        is_certain: Whether it makes the answer no.
+    """
+
+    workload: WorkloadKey
+    pod_counts: tuple[int, int | None]
+    count: int
+    label: str
+    cause: str
+    group: str
+    record: RecordReport | None = None
+    node: str = ""
+    is_certain: bool = True
+
+    @classmethod
+    def of_report(cls, report: Explanation, shortfall: ShortfallReport) -> ShortWorkload:
+        """Summarize a shortfall."""
+        reason, workload = shortfall.blocked_by, shortfall.workload
+        cause = reason.message
+        if reason.code == "earlier-replica":
+            cause = "waiting for an earlier replica to be ready (podManagementPolicy: OrderedReady)"
+        # Messages about existing pods name each pod, but a refusal names what refuses.
+        group = _QUOTA_AMOUNTS.sub("", cause) if reason.stage == "create" else cause.partition(":")[0]
+        return cls(
+            WorkloadKey(workload.kind, workload.namespace or "", workload.name),
+            (shortfall.ready, shortfall.desired),
+            shortfall.count,
+            _label(shortfall),
+            cause,
+            group,
+            node=report.selected_node or "",
+            is_certain=shortfall.certain,
+        )
+
+    @classmethod
+    def of_pod(
+        cls,
+        pod: Pod,
+        outcome: PodOutcome,
+        workload: WorkloadKey,
+        pod_counts: tuple[int, int | None],
+        record: RecordReport | None,
+    ) -> ShortWorkload:
+        """Summarize an unscheduled pod."""
+        label, cause = _STAGE_LABELS["schedule"], outcome.main_reason
+        is_pvc_failure = record is not None and record.object.kind == "PersistentVolumeClaim"
+        if outcome.outcome == "Gated":
+            gates = format_names([gate.name for gate in pod.spec.scheduling_gates])
+            label, cause = _STAGE_LABELS["hold"], f"scheduling gate {gates}" if gates else cause
+        elif outcome.outcome == "NoProfile":
+            label, cause = "pending", f"left to scheduler {pod.spec.scheduler_name}"
+        elif outcome.outcome == "Scheduled":
+            label, cause = ("pending", "a PVC is not bound") if is_pvc_failure else (_SCHEDULABLE, "a node fits now")
+        elif outcome.outcome == "Preempts":
+            cause += "; fits by preemption"
+        group = f"{cause} {record.reason}" if record else cause
+        is_certain = outcome.outcome != "Scheduled" or is_pvc_failure
+        return cls(workload, pod_counts, 1, label, cause, group, record, is_certain=is_certain)
+
+    @property
+    def workload_text(self) -> str:
+        """The workload with its ready pods: `shop/Deployment/web (1/3 ready)`."""
+        ready, desired = self.pod_counts
+        return f"{self.workload} ({ready}/{desired} ready)" if desired else str(self.workload)
+
+
+def record_report(record: Record) -> RecordReport:
+    """Convert a record."""
+    return RecordReport(
+        object=_named(record.subject),
+        reason=record.reason,
+        message=record.message,
+        component=record.component or None,
+        time=record.time,
+    )
+
+
+def shortfall_report(shortfall: Shortfall, count: int, ready: int, desired: int | None) -> ShortfallReport:
+    """Convert a shortfall that stands for `count` pods."""
+    reason = blocked_by(shortfall.reason)
+    assert reason is not None
+    return ShortfallReport(
+        workload=_named(shortfall.workload),
+        ready=ready,
+        desired=desired,
+        count=count,
+        blocked_by=replace(reason, message=shortfall.reason.text),
+        certain=shortfall.is_certain,
+    )
+
+
+def _named(key: WorkloadKey) -> NamedObject:
+    return NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)
+
+
+def _label(shortfall: ShortfallReport) -> str:
+    reason = shortfall.blocked_by
+    is_crashing = reason.message.startswith("CrashLoopBackOff")
+    return "not ready" if is_crashing else _CODE_LABELS.get(reason.code) or _STAGE_LABELS[reason.stage]
+
+
+def record_rows(records: Sequence[RecordReport]) -> list[tuple[str, str]]:
+    """Return the labeled lines that quote records."""
+    return [("" if index else RECORDED_LABEL, _record_text(record)) for index, record in enumerate(records)]
+
+
+def _record_text(record: RecordReport) -> str:
+    subject = f" on PVC {record.object.name}" if record.object.kind == "PersistentVolumeClaim" else ""
+    return f"{record.reason}{subject}: {record.message}" if record.message else f"{record.reason}{subject}"
+
+
+def shortfall_document(report: Explanation, shortfall: ShortfallReport, context: DocumentContext) -> ReportDocument:
+    """Describe the pods that one workload lacks for one cause."""
+    workload, reason = shortfall.workload, shortfall.blocked_by
+    title = f"{workload.kind} {workload.namespace}/{workload.name}"
+    counts = f" ({shortfall.ready}/{shortfall.desired} ready)" if shortfall.desired else ""
+    if reason.code == "job-failed":
+        verdict = f"{title} has failed"
+    else:
+        verdict = f"{title} is short of {plural(shortfall.count, 'pod')}: {_label(shortfall)}{counts}"
+    caveats = [
+        caveat for caveat in report.cluster.caveats if caveat.may_change_answer and caveat.code != "workload-waiting"
+    ]
+    document = ReportDocument(
+        Headline(Tone.NO if shortfall.certain else Tone.MIXED, verdict),
+        lead_lines=[f"Cause: {reason.message}"],
+        header_line=header_line(report, context.now),
+        changes=report.cluster.changes,
+        blocks=[FactList.from_pairs([("next step", _next_step(report, shortfall)), *caveat_facts(caveats)])],
+    )
+    return with_findings(document, caveats)
+
+
+def _next_step(report: Explanation, shortfall: ShortfallReport) -> str:
+    reason, subject = shortfall.blocked_by, report.records[0].object if report.records else shortfall.workload
+    namespace = f"-n {quote(report.pod.namespace)}"
+    if reason.code == "quota-exceeded" or "exceeded quota" in reason.message:
+        return QUOTA_ADVICE
+    if reason.message.startswith("CrashLoopBackOff"):
+        return f"kubectl logs {quote(report.pod.name)} --previous --all-containers {namespace}"
+    if reason.code == "node-not-ready":
+        return f"kubectl describe node {quote(reason.name or '')}"
+    if reason.kind == "Pod" or report.pod.name:
+        return f"kubectl describe pod {quote(report.pod.name or reason.name or '')} {namespace}"
+    return f"kubectl describe {quote(subject.kind.lower())} {quote(subject.name)} {namespace}"
+
+
+def overview_document(
+    entries: Sequence[ShortWorkload], cluster: ClusterSummary, lead_lines: Sequence[str], details_hint: bool
+) -> ReportDocument:
+    """List the workloads by cause, the earliest stage first. `details_hint` says that no reports follow."""
+    workload_count = len({entry.workload for entry in entries})
+    headline = (
+        f"{plural(workload_count, 'workload')} {'is' if workload_count == 1 else 'are'} short of "
+        f"{plural(sum(entry.count for entry in entries), 'pod')}"
+    )
+    groups: dict[tuple[str, str], list[ShortWorkload]] = {}
+    for entry in entries:
+        groups.setdefault((entry.label, entry.group), []).append(entry)
+    by_size = sorted(groups.values(), key=lambda group: (group[0].label in _LABEL_ORDER[-2:], -_pod_count(group)))
+
+    def facts(shown: Sequence[list[ShortWorkload]], *, is_brief: bool) -> FactList:
+        ordered = sorted(shown, key=lambda group: _LABEL_ORDER.index(group[0].label))
+        rows = []
+        if omitted := by_size[len(shown) :]:
+            pod_count = sum(map(_pod_count, omitted))
+            rows.append(("other", f"{plural(len(omitted), 'more cause')} ({plural(pod_count, 'pod')}), see -o wide"))
+        if details_hint and is_brief:
+            kind, namespace, name = next(entry.workload for entry in ordered[0])
+            command = f"explain {quote(f'{kind.lower()}/{name}')} -n {quote(namespace)}"
+            has_command = kind in _EXPLAINED_KINDS
+            rows.append(("details", follow_up_command(command if has_command else "explain -o wide", cluster)))
+            rows += caveat_facts(caveat for caveat in cluster.caveats if caveat.may_change_answer)
+        return FactList(
+            [*(_group_fact(group, is_brief=is_brief) for group in ordered), *FactList.from_pairs(rows).facts]
+        )
+
+    document = ReportDocument(
+        Headline(Tone.NO if any(entry.is_certain for entry in entries) else Tone.MIXED, headline),
+        lead_lines=lead_lines,
+        blocks=[
+            MediaSpecificBlock(DEFAULT_MEDIA, lambda: facts(by_size[:_MAX_CAUSES], is_brief=True)),
+            MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: facts(by_size, is_brief=False)),
+        ],
+        is_summary=True,
+    )
+    return with_findings(document, cluster.caveats)
+
+
+def _pod_count(group: Sequence[ShortWorkload]) -> int:
+    return sum(entry.count for entry in group)
+
+
+def _group_fact(group: Sequence[ShortWorkload], *, is_brief: bool) -> Fact:
+    first = group[0]
+    nodes = {entry.node for entry in group}
+    location = f" on node {first.node}" if len(nodes) == 1 and first.node and first.node not in first.cause else ""
+    # Only an example can be quoted if the messages differ.
+    is_example = any(entry.cause != first.cause for entry in group)
+    cause = first.cause
+    if is_example:
+        cause = first.group if first.label == "not created" else cause.replace(": ", ", such as: ", 1)
+    if first.record is not None:
+        cause += f". {_record_text(first.record)}"
+    names = list(dict.fromkeys(entry.workload_text for entry in group))
+    names_text = format_names(names, _MAX_WORKLOADS + (len(names) == _MAX_WORKLOADS + 1) if is_brief else len(names))
+    pods_text = f"{plural(_pod_count(group), 'pod')}{location}: {names_text}"
+    return Fact(first.label, [bounded(cause, _MAX_TEXT) if is_brief else cause], [(1, pods_text)])

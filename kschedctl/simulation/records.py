@@ -1,0 +1,278 @@
+"""What a cluster recorded about its objects, without the records that are out of date.
+
+Ages are measured at the snapshot's own time, never by the clock. A record without a time counts as current.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.objects.apps import Deployment, ReplicaSet
+from kschedctl.objects.events import Event
+from kschedctl.objects.kinds import KIND_BY_TYPE, object_key
+from kschedctl.objects.meta import TimedCondition, TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.times import epoch_seconds
+from kschedctl.simulation.store import Store
+from kschedctl.sources.evidence import bounded, latest_time
+from kschedctl.sources.snapshot import Header
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
+
+MAX_AGE: Final = 3_600
+"""The default lifetime of an Event in seconds. A failure that persists is recorded again sooner."""
+RETRY_GRACE: Final = 120
+"""How long a pod with warnings may take. A mount or an attachment often fails once during a normal start."""
+SILENT_GRACE: Final = 600
+"""How long a step may take without any warning. It is the default `progressDeadlineSeconds`."""
+
+FAILED_CREATE: Final = "FailedCreate"
+STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing")
+"""The waiting reasons of a container that is starting normally."""
+_SCALE_UPS: Final = ("TriggeredScaleUp", "Nominated")
+_PVC_FAILURES: Final = ("FailedBinding", "ExternalProvisioning")
+"""Normal Events that explain a PVC which stays Pending."""
+_CREATE_PREFIX: Final = re.compile(
+    r"^(?:\(combined from similar events\): )?(?:Error creating(?: job)?: |[Cc]reate .*? failed error: )?"
+    r'(?:(?:pods|Pod) "[^"]*" is forbidden: )?'
+)
+"""What controllers put before the API server's refusal. It names one pod, so it differs at each attempt."""
+
+
+class Record(Struct, frozen=True):
+    """An Event, a condition or a container's state.
+
+    Attributes:
+        subject: The object that it is about.
+        reason: The machine-readable reason.
+        message: Untrusted text. Empty in a redacted snapshot.
+        component: The component that reported it, if known.
+        time: Its latest occurrence in RFC 3339 format, if known.
+        is_warning: Whether it reports a failure.
+    """
+
+    subject: WorkloadKey
+    reason: str
+    message: str = ""
+    component: str = ""
+    time: str | None = None
+    is_warning: bool = True
+
+    @property
+    def seconds(self) -> float | None:
+        """Its time since 1970, if known."""
+        return epoch_seconds(self.time)
+
+    @property
+    def text(self) -> str:
+        """The reason and the message."""
+        return f"{self.reason}: {self.message}" if self.message else self.reason
+
+
+def key_of(obj: TopLevel) -> WorkloadKey:
+    """Identify any object. The namespace is empty if it is cluster-scoped."""
+    return WorkloadKey(KIND_BY_TYPE[type(obj)].kind, *object_key(obj))
+
+
+def created_after(objects: Iterable[TopLevel], time: float | None) -> bool:
+    """Return whether any of the objects is known to be newer than a time."""
+    return time is not None and any((epoch_seconds(obj.metadata.creation_timestamp) or 0) > time for obj in objects)
+
+
+def is_status_outdated(workload: TopLevel) -> bool:
+    """Return whether the controller has not yet seen the workload's latest spec."""
+    return 0 < getattr(getattr(workload, "status", None), "observed_generation", 0) < workload.metadata.generation
+
+
+class Records:
+    """The current records of a cluster.
+
+    Args:
+        objects: The cluster's objects.
+        headers: The headers of its inputs, which may say when it was read.
+    """
+
+    def __init__(self, objects: Sequence[TopLevel], headers: Sequence[Header] = ()) -> None:
+        self.objects, self._headers = objects, headers
+
+    @cached_property
+    def store(self) -> Store:
+        """The objects by kind and name."""
+        return Store(self.objects)
+
+    @cached_property
+    def taken_at(self) -> float | None:
+        """When the cluster was read, if a snapshot or a live read says so."""
+        return min(filter(None, (epoch_seconds(header.taken_at) for header in self._headers)), default=None)
+
+    @cached_property
+    def now(self) -> float | None:
+        """The snapshot's time, or else the latest time in the input, which makes every age a lower bound."""
+        if self.taken_at is not None:
+            return self.taken_at
+        times = (latest_time(self.objects), *(header.latest_time for header in self._headers))
+        return max(filter(None, map(epoch_seconds, times)), default=None)
+
+    def age(self, *timestamps: str | None) -> float | None:
+        """Return the seconds since the latest of some times, if any is known."""
+        latest = max(filter(None, map(epoch_seconds, timestamps)), default=None)
+        return None if latest is None or self.now is None else self.now - latest
+
+    def is_older(self, seconds: float, *timestamps: str | None) -> bool:
+        """Return whether the latest of some times is known to be more than `seconds` ago."""
+        return (self.age(*timestamps) or 0) > seconds
+
+    @cached_property
+    def _events_by_subject(self) -> dict[WorkloadKey, list[Event]]:
+        events_by_subject: dict[WorkloadKey, list[Event]] = {}
+        events = [obj for obj in self.objects if type(obj) is Event]
+        for event in sorted(events, key=lambda event: -(epoch_seconds(event.last_seen) or 0)):
+            if not self.is_older(MAX_AGE, event.last_seen):
+                involved = event.involved_object
+                subject = WorkloadKey(involved.kind, involved.namespace or event.namespace, involved.name)
+                events_by_subject.setdefault(subject, []).append(event)
+        return events_by_subject
+
+    @property
+    def has_events(self) -> bool:
+        """Whether the input has recent Events, which show about when it was read."""
+        return bool(self._events_by_subject)
+
+    def events(self, *reasons: str) -> Iterator[Record]:
+        """Yield the recent Events with one of some reasons, even those about objects that are not in the input."""
+        for subject, events in self._events_by_subject.items():
+            yield from (_event_record(subject, event) for event in events if event.reason in reasons)
+
+    def events_of(self, obj: TopLevel) -> list[Record]:
+        """Return the Events about an object since its last change, the latest first."""
+        key, metadata = key_of(obj), obj.metadata
+        events = self._events_by_subject.get(key._replace(namespace=key.namespace or "default"))
+        if not events or is_status_outdated(obj):
+            return []
+        changes = (metadata.creation_timestamp, getattr(getattr(obj, "status", None), "kschedctl_changed_at", None))
+        changed = max(filter(None, map(epoch_seconds, changes)), default=0)
+        return [
+            _event_record(key, event)
+            for event in events
+            if (epoch_seconds(event.last_seen) or changed) >= changed
+            and (not metadata.uid or event.involved_object.uid in ("", metadata.uid))
+        ]
+
+    def condition(self, obj: TopLevel, type_: str, status: str = "True") -> Record | None:
+        """Return a condition, unless it predates the spec. Its controller removes it once it no longer holds."""
+        conditions: Sequence[TimedCondition] = getattr(getattr(obj, "status", None), "conditions", ())
+        for condition in () if is_status_outdated(obj) else conditions:
+            if (condition.type, condition.status) == (type_, status):
+                time = getattr(condition, "last_transition_time", None)
+                return _record(key_of(obj), condition.reason or type_, condition.message, time=time)
+        return None
+
+    def refusal(self, controller: Workload) -> Record | None:
+        """Return why a controller's last attempt to create a pod failed. The caller checks that pods are missing."""
+        owner = self.owner(controller)
+        if owner is not None and is_status_outdated(owner):
+            return None
+        event = next((event for event in self.events_of(controller) if event.reason == FAILED_CREATE), None)
+        if event is not None and not created_after(self.store.descendant_pods(key_of(controller)), event.seconds):
+            return event
+        condition = self.condition(controller, "ReplicaFailure")
+        if condition is None and isinstance(controller, ReplicaSet) and isinstance(owner, Deployment):
+            condition = self.condition(owner, "ReplicaFailure") if not controller.status.observed_generation else None
+        return condition if condition is not None and condition.reason != "FailedDelete" else None
+
+    def owner(self, obj: TopLevel) -> Workload | None:
+        """Return the workload that controls an object, if it is in the input."""
+        reference = obj.metadata.controller
+        return reference and self.store.ownership.workload(WorkloadKey(reference.kind, obj.namespace, reference.name))
+
+    @cached_property
+    def workloads(self) -> list[Workload]:
+        """All workloads."""
+        return [obj for obj in self.objects if type(obj) is not Pod and isinstance(obj, WORKLOAD_TYPES)]
+
+    def pvcs_of(self, pod: Pod) -> list[PersistentVolumeClaim]:
+        """Return those of a pod's PVCs that are in the input."""
+        pvcs = (self.store.find(PersistentVolumeClaim, name, pod.namespace) for name in pvc_names(pod))
+        return [pvc for pvc in pvcs if pvc is not None]
+
+    def pvc_failure(self, pvc: PersistentVolumeClaim) -> Record | None:
+        """Return why a PVC has stayed unbound for longer than is normal."""
+        if pvc.spec.volume_name or pvc.status.phase == "Bound":
+            return None
+        age = self.age(pvc.metadata.creation_timestamp)
+        for event in sorted(self.events_of(pvc), key=lambda event: not event.is_warning):
+            if event.is_warning and (age is None or age > RETRY_GRACE):
+                return event
+            if event.reason in _PVC_FAILURES and (age or 0) > SILENT_GRACE:
+                return event
+        return None
+
+    def of_unbound_pod(self, pod: Pod) -> list[Record]:
+        """Return what components other than kube-scheduler say about an unbound pod and its PVCs."""
+        if not self._events_by_subject:
+            return []
+        events = [event for event in self.events_of(pod) if not is_from_scheduler(event, pod)]
+        # A scale-up ends what autoscalers recorded before it.
+        scale_up = next((index for index, event in enumerate(events) if event.reason in _SCALE_UPS), len(events))
+        return [*filter(None, map(self.pvc_failure, self.pvcs_of(pod))), *events[: scale_up + 1]]
+
+    def start_failure(self, pod: Pod) -> Record | None:
+        """Return why a bound pod does not run, or None if it does or may simply need more time."""
+        status = pod.status
+        reasons = [
+            container.waiting_reason
+            for container in (*status.init_container_statuses, *status.container_statuses)
+            if container.waiting_reason
+        ]
+        failed_reason = next((reason for reason in reasons if reason not in STARTING_REASONS), None)
+        if failed_reason is None and status.phase != "Pending":
+            return None
+        warnings = [event for event in self.events_of(pod) if event.is_warning and event.reason != "FailedScheduling"]
+        if failed_reason is not None:
+            # The kubelet's Events say `Failed` or `BackOff`, and the container's state has the real reason.
+            details = [event for event in warnings if event.reason in ("Failed", "InspectFailed")]
+            return _record(key_of(pod), failed_reason, details[0].message if details else "", "kubelet")
+        age = self.age(status.start_time or pod.metadata.creation_timestamp)
+        if warnings and (age is None or age > RETRY_GRACE):
+            # A failed attachment also makes the mount time out.
+            return next((event for event in warnings if event.reason == "FailedAttachVolume"), warnings[0])
+        if age is not None and age > SILENT_GRACE:
+            reason = reasons[0] if reasons else "Pending"
+            return Record(key_of(pod), reason, f"has not started for {age // 60:,.0f} min")
+        return None
+
+
+def is_from_scheduler(event: Record, pod: Pod) -> bool:
+    """Return whether an Event is the FailedScheduling of a pod's scheduler. Karpenter uses the same reason."""
+    scheduler_names = (pod.spec.scheduler_name, "default-scheduler", "")
+    return event.reason == "FailedScheduling" and event.component in scheduler_names
+
+
+def pvc_names(pod: Pod) -> Iterator[str]:
+    """Yield the names of a pod's PVCs, including the generated ones."""
+    for volume in pod.spec.volumes:
+        if volume.persistent_volume_claim is not None:
+            yield volume.persistent_volume_claim.claim_name
+        elif volume.ephemeral is not None:
+            yield f"{pod.name}-{volume.name}"
+
+
+def _event_record(subject: WorkloadKey, event: Event) -> Record:
+    return _record(subject, event.reason, event.message, event.component, event.last_seen, event.type != "Normal")
+
+
+def _record(
+    subject: WorkloadKey,
+    reason: str,
+    message: str,
+    component: str = "",
+    time: str | None = None,
+    is_warning: bool = True,
+) -> Record:
+    message = " ".join(_CREATE_PREFIX.sub("", bounded(message)).split())
+    return Record(subject, bounded(reason), message, component, time if epoch_seconds(time) else None, is_warning)

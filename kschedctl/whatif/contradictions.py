@@ -1,0 +1,297 @@
+"""Failures that the cluster shows now and that the simulation would not produce.
+
+Each one has a scope: the workload, node, class or pool that it casts doubt on. A later success in that scope ends
+it. A prediction depends on scopes too, and is unknown if the two meet.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import cached_property
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.objects.apps import Deployment
+from kschedctl.objects.containers import Container
+from kschedctl.objects.karpenter import NodeClaim, NodePool
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.times import epoch_seconds
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.simulation.records import (
+    RETRY_GRACE,
+    SILENT_GRACE,
+    Record,
+    Records,
+    created_after,
+    is_from_scheduler,
+    key_of,
+    pvc_names,
+)
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockCode, Stage
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from kschedctl.whatif.shortfalls import missing_count, model_refusal, root_key
+from kschedctl.workloads import Workload, WorkloadKey
+from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.workload import pod_template
+
+Scope = WorkloadKey
+"""An object, or one of the pseudo-kinds `Image` and `Pool`. A class with a namespace covers only that namespace."""
+
+_IMAGE_FAILURES: Final = ("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
+_NODE_FAILURES: Final = ("FailedCreatePodSandBox", "NetworkNotReady", "ContainerCreating", "Pending")
+_APPLICATION_FAILURES: Final = ("CrashLoopBackOff", "PodInitializing")
+"""The pod has started on its node, and no prediction says that its program works."""
+_DECLINED_SCALE_UPS: Final = ("NotTriggerScaleUp", "FailedScheduling", "InsufficientCapacityError")
+_KARPENTER_FAILURES: Final = ("InsufficientCapacityError", "NodeClassNotReady", "NoCompatibleInstanceTypes")
+_CLUSTER_AUTOSCALER_FAILURES: Final = ("FailedToScaleUpGroup", "ScaleUpTimedOut")
+_POOL_BACKOFF: Final = 1_800
+"""Cluster Autoscaler's longest backoff in seconds. Karpenter retries an instance type sooner."""
+_SCHEDULER_RETRY: Final = 360
+"""kube-scheduler retries every unschedulable pod within this many seconds."""
+
+
+class Contradiction(Struct, frozen=True):
+    """A recorded failure.
+
+    Attributes:
+        stage: Where pods fail.
+        scope: What it casts doubt on.
+        record: The evidence.
+        is_reproduced: Returns whether the simulation of the unchanged cluster fails too. It may be slow.
+    """
+
+    stage: Stage
+    scope: Scope
+    record: Record
+    is_reproduced: Callable[[], bool] = bool
+
+
+class Contradictions:
+    """Compares the cluster as it was loaded with its simulation. The simulation runs only when a scope is asked for.
+
+    Args:
+        records: The records of the cluster before any change.
+        session: Any session of that cluster. Only its configuration is used.
+    """
+
+    def __init__(self, records: Records, session: Session) -> None:
+        self.records, self._session = records, session
+        self._reproduced: dict[Callable[[], bool], bool] = {}
+        self._by_scope: dict[Scope, list[Contradiction]] = {}
+        pending_objects = [
+            obj
+            for obj in records.objects
+            if (type(obj) is Pod or type(obj) is PersistentVolumeClaim)
+            and obj.status.phase == "Pending"
+            and not obj.metadata.deletion_timestamp
+        ]
+        self._pending_pods = [obj for obj in pending_objects if isinstance(obj, Pod)]
+        pending_pvcs = (obj for obj in pending_objects if isinstance(obj, PersistentVolumeClaim))
+        for contradiction in (
+            *(contradiction for workload in records.workloads for contradiction in self._refusals(workload)),
+            *(contradiction for pod in self._pending_pods for contradiction in self._pod_failures(pod)),
+            *(contradiction for pvc in pending_pvcs for contradiction in self._pvc_failures(pvc)),
+        ):
+            self._by_scope.setdefault(contradiction.scope, []).append(contradiction)
+
+    def __bool__(self) -> bool:
+        """Whether the cluster shows any failure of pods or PVCs."""
+        return bool(self._by_scope)
+
+    @cached_property
+    def node_names(self) -> list[str]:
+        """The nodes on which pods do not start."""
+        return [scope.name for scope in self._by_scope if scope.kind == "Node"]
+
+    def within(self, scopes: Iterable[Scope]) -> Iterator[Contradiction]:
+        """Yield the first contradiction of each stage in each scope."""
+        for scope in scopes:
+            stages = set[Stage]()
+            for contradiction in self._by_scope.get(scope, ()):
+                if contradiction.stage not in stages and not self._is_reproduced(contradiction.is_reproduced):
+                    stages.add(contradiction.stage)
+                    yield contradiction
+
+    def _is_reproduced(self, is_reproduced: Callable[[], bool]) -> bool:
+        if is_reproduced not in self._reproduced:
+            self._reproduced[is_reproduced] = is_reproduced()
+        return self._reproduced[is_reproduced]
+
+    def scopes_of(self, pod: Pod, workload: WorkloadKey, session: Session) -> Iterator[Scope]:
+        """Yield what a pod's creation and start depend on, other than its node. `session` holds its new PVCs."""
+        namespace = pod.namespace
+        yield workload
+        yield Scope("Namespace", "", namespace)
+        yield Scope("PriorityClass", namespace, pod.spec.priority_class_name)
+        yield from (Scope("Image", namespace, container.image) for container in _containers(pod))
+        for name in pvc_names(pod):
+            loaded_pvc = self.records.store.find(PersistentVolumeClaim, name, namespace)
+            pvc = loaded_pvc or session.cluster.objects.find(PersistentVolumeClaim, name, namespace)
+            if pvc is not None and not (loaded_pvc and loaded_pvc.spec.volume_name):
+                yield from (key_of(pvc), Scope("StorageClass", "", claim_class_name(pvc)))
+
+    @cached_property
+    def _present(self) -> Session:
+        """A session of its own, because the command's may hold changes or be in the middle of a decision."""
+        return self._session.with_objects(self.records.objects, self._session.scheduler.options)
+
+    def _refusals(self, controller: Workload) -> Iterator[Contradiction]:
+        records = self.records
+        has_sign = records.events_of(controller) or records.condition(controller, "ReplicaFailure")
+        refusal = records.refusal(controller) if has_sign else None
+        if refusal is None or controller.metadata.deletion_timestamp or not missing_count(records, controller):
+            return
+        if isinstance(controller, Deployment) and any(map(records.refusal, records.store.replica_sets_of(controller))):
+            return  # the ReplicaSet has the same record
+
+        def is_reproduced() -> bool:
+            reason = model_refusal(records, self._present, controller)
+            if reason is None or not refusal.message:
+                return reason is not None
+            is_foreign = "webhook" in refusal.message or "AdmissionPolicy" in refusal.message
+            return not is_foreign and ("quota" in refusal.message) == (reason.code == BlockCode.QUOTA)
+
+        scopes = [root_key(records, controller)]
+        if "failed calling webhook" in refusal.message:
+            if not created_after(records.store.pods_in(controller.namespace), refusal.seconds):
+                scopes.append(Scope("Namespace", "", controller.namespace))
+        elif "insufficient quota to match these scopes" in refusal.message:
+            class_name = pod_template(controller).spec.priority_class_name
+            scopes += [Scope("PriorityClass", controller.namespace, class_name)] if class_name else []
+        yield from (Contradiction(Stage.CREATE, scope, refusal, is_reproduced) for scope in scopes)
+
+    def _pod_failures(self, pod: Pod) -> Iterator[Contradiction]:
+        if not pod.spec.node_name:
+            if (record := self._scheduling_failure(pod)) is not None:
+                workload = self.records.store.workload_of(pod)
+                yield Contradiction(Stage.SCHEDULE, workload, record, lambda: not self._fits_now(pod))
+        elif (record := self.records.start_failure(pod)) is not None and record.reason not in _APPLICATION_FAILURES:
+            yield from (Contradiction(Stage.START, scope, record) for scope in self._start_scopes(pod, record))
+
+    def _start_scopes(self, pod: Pod, record: Record) -> Iterator[Scope]:
+        store = self.records.store
+        if record.reason in _NODE_FAILURES:
+            # A pod on the host's network starts without the CNI plugin, and so proves nothing.
+            neighbors = (other for other in store.pods_on([pod.spec.node_name]) if not other.spec.host_network)
+            if not _started_after(neighbors, pod):
+                yield Scope("Node", "", pod.spec.node_name)
+                return
+        if record.reason in _IMAGE_FAILURES:
+            statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+            names = {status.name for status in statuses if status.waiting_reason in _IMAGE_FAILURES}
+            for image in {container.image: None for container in _containers(pod) if container.name in names}:
+                users = (other for other in store.pods_in(pod.namespace) if image in _images(other))
+                if not _started_after(users, pod):
+                    yield Scope("Image", pod.namespace, image)
+        elif not _started_after(store.descendant_pods(workload := store.workload_of(pod)), pod):
+            yield workload
+
+    def _scheduling_failure(self, pod: Pod) -> Record | None:
+        """Return evidence that the scheduler does not place a pod, although it has had time to."""
+        records, created = self.records, pod.metadata.creation_timestamp
+        if pod.status.nominated_node_name or pod.spec.scheduling_gates or not records.is_older(RETRY_GRACE, created):
+            return None
+        event = next((event for event in records.events_of(pod) if is_from_scheduler(event, pod)), None)
+        if event is not None:
+            is_recent = event.time is not None and not records.is_older(_SCHEDULER_RETRY, event.time)
+            return event if is_recent and not created_after(records.store.all(Node), event.seconds) else None
+        if records.taken_at is not None and not pod.status.conditions and records.is_older(SILENT_GRACE, created):
+            minutes = (records.age(created) or 0) // 60
+            return Record(key_of(pod), "Pending", f"no scheduling attempt in {minutes:,.0f} min")
+        return None
+
+    def _fits_now(self, pod: Pod) -> bool:
+        pod_record = self._present.find(pod.namespace, pod.name)
+        if pod_record is None:
+            return False
+        with evaluate_pod(self._present, pod_record, ()) as decision:
+            return isinstance(decision, Decision) and decision.outcome is Outcome.SCHEDULED
+
+    def _pvc_failures(self, pvc: PersistentVolumeClaim) -> Iterator[Contradiction]:
+        record = self.records.pvc_failure(pvc)
+        if record is None or record.reason == "FailedBinding":  # the simulation finds no volume either
+            return
+        yield Contradiction(Stage.START, key_of(pvc), record)
+        class_name = claim_class_name(pvc)
+        bound_pvcs = (
+            other
+            for other in self.records.store.all(PersistentVolumeClaim)
+            if other.spec.volume_name and claim_class_name(other) == class_name
+        )
+        if class_name and not created_after(bound_pvcs, epoch_seconds(pvc.metadata.creation_timestamp)):
+            yield Contradiction(Stage.START, Scope("StorageClass", "", class_name), record)
+
+    def of_pools(self, pools: Iterable[str] | None) -> Iterator[Contradiction]:
+        """Yield one recorded failure to add a node for each of some NodePools or node groups, or of all."""
+        records_by_pool = self._declined_scale_ups | self._launch_failures
+        for pool in records_by_pool if pools is None else dict.fromkeys(pools):
+            record = records_by_pool.get(pool) or self._group_failure(pool)
+            if record is not None:
+                yield Contradiction(Stage.SCHEDULE, Scope("Pool", "", pool), record)
+
+    @cached_property
+    def _declined_scale_ups(self) -> dict[str, Record]:
+        """For each pool that the simulation would grow for a pending pod, the autoscaler's refusal."""
+        from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
+
+        records_by_pool: dict[str, Record] = {}
+        simulated_classes = set[int]()
+        for pod in self._pending_pods:
+            events = () if pod.spec.node_name else self.records.of_unbound_pod(pod)
+            record = next((event for event in events if event.reason in _DECLINED_SCALE_UPS), None)
+            pod_record = record and self._present.find(pod.namespace, pod.name)
+            if record is None or pod_record is None or pod_record.pod_class.index in simulated_classes:
+                continue
+            simulated_classes.add(pod_record.pod_class.index)
+            settings = replace(self._session.autoscaling, enabled=True)
+            for node in scale_up_for_pod(self._present, pod_record, (), settings).scale_up.nodes:
+                records_by_pool.setdefault(node.pool, record)
+        return records_by_pool
+
+    @cached_property
+    def _launch_failures(self) -> dict[str, Record]:
+        records, records_by_pool = self.records, {}
+        for record in records.events(*_KARPENTER_FAILURES):
+            kind, _, name = record.subject
+            if kind not in ("NodePool", "NodeClaim") or records.is_older(_POOL_BACKOFF, record.time):
+                continue
+            # Karpenter deletes a NodeClaim that fails to launch. Its name is that of the NodePool with a suffix.
+            claim = records.store.find(NodeClaim, name)
+            pool = name if kind == "NodePool" else name.rpartition("-")[0]
+            pool = claim.metadata.labels.get(NODE_POOL, pool) if kind == "NodeClaim" and claim else pool
+            nodes = (node for node in records.store.all(Node) if node.metadata.labels.get(NODE_POOL) == pool)
+            if records.store.find(NodePool, pool) and not created_after(nodes, record.seconds):
+                records_by_pool[pool] = replace(record, subject=WorkloadKey(kind, "", name))
+        return records_by_pool
+
+    def _group_failure(self, group: str) -> Record | None:
+        """Return Cluster Autoscaler's recent failure to grow a node group, which only its message names."""
+        records = self.records
+        for record in records.events(*_CLUSTER_AUTOSCALER_FAILURES):
+            if (
+                group in record.message.replace(":", " ").replace("/", " ").split()
+                and not records.is_older(_POOL_BACKOFF, record.time)
+                and not created_after(records.store.all(Node), record.seconds)
+            ):
+                return record
+        return None
+
+
+def _containers(pod: Pod) -> Iterator[Container]:
+    yield from (*pod.spec.init_containers, *pod.spec.containers)
+
+
+def _images(pod: Pod) -> list[str]:
+    return [container.image for container in _containers(pod)]
+
+
+def _started_after(pods: Iterable[Pod], stuck_pod: Pod) -> bool:
+    """Return whether a pod that is newer than the stuck one is ready."""
+    return created_after(filter(is_ready, pods), epoch_seconds(stuck_pod.metadata.creation_timestamp))

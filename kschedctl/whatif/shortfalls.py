@@ -1,0 +1,348 @@
+"""Find the workloads that are short of pods now, and the stage at which each is stuck.
+
+A missing pod counts only with evidence that its controller tried, because inputs can be partial or handwritten.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
+from kschedctl.objects.kinds import kind_of
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.times import epoch_seconds
+from kschedctl.simulation.records import (
+    FAILED_CREATE,
+    MAX_AGE,
+    RETRY_GRACE,
+    SILENT_GRACE,
+    STARTING_REASONS,
+    Record,
+    Records,
+    created_after,
+    is_status_outdated,
+    key_of,
+)
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.workloads import Workload, WorkloadKey, expand, replica_count
+from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.daemon_set import pinned_node
+from kschedctl.workloads.job import concurrent_pods
+from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.replica_sets import expand_replicas
+from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set, pod_ordinal
+
+_NODE_DOWN: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+_TERMINATION_GRACE: Final = 300
+"""How long after its grace period a pod may still exist."""
+
+
+class Shortfall(Struct, frozen=True):
+    """Pods that a workload lacks for one cause. Unscheduled pods are not included: the scheduler explains them.
+
+    Attributes:
+        workload: The top of the chain of owners.
+        reason: The stage and the cause.
+        count: The number of pods.
+        pods: Those that exist.
+        record: The evidence, if the cluster recorded any.
+        is_certain: False if the state may be intended or temporary.
+    """
+
+    workload: WorkloadKey
+    reason: BlockReason
+    count: int = 1
+    pods: tuple[Pod, ...] = ()
+    record: Record | None = None
+    is_certain: bool = True
+
+
+def find_shortfalls(
+    records: Records, session: Session, namespace: str | None = None, only: WorkloadKey | None = None
+) -> list[Shortfall]:
+    """Return the shortfalls by workload and stage. `session` holds the same objects as `records`.
+
+    `namespace` and `only` limit them to one namespace or workload. A Job that is asked for counts however long ago
+    it failed.
+    """
+    pods = records.objects if only is None else records.store.descendant_pods(only)
+    unready_pods = [
+        obj
+        for obj in pods
+        if type(obj) is Pod and not is_ready(obj) and not obj.is_terminal and namespace in (None, obj.namespace)
+    ]
+    workloads = [
+        workload
+        for workload in records.workloads
+        if namespace in (None, workload.namespace) and only in (None, key_of(workload), root_key(records, workload))
+    ]
+    shortfalls = [*filter(None, (_bound_pod_shortfall(records, pod) for pod in unready_pods if pod.spec.node_name))]
+    stuck_pods = {pod.full_name for shortfall in shortfalls for pod in shortfall.pods}
+    stuck_pods.update(pod.full_name for pod in unready_pods if not pod.spec.node_name)
+    for workload in workloads:
+        shortfalls += _controller_shortfalls(records, session, workload, stuck_pods, key_of(workload) == only)
+    if only is None:
+        shortfalls += (each for each in _custom_shortfalls(records) if namespace in (None, each.workload.namespace))
+    explained = {shortfall.workload for shortfall in shortfalls}
+    explained.update(records.store.workload_of(pod) for pod in unready_pods if not pod.spec.node_name)
+    shortfalls += [
+        shortfall
+        for workload in workloads
+        if isinstance(workload, Deployment) and root_key(records, workload) not in explained
+        if (shortfall := _stalled_rollout(records, workload)) is not None
+    ]
+    return sorted(shortfalls, key=lambda shortfall: (shortfall.workload, list(Stage).index(shortfall.reason.stage)))
+
+
+def root_key(records: Records, workload: Workload) -> WorkloadKey:
+    """Return the top of a workload's chain of owners."""
+    for _ in range(8):  # handwritten input may have a cycle
+        if (owner := records.owner(workload)) is None:
+            break
+        workload = owner
+    reference = workload.metadata.controller
+    return key_of(workload) if reference is None else WorkloadKey(reference.kind, workload.namespace, reference.name)
+
+
+def desired_count(workload: Workload) -> int:
+    """Return the number of pods that a workload should be running."""
+    if isinstance(workload, DaemonSet):
+        return workload.status.desired_number_scheduled
+    return concurrent_pods(workload) if isinstance(workload, Job) else replica_count(workload) or 0
+
+
+def missing_count(records: Records, controller: Workload) -> int:
+    """Return how many pods a controller has yet to create. Its status covers pods that the input lacks."""
+    if isinstance(controller, CronJob) or (isinstance(controller, Job) and _is_finished(records, controller)):
+        return 0
+    if isinstance(controller, Deployment) and (replica_sets := records.store.replica_sets_of(controller)):
+        return sum(missing_count(records, replica_set) for replica_set in replica_sets)
+    pods, desired = records.store.pods_of(controller), desired_count(controller)
+    if isinstance(controller, DaemonSet):
+        if not controller.status.observed_generation and not desired:
+            desired = len(expand(controller, nodes=records.store.nodes).pods)
+        reported = controller.status.current_number_scheduled
+    else:
+        reported = controller.status.active if isinstance(controller, Job) else controller.status.replicas
+    if isinstance(controller, StatefulSet):
+        pods = [pod for pod in pods if pod_ordinal(pod.name) in desired_ordinals(controller)]
+    elif not isinstance(controller, DaemonSet):
+        pods = [pod for pod in pods if not pod.is_terminating]
+    return max(desired - max(len(pods), reported), 0)
+
+
+def model_refusal(records: Records, session: Session, controller: Workload) -> BlockReason | None:
+    """Return why the simulated API server refuses a controller's next pod, if it does."""
+    if (pod := _next_pod(records, controller)) is None:
+        return None
+    admitted_pod = session.admit(pod)
+    if isinstance(admitted_pod, AdmissionRejection):
+        return BlockReason(Stage.CREATE, BlockCode.ADMISSION, None, str(admitted_pod))
+    reason = session.quotas.block_reason(admitted_pod)
+    return reason and replace(reason, text=f"waits for {reason.text}")
+
+
+def _next_pod(records: Records, controller: Workload) -> Pod | None:
+    match controller:
+        case StatefulSet():
+            pods = expand_stateful_set(controller, ordinals=[_first_missing_ordinal(records, controller)]).pods
+        case DaemonSet():
+            used_nodes = set(map(pinned_node, records.store.pods_of(controller)))
+            pods = expand(controller, nodes=[n for n in records.store.nodes if n.name not in used_nodes]).pods
+        case Job():
+            pods = expand(replace(controller, spec=replace(controller.spec, parallelism=1))).pods
+        case Deployment():
+            pods = expand(replace(controller, spec=replace(controller.spec, replicas=1))).pods
+        case CronJob():
+            pods = ()
+        case _:
+            pods = expand_replicas(controller, desired_count=1).pods
+    return pods[0] if pods else None
+
+
+def _first_missing_ordinal(records: Records, stateful_set: StatefulSet) -> int:
+    ordinals = desired_ordinals(stateful_set)
+    used_ordinals = {pod_ordinal(pod.name) for pod in records.store.pods_of(stateful_set)}
+    return next((ordinal for ordinal in ordinals if ordinal not in used_ordinals), ordinals.stop)
+
+
+def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
+    workload, node_key = records.store.workload_of(pod), WorkloadKey("Node", "", pod.spec.node_name)
+    node = records.store.find(Node, node_key.name)
+    is_node_down = node is not None and any(taint.key in _NODE_DOWN for taint in node.spec.taints)
+    if pod.is_terminating:
+        if not _blocks_replacement(records, pod) or not records.is_older(
+            _TERMINATION_GRACE, pod.metadata.deletion_timestamp
+        ):
+            return None
+        cause = f"node {node_key.name} is not ready" if is_node_down else "check its finalizers"
+        text = f"the old pod is stuck terminating; {cause}"
+        return Shortfall(
+            workload, BlockReason(Stage.CREATE, BlockCode.OLD_POD_TERMINATING, key_of(pod), text), 1, (pod,)
+        )
+    record = records.start_failure(pod)
+    if is_node_down and (record is None or record.reason in (*STARTING_REASONS, "Pending")):
+        # Nodes that join or leave have such DaemonSet pods, and no other node needs them.
+        reason = BlockReason(Stage.START, "node-not-ready", node_key, f"node {node_key.name} is not ready")
+        return None if is_daemon_set_pod(pod) else Shortfall(workload, reason, 1, (pod,))
+    if record is None:
+        return None
+    return Shortfall(workload, BlockReason(Stage.START, "not-started", node_key, record.text), 1, (pod,), record)
+
+
+def _blocks_replacement(records: Records, pod: Pod) -> bool:
+    """Return whether a pod's controller waits for it to terminate before creating the next one."""
+    controller = records.owner(pod)
+    if isinstance(controller, StatefulSet):
+        return pod_ordinal(pod.name) in desired_ordinals(controller)
+    if isinstance(controller, ReplicaSet) and isinstance(deployment := records.owner(controller), Deployment):
+        strategy = deployment.spec.strategy
+        is_waiting = desired_count(deployment) > 0 and not any(map(is_ready, records.store.pods_of(deployment)))
+        return strategy is not None and strategy.type == "Recreate" and is_waiting
+    if isinstance(controller, Job):
+        return controller.spec.pod_replacement_policy == "Failed" and missing_count(records, controller) > 0
+    return False
+
+
+def _controller_shortfalls(
+    records: Records, session: Session, controller: Workload, stuck_pods: set[str], is_named: bool
+) -> Iterator[Shortfall]:
+    if controller.metadata.deletion_timestamp or is_status_outdated(controller):
+        return
+    if isinstance(controller, Deployment) and records.store.replica_sets_of(controller):
+        return
+    if isinstance(controller, CronJob):
+        yield from _cron_job_shortfalls(records, controller)
+    elif isinstance(controller, Job) and (failure := _job_failure(records, controller)) is not None:
+        if is_named or not (records.is_older(MAX_AGE, failure.time) or _has_later_run(records, controller)):
+            yield _recorded(root_key(records, controller), Stage.START, "job-failed", failure)
+    elif count := missing_count(records, controller):
+        shortfall = _missing_pods(records, session, controller, stuck_pods)
+        yield from [replace(shortfall, count=count)] if shortfall else ()
+
+
+def _missing_pods(records: Records, session: Session, controller: Workload, stuck_pods: set[str]) -> Shortfall | None:
+    workload, pods = root_key(records, controller), records.store.pods_of(controller)
+    if isinstance(controller, Job) and controller.spec.suspend:
+        return _suspended_job(records, controller)
+    if isinstance(controller, StatefulSet) and (earlier_pod := _unready_earlier_replica(records, controller, pods)):
+        is_stuck = earlier_pod.full_name in stuck_pods
+        if not is_stuck and not records.is_older(SILENT_GRACE, earlier_pod.metadata.creation_timestamp):
+            return None
+        text = f"waits for {earlier_pod.name} to be ready (podManagementPolicy: OrderedReady)"
+        return Shortfall(workload, BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, key_of(earlier_pod), text))
+    if (refusal := records.refusal(controller)) is not None:
+        return _recorded(workload, Stage.CREATE, "failed-create", refusal)
+    if not _was_observed(controller) or any(pod.is_terminating for pod in pods):
+        return None
+    if (reason := model_refusal(records, session, controller)) is not None:
+        return Shortfall(workload, reason)
+    # A ReplicaSet always records its failures, and a Job backs off after a failed pod.
+    if isinstance(controller, StatefulSet | DaemonSet):
+        changed_at = controller.status.kschedctl_changed_at
+    elif isinstance(controller, Job) and not controller.status.failed and not controller.status.succeeded:
+        changed_at = controller.status.start_time
+    else:
+        return None
+    creation_times = (obj.metadata.creation_timestamp for obj in (controller, *pods))
+    if not records.is_older(SILENT_GRACE, changed_at, *creation_times):
+        return None
+    text = "the input does not record why; a webhook or a policy may refuse the pods"
+    return Shortfall(workload, BlockReason(Stage.CREATE, "pods-missing", None, text), is_certain=False)
+
+
+def _was_observed(controller: Workload) -> bool:
+    if isinstance(controller, Job):
+        return bool(controller.status.start_time)
+    if isinstance(controller, Deployment | CronJob):  # without its ReplicaSets, the input says too little
+        return False
+    return controller.status.observed_generation > 0
+
+
+def _unready_earlier_replica(records: Records, stateful_set: StatefulSet, pods: Sequence[Pod]) -> Pod | None:
+    if not creates_in_order(stateful_set):
+        return None
+    earlier_ordinals = range(desired_ordinals(stateful_set).start, _first_missing_ordinal(records, stateful_set))
+    unready_pods = (pod for pod in pods if pod_ordinal(pod.name) in earlier_ordinals and not is_ready(pod))
+    return min(unready_pods, key=lambda pod: pod_ordinal(pod.name), default=None)
+
+
+def _suspended_job(records: Records, job: Job) -> Shortfall | None:
+    condition = records.condition(job, "Suspended")
+    age = records.age(job.metadata.creation_timestamp, condition and condition.time)
+    if age is not None and age <= RETRY_GRACE and records.taken_at is not None:
+        return None
+    # The Job controller's own Event only repeats the spec. Another component's may say what the Job waits for.
+    record = next((event for event in records.events_of(job) if event.component != "job-controller"), None)
+    text = "the Job is suspended" + (f"; {record.text}" if record else "")
+    reason = BlockReason(Stage.HOLD, "job-suspended", key_of(job), text)
+    return Shortfall(root_key(records, job), reason, record=record, is_certain=False)
+
+
+def _job_failure(records: Records, job: Job) -> Record | None:
+    return records.condition(job, "Failed") or records.condition(job, "FailureTarget")
+
+
+def _is_finished(records: Records, job: Job) -> bool:
+    return any(
+        records.condition(job, type_) for type_ in ("Complete", "SuccessCriteriaMet", "Failed", "FailureTarget")
+    )
+
+
+def _jobs_of(records: Records, owner: WorkloadKey) -> list[Job]:
+    return list(records.store.index(Job, _owner_key)[owner].values())
+
+
+def _owner_key(job: Job) -> WorkloadKey | None:
+    reference = job.metadata.controller
+    return reference and WorkloadKey(reference.kind, job.namespace, reference.name)
+
+
+def _has_later_run(records: Records, job: Job) -> bool:
+    owner = _owner_key(job)
+    return owner is not None and created_after(
+        _jobs_of(records, owner), epoch_seconds(job.metadata.creation_timestamp)
+    )
+
+
+def _cron_job_shortfalls(records: Records, cron_job: CronJob) -> Iterator[Shortfall]:
+    refusal = None if cron_job.spec.suspend else records.refusal(cron_job)
+    if refusal is not None and not created_after(_jobs_of(records, key_of(cron_job)), refusal.seconds):
+        yield _recorded(root_key(records, cron_job), Stage.CREATE, "failed-create", refusal)
+
+
+def _custom_shortfalls(records: Records) -> Iterator[Shortfall]:
+    """Yield the custom resources whose controller reported a refusal. How many pods they want is unknown."""
+    for record in records.events(FAILED_CREATE):
+        if (
+            record.is_warning
+            and kind_of("v1", record.subject.kind) is None
+            and not created_after(records.store.descendant_pods(record.subject), record.seconds)
+        ):
+            yield replace(_recorded(record.subject, Stage.CREATE, "failed-create", record), is_certain=False)
+
+
+def _stalled_rollout(records: Records, deployment: Deployment) -> Shortfall | None:
+    """Report a Deployment that gave up for a reason that no pod shows, such as a failing readiness probe."""
+    record = records.condition(deployment, "Progressing", "False")
+    if record is None or deployment.spec.paused or deployment.metadata.deletion_timestamp:
+        return None
+    pods = [pod for pod in records.store.pods_of(deployment) if not pod.is_terminating]
+    unready_pods = tuple(pod for pod in pods if not is_ready(pod))
+    count = len(unready_pods) or desired_count(deployment) - max(len(pods), deployment.status.replicas)
+    if count <= 0 and record.reason != "ReplicaSetCreateError":
+        return None
+    stage = Stage.START if unready_pods else Stage.CREATE
+    shortfall = _recorded(root_key(records, deployment), stage, BlockCode.ROLLOUT_STUCK, record)
+    return replace(shortfall, count=max(count, 1), pods=unready_pods)
+
+
+def _recorded(workload: WorkloadKey, stage: Stage, code: str, record: Record) -> Shortfall:
+    return Shortfall(workload, BlockReason(stage, code, None, record.text), record=record)

@@ -1,0 +1,127 @@
+"""A prediction is unknown if it depends on something that fails now for a reason that is not simulated."""
+
+import json
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.consistency import manifests as m
+from tests.findings import recorded_states as s
+
+BASE = [
+    s.node("a1"),
+    m.manifest("v1", "Namespace", "shop"),
+    m.storage_class(),
+    *s.deployment("old"),
+    s.pod("ok", age=99),
+]
+BASE += [m.manifest("storage.k8s.io/v1", "CSINode", "a1"), m.manifest("v1", "Service", "svc", "shop"), m.pdb("none")]
+WEB = m.deployment("web", 2, s.SPEC)
+OTHER = m.deployment("other", 1, m.pod_spec(100, image="example.com/other:1"))
+STORE = m.stateful_set("store", 1, s.SPEC, zonal=True)
+CREATING = s.pod("creating", waiting="ContainerCreating")
+PULLING = s.pod("pulling", waiting="ImagePullBackOff")
+UNPROVISIONED = [s.pvc("data"), s.event(s.pvc("data"), "ProvisioningFailed", "VolumeLimitExceeded")]
+LIVE, LIVE_RS = s.deployment("web")
+IGNORED = s.pod("web-1", LIVE_RS, on="")
+NOT_PLACED = s.event(IGNORED, "FailedScheduling", "0/1 nodes are available", component="default-scheduler")
+UNMOUNTED = s.pod("web-1", LIVE_RS, waiting="ContainerCreating")
+UNREACHABLE = 'Internal error occurred: failed calling webhook "guard.example.com": connection refused'
+
+CONTRADICTED = {
+    "workload": (s.deployment("web", failure=s.DENIED), WEB, "create", s.DENIED),
+    "namespace": (s.deployment("web", failure=UNREACHABLE), OTHER, "create", "connection refused"),
+    "scheduler": ([LIVE, LIVE_RS, IGNORED, NOT_PLACED], WEB, "scheduling", "0/1 nodes"),
+    "node": ([CREATING, s.event(CREATING, "FailedCreatePodSandBox", s.NO_IP)], OTHER, "start", s.NO_IP),
+    "silent node": ([CREATING], OTHER, "start", "30 min"),
+    "image": ([PULLING], WEB, "start", "ImagePullBackOff"),
+    "class": (UNPROVISIONED, STORE, "start", "VolumeLimitExceeded"),
+}
+BOUND = s.pvc("new", age=5, volumeName="pvc-new")
+HEALTHY = {
+    "other workload": (s.deployment("web", failure=s.DENIED), OTHER),
+    "webhook recovered": ([*s.deployment("web", failure=UNREACHABLE), s.pod("new", age=2)], OTHER),
+    "node recovered": ([CREATING, s.pod("new", age=2)], OTHER),
+    "node is slow": ([s.pod("creating", age=3, waiting="ContainerCreating")], OTHER),
+    "own volume": ([CREATING, s.event(CREATING, "FailedMount")], OTHER),
+    "other node": ([s.node("a2", tainted=True), s.pod("creating", on="a2", waiting="ContainerCreating")], OTHER),
+    "other image": ([PULLING], OTHER),
+    "crash": ([s.pod("p", waiting="CrashLoopBackOff")], WEB),
+    "new template": (
+        [LIVE, LIVE_RS, UNMOUNTED, s.event(UNMOUNTED, "FailedMount")],
+        m.deployment("web", 1, m.pod_spec(200)),
+    ),
+    "no volume": (UNPROVISIONED, OTHER),
+    "class recovered": ([*UNPROVISIONED, BOUND, m.zonal_volume(BOUND, "a")], STORE),
+    "old attempt": ([LIVE, LIVE_RS, IGNORED, NOT_PLACED | {"lastTimestamp": s.ago(20)}], WEB),
+}
+
+
+def recorded(out):
+    return [finding for finding in json.loads(out)["findings"] if finding["code"].startswith("recorded-")]
+
+
+@pytest.mark.parametrize("name", CONTRADICTED)
+def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run, command, name):
+    objects, manifest, stage, quote = CONTRADICTED[name]
+    code, out = run(command, [*BASE, *objects], [manifest], "--strict-caveats", "-o", "json")
+    (finding,) = recorded(out)
+    assert (code, finding["code"], finding["weight"]) == (2, f"recorded-{stage}-failure", "unknown")
+    assert quote in finding["message"]
+
+
+@pytest.mark.parametrize("command", ["gate", "explain"])
+@pytest.mark.parametrize("name", HEALTHY)
+def test_prediction_outside_its_scope_passes(run, command, name):
+    objects, manifest = HEALTHY[name]
+    code, out = run(command, [*BASE, *objects], [manifest], "--strict-caveats", "-o", "json")
+    assert (code, recorded(out)) == (0, [])
+
+
+def test_refusal_that_the_simulation_reproduces_can_be_fixed_by_a_release(run):
+    objects = [*BASE, *s.deployment("web", failure="exceeded quota: team"), m.quota({"pods": "1"})]
+    assert run("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 0
+    objects = [*BASE, *s.deployment("web", failure=s.DENIED), m.quota({"pods": "1"})]
+    assert run("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 2
+
+
+@pytest.mark.parametrize("expectation", [{"survives": {"nodes": 1}}, None])
+def test_displaced_pods_depend_on_the_node_that_they_would_move_to(run, expectation):
+    objects = [*BASE[:-4], *BASE[-3:], s.node("a2"), s.pod("old-1", s.deployment("old")[1], on="a2"), LIVE, LIVE_RS]
+    arguments = {"expectations": expectation} if expectation else {"drain": "a2"}
+    for waiting, codes in [("ContainerCreating", ["recorded-start-failure"]), (None, [])]:
+        cluster = [*objects, s.pod("web-1", LIVE_RS, waiting=waiting)]
+        _, out = run("gate", cluster, [m.pdb("unused")], "-o", "json", **arguments)
+        assert [finding["code"] for finding in recorded(out)] == codes
+
+
+FIXTURES = Path(__file__).parents[2] / "fixtures/autoscaling"
+LARGE = m.pod_spec(3000)
+WAITING = s.pod("waiting", on="", spec=LARGE)
+CLAIM = m.manifest("karpenter.sh/v1", "NodeClaim", "general-x7k2p")
+DECLINED = s.event(WAITING, "NotTriggerScaleUp", "1 Insufficient ephemeral-storage", 3, "cluster-autoscaler", "Normal")
+TRIGGERED = s.event(WAITING, "TriggeredScaleUp", "", 1, "cluster-autoscaler", "Normal")
+
+
+@pytest.mark.parametrize("command", ["simulate", "gate", "explain"])
+@pytest.mark.parametrize(
+    ("autoscaler", "records", "is_unknown"),
+    [
+        ("cluster-autoscaler", [WAITING, DECLINED], True),
+        ("cluster-autoscaler", [WAITING, DECLINED, TRIGGERED], False),
+        ("cluster-autoscaler", [s.pod("waiting", on="", spec=m.pod_spec(900_000)), DECLINED], False),
+        (
+            "karpenter",
+            [WAITING, s.event(WAITING, "FailedScheduling", "no instance type", component="karpenter")],
+            True,
+        ),
+        ("karpenter", [s.event(CLAIM, "InsufficientCapacityError", "VcpuLimitExceeded")], True),
+        ("karpenter", [s.event(CLAIM, "InsufficientCapacityError", age=45), s.event(WAITING, "Other")], False),
+    ],
+)
+def test_pool_that_the_autoscaler_did_not_grow(run, command, autoscaler, records, is_unknown):
+    objects = [obj for obj in yaml.safe_load_all((FIXTURES / f"{autoscaler}.yaml").read_text()) if obj]
+    large = m.deployment("large", 9, LARGE)
+    _, out = run(command, [*objects, *records], [large], "--autoscale", "-o", "json")
+    assert [finding["code"] for finding in recorded(out)] == ["recorded-scale-up-failure"] * is_unknown

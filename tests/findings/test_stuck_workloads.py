@@ -1,0 +1,203 @@
+"""`explain` without arguments lists every workload that is short of pods, and nothing that is stale or transient."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from commands import main
+from kschedctl import Cluster, explain_stuck
+from tests.consistency import manifests as m
+from tests.findings import recorded_states as s
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+WEB, WEB_RS = s.deployment("web")
+DB = s.observed(m.stateful_set("db", 3, s.SPEC))
+ONE_DB = s.observed(m.stateful_set("db", 1, s.SPEC))
+AGENT = s.observed(m.workload("DaemonSet", "agent", s.SPEC), desiredNumberScheduled=1)
+CRON = s.aged(m.manifest("batch/v1", "CronJob", "cron", m.NAMESPACE, spec={"jobTemplate": {"spec": {}}}), 600)
+FAILED = [s.condition("Failed", "True", "BackoffLimitExceeded", "Job has reached the specified backoff limit")]
+STALLED = [s.condition("Progressing", "False", "ProgressDeadlineExceeded", "has timed out progressing.")]
+CREATING = s.pod("web-1", WEB_RS, waiting="ContainerCreating", age=5)
+FLOCK = m.manifest("example.com/v1", "Flock", "birds", m.NAMESPACE)
+DOWN = s.node("a2") | {"spec": {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}]}}
+RECREATED, RECREATED_RS = s.deployment("web", strategy={"type": "Recreate"})
+OLD_RS = s.aged(RECREATED_RS, 90, RECREATED) | {"spec": RECREATED_RS["spec"] | {"replicas": 0}}
+
+
+def refused(obj, **fields):
+    return s.event(obj, "FailedCreate", f"Error creating: {s.DENIED}", **fields)
+
+
+def changed(workload, age):
+    entry = {"time": s.ago(age), "fieldsV1": {"f:spec": {"f:template": {}}}}
+    return workload | {"metadata": workload["metadata"] | {"managedFields": [entry]}}
+
+
+STUCK = {
+    "ReplicaFailure": (s.deployment("web", 2, failure=s.DENIED), [("web", "create", "failed-create", 2)]),
+    "StatefulSet refused": ([DB, refused(DB)], [("db", "create", "failed-create", 3)]),
+    "DaemonSet refused": ([AGENT, refused(AGENT)], [("agent", "create", "failed-create", 1)]),
+    "Job refused": ([s.job("j"), refused(s.job("j"))], [("j", "create", "failed-create", 1)]),
+    "CronJob refused": ([CRON, refused(CRON)], [("cron", "create", "failed-create", 1)]),
+    "quota, no Event": ([s.job("j"), m.quota({"limits.cpu": "1"})], [("j", "create", "quota-exceeded", 1)]),
+    "no PriorityClass": (
+        [s.job("j", spec=m.pod_spec(100, priorityClassName="gone"))],
+        [("j", "create", "admission-rejected", 1)],
+    ),
+    "failed Job": ([s.job("j", conditions=FAILED)], [("j", "start", "job-failed", 1)]),
+    "image": (
+        [WEB, WEB_RS, s.pod("web-1", WEB_RS, age=0, waiting="ImagePullBackOff")],
+        [("web", "start", "not-started", 1)],
+    ),
+    "crash": (
+        [WEB, WEB_RS, s.pod("web-1", WEB_RS, waiting="CrashLoopBackOff", phase="Running")],
+        [("web", "start", "not-started", 1)],
+    ),
+    "attach": ([WEB, WEB_RS, CREATING, s.event(CREATING, "FailedAttachVolume")], [("web", "start", "not-started", 1)]),
+    "silent": ([s.pod("p", waiting="ContainerCreating")], [("p", "start", "not-started", 1)]),
+    "node down": (
+        [DOWN, WEB, WEB_RS, s.pod("web-1", WEB_RS, on="a2", ready=False)],
+        [("web", "start", "node-not-ready", 1)],
+    ),
+    "order": ([DB, s.pod("db-0", DB, ready=False)], [("db", "create", "earlier-replica", 2)]),
+    "terminating": (
+        [ONE_DB, s.pod("db-0", ONE_DB, deletionTimestamp=s.ago(20))],
+        [("db", "create", "old-pod-terminating", 1)],
+    ),
+    "Recreate": (
+        [RECREATED, OLD_RS, s.pod("web-1", OLD_RS, deletionTimestamp=s.ago(20))],
+        [("web", "create", "old-pod-terminating", 1)],
+    ),
+    "probe": (
+        [*s.deployment("web", conditions=STALLED), s.pod("web-1", WEB_RS, ready=False)],
+        [("web", "start", "rollout-stuck", 1)],
+    ),
+}
+UNCERTAIN = {
+    "suspended Job": [s.job("j", suspend=True)],
+    "no record": [DB],
+    "custom controller": [refused(FLOCK)],
+}
+HEALTHY = {
+    "recovered": [*s.deployment("web", failure=s.DENIED), s.pod("web-1", WEB_RS), refused(WEB_RS)],
+    "scaled to zero": s.deployment("web", 0, failure=s.DENIED),
+    "spec is newer": [
+        s.aged(WEB, 60, generation=2),
+        s.deployment("web", failure=s.DENIED)[1],
+    ],
+    "template is newer": [changed(DB, 2), refused(DB, age=3)],
+    "object is newer": [s.job("j", age=2), refused(s.job("j"), age=3)],
+    "other UID": [s.aged(s.job("j", age=2), 2, uid="new"), refused(s.job("j"), uid="old")],
+    "pod is newer": [DB, s.pod("db-0", DB, age=1), refused(DB, age=3)],
+    "Job is newer": [CRON, refused(CRON, age=9), s.job("j", 5, CRON, succeeded=1)],
+    "old failed Job": [s.job("j", 900, conditions=[FAILED[0] | {"lastTransitionTime": s.ago(800)}])],
+    "later run": [CRON, s.job("j", 30, CRON, conditions=FAILED), s.job("k", 9, CRON, succeeded=1)],
+    "Job backoff": [s.job("j", failed=2)],
+    "just bound": [WEB, WEB_RS, s.pod("web-1", WEB_RS, age=1, waiting="ContainerCreating"), s.event(CREATING, "Fail")],
+    "next in order": [DB, s.pod("db-0", DB, age=1, ready=False)],
+    "just deleted": [ONE_DB, s.pod("db-0", ONE_DB, deletionTimestamp=s.ago(0))],
+    "rollout finished": [*s.deployment("web", conditions=STALLED), s.pod("web-1", WEB_RS)],
+    "pods not in the input": [s.observed(DB, replicas=3), refused(DB)],
+    "handwritten": [m.deployment("web", 3, s.SPEC), m.stateful_set("db", 3, s.SPEC), m.quota({"pods": "0"})],
+    "DaemonSet on a lost node": [DOWN, AGENT, s.pod("agent-1", AGENT, on="a2", ready=False)],
+}
+
+
+def cluster_file(objects):
+    Path("c.json").write_text(json.dumps(m.as_list([s.node("a1"), s.pod("running"), *objects])))
+    return "c.json"
+
+
+@pytest.fixture
+def cli(capsys, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "80")
+
+    def run(*arguments):
+        with pytest.raises(SystemExit) as exit_:
+            main.run(list(arguments))
+        return int(exit_.value.code or 0), capsys.readouterr().out
+
+    return run
+
+
+def shortfalls(path):
+    return [report.shortfall for report in explain_stuck(Cluster.load(path)) if report.shortfall]
+
+
+@pytest.mark.parametrize("name", STUCK)
+def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(cli, name):
+    objects, expected = STUCK[name]
+    path = cluster_file(objects)
+    rows = [(each.workload.name, each.blocked_by.stage, each.blocked_by.code, each.count) for each in shortfalls(path)]
+    assert rows == expected
+    cli("snapshot", "convert", path, "-o", "s.json", "--redact", "names")
+    assert [each.blocked_by.code for each in shortfalls("s.json")] == [code for _, _, code, _ in expected]
+    code, out = cli("explain", "-c", path)
+    assert (code, out[0]) == (1, "✗")
+
+
+@pytest.mark.parametrize("name", UNCERTAIN)
+def test_state_that_may_be_intended_is_an_unknown(cli, name):
+    path = cluster_file(UNCERTAIN[name])
+    assert [report.verdict for report in explain_stuck(Cluster.load(path))] == ["unknown"]
+    assert cli("explain", "-c", path)[0] == 0
+    assert cli("explain", "-c", path, "--strict-caveats")[0] == 2
+    assert cli("explain", "-c", path, "--strict-caveats", "--allow-caveat", "workload-waiting")[0] == 0
+
+
+@pytest.mark.parametrize("name", HEALTHY)
+def test_stale_records_and_transient_states_stay_green(cli, name):
+    code, out = cli("explain", "-c", cluster_file(HEALTHY[name]), "--strict-caveats")
+    assert (code, out[0]) == (0, "✓")
+
+
+def incident():
+    """Return a cluster with 30 workloads that are stuck for 7 causes."""
+    objects = [m.storage_class(), s.pvc("data"), s.event(s.pvc("data"), "ProvisioningFailed", "VolumeLimitExceeded")]
+    for i in range(12):
+        quota_text = f"exceeded quota: team, requested: cpu={i + 1}, used: cpu=40, limited: cpu=40"
+        objects += s.deployment(f"checkout-{i}", 3, failure=quota_text if i % 3 else s.DENIED)
+    for i in range(9):
+        deployment, replica_set = s.deployment(f"search-{i}")
+        pod = s.pod(f"search-{i}-x", replica_set, waiting="ContainerCreating")
+        objects += [deployment, replica_set, pod, s.event(pod, "FailedCreatePodSandBox", f"{s.NO_IP} {i}")]
+    for i in range(6):
+        deployment, replica_set = s.deployment(f"trainer-{i}", 2, m.pod_spec(9000 + i))
+        objects += [deployment, replica_set, *(s.pod(f"trainer-{i}-{j}", replica_set, on="") for j in range(2))]
+    gated = s.pod("gated", on="", spec=m.pod_spec(100, schedulingGates=[{"name": "example.com/approval"}]))
+    return [*objects, gated, DB, s.pod("db-0", DB, on="", spec=s.with_pvc("data")), s.job("j", conditions=FAILED)]
+
+
+def test_many_workloads_fit_one_screen(cli, golden):
+    code, out = cli("explain", "-c", cluster_file(incident()))
+    assert code == 1
+    golden(Path(__file__).parent / "stuck-workloads.txt", out)
+
+
+@pytest.mark.parametrize("output", ["wide", "markdown", "html"])
+def test_other_formats_name_every_workload_and_escape_recorded_text(cli, output):
+    hostile = s.deployment("odd", failure="\x1b[2J<script>alert(1)</script>")
+    _, out = cli("explain", "-c", cluster_file([*incident(), *hostile]), "-o", output)
+    assert all(f"checkout-{i}" in out for i in range(12))
+    assert "\x1b" not in out
+    assert output == "wide" or "<script>alert" not in out
+
+
+def test_saved_list_can_be_viewed(cli):
+    Path("r.json").write_text(cli("explain", "-c", cluster_file(incident()), "-o", "json")[1])
+    assert "checkout-11" in cli("view", "r.json", "-o", "markdown")[1]
+
+
+def test_named_workload_starts_with_the_pods_that_it_lacks(cli):
+    deployment, replica_set = s.deployment("web", 3, failure=s.DENIED)
+    path = cluster_file([deployment, replica_set, s.pod("web-1", replica_set, on=""), DB, refused(DB)])
+    code, out = cli("explain", "deploy/web", "-n", "shop", "-c", path, "-o", "json")
+    pending, missing, additional = json.loads(out)["items"]
+    assert (code, pending["pod"]["name"], missing["shortfall"]["count"]) == (1, "web-1", 2)
+    assert (additional["pod"]["workload"]["name"], additional["verdict"]) == ("web", "unknown")
+
+
+def test_namespace_limits_the_list(cli):
+    assert cli("explain", "-n", "other", "-c", cluster_file([DB, refused(DB)]))[0] == 0
