@@ -114,12 +114,14 @@ class ScaleUp(Struct):
         reasons: For each pod that gets no node, by namespace and name, a reason per pool.
         unmodeled: Features in use, or assumptions, that can change whether pods get a node.
         notes: Remarks that cannot change that, such as a choice that the real autoscaler makes at random.
+        repeated_counts: The number of new nodes in each other order of events that has the same verdict.
     """
 
     nodes: list[NewNode] = field(default_factory=list)
     reasons: dict[tuple[str, str], tuple[NoScaleUpReason, ...]] = field(default_factory=dict)
     unmodeled: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    repeated_counts: list[int] = field(default_factory=list)
 
     def add_assumptions(self, unmodeled_notes: Iterable[str], notes: Iterable[str] = ()) -> None:
         """Add assumptions and notes without duplicates. This works in place, because forks share `unmodeled_notes`."""

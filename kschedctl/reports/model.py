@@ -223,6 +223,9 @@ class ScaleUpReport(ReportObject, frozen=True, kw_only=True):
     cost_per_hour: Annotated[float | None, doc("Their total price. Null unless all of them have one.")]
     no_node: Annotated[list[NoNodeGroup], doc("The pods that get no new node.")]
     notes: Annotated[list[str], doc("Remarks on the choice of nodes.")]
+    count_range: Annotated[
+        list[int], doc("The fewest and the most new nodes in the orders of events that were tried. Empty if equal.")
+    ] = []
 
     @property
     def count(self) -> int:

@@ -142,6 +142,8 @@ def compare_orders(
     success, failure = (None, first_attempt) if first_attempt.problem else (first, None)
     failed_orders = [spec.order] if failure else []
     for attempt in attempts(question, session, options, spec, orders[1:]):
+        if attempt.result is not None and bool(attempt.problem) == bool(first_attempt.problem):
+            first.api_state.scale_up.repeated_counts.append(len(attempt.result.api_state.scale_up.nodes))
         if attempt.problem:
             failure = failure or attempt
             failed_orders.append(attempt.order)

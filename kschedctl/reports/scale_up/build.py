@@ -26,6 +26,7 @@ def with_scale_up(
     """Add the new nodes to a report. `counts_new_nodes` means that the command's verdict relies on them."""
     nodes, no_node_groups = (scale_up_outcome.scale_up.nodes, list(_no_node_groups(scale_up_outcome.unscheduled)))
     prices = [new_node.price for new_node in nodes if new_node.price is not None]
+    counts = {len(nodes), *scale_up_outcome.scale_up.repeated_counts}
     report = ScaleUpReport(
         verdict=_verdict(scale_up_outcome),
         counted=counts_new_nodes,
@@ -33,6 +34,7 @@ def with_scale_up(
         cost_per_hour=round(sum(prices), 6) if nodes and len(prices) == len(nodes) else None,
         no_node=no_node_groups,
         notes=list(scale_up_outcome.scale_up.notes) if nodes else [],
+        count_range=[min(counts), max(counts)] if nodes and len(counts) > 1 else [],
     )
     return replace(summary, scale_up=report)
 

@@ -18,7 +18,8 @@ def with_autoscaler(document: ReportDocument, cluster: ClusterSummary, *, name_p
 
     verdict = document.verdict
     new_nodes_figure = KeyFigure(
-        "New nodes" if scale_up_report.counted else "New nodes with --autoscale", f"{scale_up_report.count:,}"
+        "New nodes" if scale_up_report.counted else "New nodes with --autoscale",
+        " to ".join(f"{count:,}" for count in scale_up_report.count_range or [scale_up_report.count]),
     )
     return replace(
         document,

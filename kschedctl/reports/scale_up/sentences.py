@@ -25,7 +25,7 @@ def scale_up_clause(report: ScaleUpReport) -> str:
     autoscaler_names = autoscaler_names or {reason.autoscaler for group in report.no_node for reason in group.reasons}
     autoscaler_name, node_count_text = (
         min(autoscaler_names) if len(autoscaler_names) == 1 else "autoscaling",
-        plural(report.count, "node"),
+        "{} to {} nodes".format(*report.count_range) if report.count_range else plural(report.count, "node"),
     )
     if not report.count:
         return (
@@ -48,6 +48,8 @@ def scale_up_facts(cluster: ClusterSummary, *, name_pods: bool = True) -> Iterat
     new_node_lines = _truncate_lines(list(_node_lines(report.new_nodes)))
     if report.cost_per_hour is not None:
         new_node_lines.append(f"{format_price(report.cost_per_hour)} per hour in total")
+    if report.count_range:
+        new_node_lines.append("The count depends on random choices, and on how long new nodes take to boot")
     yield from _label_first_line(
         "new nodes", [*new_node_lines, *(note[:1].upper() + note[1:] for note in report.notes)]
     )

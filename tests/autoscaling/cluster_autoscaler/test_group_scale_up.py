@@ -1,5 +1,6 @@
 """Cluster Autoscaler in whole simulations."""
 
+import json
 from collections import Counter
 from pathlib import Path
 
@@ -23,6 +24,7 @@ from tests.autoscaling.cluster_autoscaler.clusters import (
 )
 from tests.builders import HOST, ZONE, node, pod
 from tests.consistency import cli
+from tests.simulation.files import scenario
 from tests.whatif.builders import controlled, replica, workload
 
 MAIN = [member("n1"), status(group(asg("main")))]
@@ -71,6 +73,22 @@ def test_group_grows_up_to_its_maximum(deploy):
     assert deploy(MAIN, 10).pools == {asg("main"): 2}
     result = deploy(MAIN, 41)
     assert (result.fits, result.count, result.reasons) == (False, 9, ["limit: max node group size reached"])
+
+
+@pytest.mark.parametrize("autoscale", [True, False])
+@pytest.mark.parametrize(("small_cpu", "count", "orders_more"), [("1500m", 12, True), ("3", 18, False)])
+def test_node_count_is_a_range_if_small_pods_fragment_booting_nodes(ask, autoscale, small_cpu, count, orders_more):
+    cluster = [member("n1"), replica("full", "n1", cpu="4"), status(group(asg("main"), 1, 40))]
+    release = [workload("Deployment", "large", 6, cpu="3"), workload("Deployment", "small", 12, cpu=small_cpu)]
+    gate = scenario({"maxNewNodes": count}, manifests=["r.json"], autoscale=autoscale)
+    code, report = ask("gate g.json -c c.json --orders 3", c=cluster, r=release, g=gate)
+    assert (code, "order-dependent" in json.dumps(report)) == (0, orders_more)
+    if autoscale:
+        low, high = (
+            ask("simulate -c c.json -f r.json --autoscale --orders 3")[1]["cluster"]["scaleUp"]["countRange"]
+            or [count] * 2
+        )
+        assert (low, high > count) == (count, orders_more)
 
 
 def test_max_size_is_not_blamed_if_the_pod_would_not_fit_a_new_node(deploy):
