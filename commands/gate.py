@@ -47,6 +47,7 @@ app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_com
 
 EXAMPLES = """
 kschedctl gate -f release/ -c prod.json.gz
+kschedctl gate -f release/ --base main/release/ -c prod.json.gz -o markdown
 kschedctl gate scenarios/*.yaml -f release/ --output-file junit=gate.xml
 helm template shop | kschedctl gate scenario.yaml -f -
 """
@@ -68,6 +69,20 @@ def gate(
     kustomize: Kustomize = None,
     recursive: Recursive = False,
     namespace: Namespace = None,
+    base: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--base",
+            metavar="PATH",
+            help="Manifests of the base revision; repeatable. Objects that only it has are deleted, and a failure "
+            "that it has too counts only if it gets worse.",
+            show_default=False,
+        ),
+    ] = None,
+    base_kustomize: Annotated[
+        list[str] | None,
+        typer.Option("--base-kustomize", metavar="DIR", help="Like --base, for a kustomization.", show_default=False),
+    ] = None,
     max_age: Annotated[
         float | None,
         typer.Option(
@@ -105,7 +120,7 @@ def gate(
     Without a scenario, every workload of the release must complete, no pod may be preempted, and no field may be
     misspelled. Pods that were already pending do not count.
 
-    --cluster, -f, -k and -n apply to scenarios that do not set their own. Changes follow those of each scenario.
+    --cluster, -f, -k, --base and -n apply to scenarios that do not set their own. Changes come after a scenario's.
 
     Exit codes: 0 all expectations are met, 1 an expectation fails or the release is blocked, 2 a scenario could not
     run or has no verdict.
@@ -123,8 +138,9 @@ def gate(
         for output_format, path in map(_parse_output_file, output_file or [])
     ]
     manifests = ManifestOptions(filename, kustomize, recursive).paths()
+    base_manifests = ManifestOptions(base, base_kustomize, recursive).paths()
     files = scenario_files or []
-    check_stdin(cluster, scheduler, [*files, *manifests])
+    check_stdin(cluster, scheduler, [*files, *manifests, *base_manifests])
     with progress_observer(report) as observer:
 
         def load(paths: tuple[str, ...]) -> Cluster:
@@ -138,6 +154,7 @@ def gate(
             load,
             scheduling_options(scheduler),
             manifests=manifests,
+            base=base_manifests,
             shared=SimulationOptions(
                 **changes.simulation(changes.ordered_values(option_order(context)), (), namespace)
             ),

@@ -373,13 +373,17 @@ class Disruptions(Subject, frozen=True):
 
 
 class CheckedScenario(Subject, frozen=True):
-    """A scenario's expectations and their results. `unused_paths` are manifests that no scenario applied."""
+    """A scenario's expectations and their results.
+
+    `unused_paths` are manifests that no scenario applied, and `base_error` is why the base revision was ignored.
+    """
 
     cluster: ClusterInput
     result: SimulationResult
     expectations: Expectations
     outcomes: Sequence[ExpectationResult]
     unused_paths: Sequence[str] = ()
+    base_error: str = ""
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""

@@ -19,31 +19,35 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.errors import KschedError, UsageError, printable_path
+from kschedctl.errors import InputErrors, KschedError, UsageError, printable_path
 from kschedctl.findings.registry import check_caveat_id
 from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.gate_baseline import Baseline
+from kschedctl.operations.gate_sources import repository_sources
 from kschedctl.operations.manifests import read_manifests
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.scenario_orders import repeat_scenario
 from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.operations.simulate import (
     SimulationQuestion,
-    scheduling_options,
     simulate_with_report,
     simulate_without_report,
-    simulation_spec,
 )
 from kschedctl.parallel import IN_PROCESS, Workers
-from kschedctl.reports.gate.build import gate_report, scenario_error_result, scenario_result
+from kschedctl.reports.gate.build import change_impact, gate_report, scenario_error_result, scenario_result
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.summaries import scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.sources.content import STDIN
-from kschedctl.whatif.scenarios.expectations import check_expectations
-from kschedctl.whatif.scenarios.nodes_needed_and_cost import ScenarioInputs
+from kschedctl.whatif.base_revision import check_base_exists, load_base, pruned_objects
+from kschedctl.whatif.manifests import ManifestSet, with_referenced_templates
+from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.impact import Impact
+from kschedctl.whatif.scenarios.margins import LostMargin, lost_margins
 from kschedctl.whatif.scenarios.scenario import Scenario, ScenarioAutoscaling, default_scenario, load_scenarios
+from kschedctl.whatif.scenarios.values import Expectations
 
 ClusterLoader = Callable[[tuple[str, ...]], Cluster]
 """Loads a cluster from paths. The paths are empty for a scenario that names no cluster."""
@@ -64,6 +68,7 @@ def gate(
     workers: Workers = IN_PROCESS,
     ignore_pending: bool = False,
     shared: SimulationOptions = _NO_CHANGES,
+    base: Sequence[str] = (),
 ) -> Gate:
     """Run scenarios and check their expectations. An error in one scenario does not stop the others.
 
@@ -77,9 +82,11 @@ def gate(
         workers: The processes that simulate failures for `survives`.
         ignore_pending: Keep pods that were already pending out of the verdict.
         shared: Changes to apply after each scenario's own, and the namespace for scenarios that name none.
+        base: The base revision of `manifests`. Objects that only it has are deleted, and a failure that it has too
+            counts only if it gets worse.
 
     Raises:
-        UsageError: There is nothing to check.
+        UsageError: There is nothing to check, or `base` has no `manifests`.
         InputError: A scenario file is invalid. No scenario is run.
         InputErrors: There are several such problems.
     """
@@ -93,6 +100,8 @@ def gate(
 
     if not (files or manifests or shared.changes):
         raise UsageError("nothing to check", hint="Pass manifests with -f or -k, or a scenario file.")
+    if base and not manifests:
+        raise UsageError("--base requires -f or -k", hint="If a scenario names its manifests, set base there too.")
     scenarios = load_scenarios(files, stdin) if files else [default_scenario(has_changes=bool(shared.changes))]
     stdin_stream = _BufferedStream(None if STDIN in files else stdin)
     scenario_results, unused_manifest_caveats = [], _unused_paths(manifests, scenarios)
@@ -103,6 +112,7 @@ def gate(
             effective_scenario = replace(
                 scenario,
                 manifests=scenario.manifests or tuple(manifests),
+                base=scenario.base or (() if scenario.manifests else tuple(base)),
                 namespace=namespace,
                 context=replace(scenario.context, namespace=namespace),
                 ignore_pending=ignore_pending or scenario.ignore_pending,
@@ -187,52 +197,80 @@ def _run_scenario(
         stdin=stdin_stream.reopen() if STDIN in scenario.manifests else None,
         observer=observer,
     )
+    base, base_error = _read_base(scenario, cluster, stdin_stream)
+    if base is not None:
+        question = replace(question, pruned=pruned_objects(base, manifest_set))
     expectations = scenario.expectations
+    baseline = Baseline(cluster, question, expectations, manifest_set, base, observer, workers)
     simulation_run = simulate_with_report(
         cluster, question, manifest_set, will_drain=expectations.evicts_pods, repeats=False
     )
-    scenario_inputs = ScenarioInputs(
-        cluster.session, scheduling_options(cluster, question), simulation_spec(question, manifest_set)
-    )
-    check_results = check_expectations(
-        expectations, simulation_run.result, manifest_set, scenario_inputs, observer, workers
-    )
+    result = simulation_run.result
+    check_results, impact = baseline.check(result)
     cluster_summary = cluster.checked(
         simulation_run.report.cluster,
-        CheckedScenario(cluster.input, simulation_run.result, expectations, check_results, unused_paths),
-        *repeat_scenario(scenario_inputs, expectations, manifest_set, simulation_run.result, check_results),
+        CheckedScenario(cluster.input, result, expectations, check_results, unused_paths, base_error),
+        *repeat_scenario(baseline.inputs(manifest_set), expectations, manifest_set, result, check_results),
     )
     if any(violation.drained for check_result in check_results for violation in check_result.findings):
         from kschedctl.operations.blocked_drains import with_drain_advice  # slow to import
 
         check_results = [
-            with_drain_advice(earlier_check, expectations.upgradable, simulation_run.result, cluster, manifest_set)
+            with_drain_advice(earlier_check, expectations.upgradable, result, cluster, manifest_set)
             for earlier_check in check_results
         ]
-    if expectations.no_unread:  # the fields are violations of that expectation, so the scenario fails in any case
-        cluster_summary = replace(
-            cluster_summary, caveats=[caveat for caveat in cluster_summary.caveats if caveat.code != "unknown-fields"]
-        )
-    gate_result = scenario_result(
-        scenario, check_results, replace(simulation_run.report, cluster=cluster_summary), manifest_set
+    # With noUnread, unknown fields are violations of that expectation.
+    caveats = [
+        caveat
+        for caveat in cluster_summary.caveats
+        if not (expectations.no_unread and caveat.code == "unknown-fields")
+    ]
+    excused_caveats = baseline.excused(caveats)
+    cluster_summary = replace(cluster_summary, caveats=[caveat for caveat in caveats if caveat not in excused_caveats])
+    gate_result = replace(
+        scenario_result(
+            scenario, check_results, replace(simulation_run.report, cluster=cluster_summary), manifest_set
+        ),
+        has_base=base is not None,
+        excused_caveats=excused_caveats,
+        impact=impact and change_impact(impact, _margins(impact, expectations, check_results), manifest_set),
     )
-    was_previewed = cluster_summary.scale_up is not None or not simulation_run.result.pending
+    sources = repository_sources(gate_result, scenario, manifest_set, stdin_stream.reopen)
+    gate_result = replace(gate_result, repository_sources=list(sources))
+    was_previewed = cluster_summary.scale_up is not None or not result.pending
     if (
         not (gate_result.passed or gate_result.blockers)
         and was_previewed
         and not cluster.autoscales
-        and simulation_run.result.session.has_autoscaler
+        and result.session.has_autoscaler
     ):
-        autoscaled_cluster = cluster.with_autoscaling()
+        autoscaled = replace(baseline, cluster=cluster.with_autoscaling())
         with suppress(KschedError):  # the result for the current nodes still stands
-            autoscaled_result, scenario_inputs = (
-                simulate_without_report(autoscaled_cluster, question, manifest_set),
-                replace(scenario_inputs, base_session=autoscaled_cluster.session),
-            )
-            check_results = check_expectations(
-                expectations, autoscaled_result, manifest_set, scenario_inputs, observer, workers
-            )
+            check_results, _ = autoscaled.check(simulate_without_report(autoscaled.cluster, question, manifest_set))
             return replace(
                 gate_result, passes_with_autoscaling=all(check_result.passed for check_result in check_results)
             )
     return gate_result
+
+
+def _read_base(scenario: Scenario, cluster: Cluster, stdin_stream: _BufferedStream) -> tuple[ManifestSet | None, str]:
+    """Return the base revision, if there is one, or else why it is invalid."""
+    if not scenario.base:
+        return None, ""
+    if not scenario.manifests:
+        raise UsageError("base requires manifests", place=scenario.locate_field("base"), hint="Pass them with -f.")
+    check_base_exists(scenario.base)
+    stdin = stdin_stream.reopen() if STDIN in scenario.base else None
+    try:
+        base = load_base(scenario.base, scenario.namespace, cluster.pod_templates, stdin)
+        return with_referenced_templates(base, cluster.objects), ""
+    except KschedError as error:
+        return None, str(error.problems[0] if isinstance(error, InputErrors) else error)
+
+
+def _margins(impact: Impact, expectations: Expectations, results: Sequence[ExpectationResult]) -> list[LostMargin]:
+    """Return the lost margins. They mean nothing while the change leaves pods without a node."""
+    if impact.after.succeeds or all(result.passed for result in results):
+        with suppress(KschedError):  # nobody asked for them, so they must not cost the verdict
+            return list(lost_margins(impact, expectations))
+    return []

@@ -12,12 +12,14 @@ The result is a `kschedctl.reports.simulate.model.Simulation`, the model that `-
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import BinaryIO
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.findings.required_kinds import Effects
+from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_suggestions, inspector
@@ -46,6 +48,7 @@ class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
         arrivals: A file of timed pod arrivals and changes. Implies `replay`.
         until: When to stop a replay, in seconds. None runs until no events remain.
         detail: Include each pod's filter results and scores in the report.
+        pruned: Manifests of the previous revision whose live objects the deploy tool deletes.
     """
 
     timeline: bool = False
@@ -53,6 +56,7 @@ class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
     arrivals: str | None = None
     until: float | None = None
     detail: bool = False
+    pruned: Sequence[TopLevel] = ()
 
 
 _DEFAULT_QUESTION = SimulationQuestion()
@@ -165,7 +169,10 @@ def simulation_spec(
         InputError: The arrivals file is invalid.
     """
     return question.plan(
-        manifest_set.objects, replay=_replay_settings(question, stdin), record_events=question.timeline
+        manifest_set.objects,
+        pruned=question.pruned,
+        replay=_replay_settings(question, stdin),
+        record_events=question.timeline,
     )
 
 

@@ -168,10 +168,11 @@ class TextLines(Struct, frozen=True):
 
 
 class Section(Struct, frozen=True):
-    """Blocks under a title."""
+    """Blocks under a title. Markdown shows only the title at first if it `is_folded`."""
 
     title: str
     blocks: Sequence[Block]
+    is_folded: bool = False
 
 
 class CheckItem(Struct, frozen=True):
@@ -185,7 +186,7 @@ class CheckItem(Struct, frozen=True):
 class Checklist(Struct, frozen=True):
     """A scenario's expectations and results.
 
-    `headline` holds its name and status, and `description` its description.
+    `headline` holds its status and its name, which may be empty, and `description` its description.
     """
 
     headline: Headline
@@ -256,6 +257,7 @@ class ReportDocument(Struct, frozen=True):
         node_suffix: The suffix that the writer dropped from node names.
         nodes: The cluster's nodes. Writers use them to shorten names and to group by pool and zone.
         key_figures: The numbers that an HTML page shows below the verdict.
+        max_characters: The size at which Markdown leaves out the remaining blocks, if any.
     """
 
     verdict: Headline
@@ -270,6 +272,7 @@ class ReportDocument(Struct, frozen=True):
     node_suffix: str = ""
     nodes: Sequence[LocatedNode] = ()
     key_figures: Sequence[KeyFigure] = ()
+    max_characters: int | None = None
 
 
 def capped_facts(rows: Iterable[tuple[str, str]], capped_labels: Collection[str]) -> list[Block]:

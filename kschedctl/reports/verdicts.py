@@ -21,11 +21,11 @@ def with_findings(document: ReportDocument, caveats: Sequence[Caveat]) -> Report
     simulated_headline = document.verdict
     if not (blockers := list(dict.fromkeys(caveat for caveat in caveats if caveat.blocks))):
         return replace(document, verdict=qualified(simulated_headline, caveats))
-    cause_lines = [f"{_capitalized(label)}: {text}" for label, text in blocker_facts(blockers)]
+    cause_lines = [f"{capitalized(label)}: {text}" for label, text in blocker_facts(blockers)]
     if simulated_headline.tone is Tone.NO:
         headline = replace(simulated_headline, text=f"{simulated_headline.text}; {_summary_clauses_text(blockers)}")
         return replace(document, verdict=headline, lead_lines=[*cause_lines, *document.lead_lines])
-    summary = _capitalized(_summary_clauses_text(blockers))
+    summary = capitalized(_summary_clauses_text(blockers))
     headline = Headline(Tone.NO, summary, f"{summary}. If accepted: {simulated_headline.text}")
     cause_lines.append(f"If accepted ({allow_flags(blockers)}): {simulated_headline.text}")
     return replace(document, verdict=headline, lead_lines=[*cause_lines, *document.lead_lines])
@@ -63,7 +63,7 @@ def qualified(headline: Headline, caveats: Iterable[Caveat]) -> Headline:
     return replace(headline, text=text, is_qualified=True)
 
 
-def _capitalized(text: str) -> str:
+def capitalized(text: str) -> str:
     """Start a sentence. A clause that starts with an object's name, such as shop/Job/backup, stays as it is."""
     return text if "/" in text.partition(" ")[0] else text[:1].upper() + text[1:]
 

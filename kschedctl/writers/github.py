@@ -36,8 +36,13 @@ def _annotation_lines(report: Gate, working_directory: Path) -> Iterator[str]:
         for expectation in scenario.expectations:
             title = f"{scenario.name}: not met: {expectation.title}"
             for finding in expectation.findings:
-                source_location, message = finding_annotation(finding, expectation)
+                source_location, message = finding_annotation(finding, expectation, scenario)
                 yield _workflow_command("error", source_location, title, message, working_directory)
+        for margin in scenario.impact.lost_margins if scenario.impact else ():
+            source_location, message = finding_annotation(margin, scenario)
+            yield _workflow_command(
+                "warning", source_location, f"{scenario.name}: margin lost", message, working_directory
+            )
         if advice := advice_text(scenario):
             yield _workflow_command("notice", scenario.source, scenario.name, advice, working_directory)
         for caveat in (caveat for caveat in scenario.caveats if not caveat.blocks):

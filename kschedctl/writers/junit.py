@@ -8,7 +8,8 @@ from xml.etree import ElementTree as Xml
 
 from kschedctl.reports.document import CAVEAT_LABEL
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
-from kschedctl.reports.gate.sentences import source_location_text
+from kschedctl.reports.gate.sentences import place_text
+from kschedctl.reports.model import SourcePlace
 from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.safe_text import with_safe_text
 from kschedctl.writers.ci_annotations import advice_text
@@ -51,7 +52,7 @@ def _build_test_suite(scenario: ScenarioResult, allowed_caveats: Collection[str]
             test_case = Xml.SubElement(
                 suite, "testcase", name=_xml_safe(caveat.summary), classname=_xml_safe(scenario.name)
             )
-            text = _xml_safe(f"{source_location_text(caveat.source or scenario.source)}: {caveat.message}")
+            text = _xml_safe(_located(scenario, caveat.source or scenario.source, caveat.message))
             Xml.SubElement(test_case, "failure", message=_xml_safe(caveat.message), type=caveat.code).text = text
         elif caveat.may_change_answer:
             text = _xml_safe(f"{CAVEAT_LABEL}: {caveat.message}")
@@ -87,11 +88,15 @@ def _build_test_case(scenario: ScenarioResult, expectation: Expectation) -> Xml.
         message = first_finding.message + (f" (and {other_finding_count} more)" if other_finding_count else "")
         failure = Xml.SubElement(test_case, "failure", message=_xml_safe(message), type=expectation.rule)
         failure.text = "\n".join(
-            _xml_safe(f"{source_location_text(finding.source)}: {finding.message}") for finding in expectation.findings
+            _xml_safe(_located(scenario, finding.source, finding.message)) for finding in expectation.findings
         )
         if advice := advice_text(scenario):
             failure.text += _xml_safe(f"\n{advice}")
     return test_case
+
+
+def _located(scenario: ScenarioResult, place: SourcePlace, message: str) -> str:
+    return ": ".join(filter(None, (place_text(scenario, place), message)))
 
 
 def _xml_safe(text: str) -> str:

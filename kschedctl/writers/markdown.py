@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import html
+import math
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from types import MappingProxyType
@@ -34,6 +36,9 @@ _MAX_REASONS: Final = 20
 _SPECIAL: Final = re.compile(r"([\\`*_\[\]<>|~$])")
 _NEWLINES: Final = re.compile(r"[\r\n]+")
 _MENTION: Final = re.compile(r"(?<!\w)([@#])(?=\w)")
+_AUTOMATIC: Final = re.compile(r"(:(?=//)|\bwww(?=\.)|&(?=#?\w+;)|(?<!\w):(?=[-+\w]+:)|(?<!\w)!(?=\d))", re.IGNORECASE)
+"""The start of a link, a character reference, an emoji, or a reference to a GitLab merge request."""
+_TRUNCATED: Final = "The rest does not fit in a comment. To see everything, use `-o wide`."
 _MARKS: Final = MappingProxyType({Tone.YES: "✅ ", Tone.NO: "❌ ", Tone.MIXED: "⚠️ ", Tone.PLAIN: ""})
 
 
@@ -43,8 +48,20 @@ def markdown_pieces(documents: Iterable[ReportDocument], display: DisplayOptions
     for document in documents:
         if display.quiet and document.is_summary:
             continue
-        yield separator + "\n\n".join(_render_blocks(document, display)) + "\n"
+        yield separator + "\n\n".join(_within(_render_blocks(document, display), document.max_characters)) + "\n"
         separator = "\n"
+
+
+def _within(blocks: Iterable[str], max_characters: int | None) -> Iterator[str]:
+    """Cut the first block that exceeds the limit at the end of a line, and leave out the rest."""
+    remaining = math.inf if max_characters is None else max_characters - 2 * len(_TRUNCATED)
+    for block in blocks:
+        if (remaining := remaining - len(block) - 2) < 0:
+            kept_text = block[: max(0, len(block) + int(remaining))].rpartition("\n")[0]
+            yield kept_text + "\n\n</details>" * (kept_text.count("<details>") - kept_text.count("</details>"))
+            yield _TRUNCATED
+            return
+        yield block
 
 
 def _on_one_line(text: str) -> str:
@@ -56,9 +73,9 @@ def _on_one_line(text: str) -> str:
 
 
 def escape_markdown(text: str) -> str:
-    """Put text on one line, escape Markdown syntax, and disable mentions and issue links."""
+    """Put text on one line, escape Markdown syntax, and disable mentions and automatic links."""
     escaped_text = _SPECIAL.sub(r"\\\1", safe_text(_on_one_line(text)))
-    return _MENTION.sub(r"\1<!-- -->", escaped_text)
+    return _MENTION.sub(r"\1<!-- -->", _AUTOMATIC.sub(r"\1<!-- -->", escaped_text))
 
 
 def _render_blocks(document: ReportDocument, display: DisplayOptions) -> Iterator[str]:
@@ -109,6 +126,13 @@ def _render_block(block: RenderableBlock) -> Iterator[str]:
             yield from _checklist(block)
         case HeatMap():
             yield from _heat_map(block)
+        case Section(is_folded=True):
+            children = (
+                text
+                for child in blocks_for_medium(block.blocks, OutputMedium.MARKDOWN)
+                for text in _render_block(child)
+            )
+            yield "\n\n".join([f"<details><summary>{html.escape(block.title)}</summary>", *children, "</details>"])
         case Section():
             yield f"{escape_markdown(block.title)}:"
             for child_block in blocks_for_medium(block.blocks, OutputMedium.MARKDOWN):
@@ -117,20 +141,19 @@ def _render_block(block: RenderableBlock) -> Iterator[str]:
 
 def _checklist(block: Checklist) -> Iterator[str]:
     """Render only the failed expectations. The summary table covers the rest."""
-    lines = [f"**{escape_markdown(block.headline.text)}**", ""]
-    for check in block.checks:
-        if not check.passed:
-            lines.append(f"- {escape_markdown(check.text)}")
-            lines += [
-                f"  - {escape_markdown(text)} ({_inline_code(source_location)})"
-                for text, source_location in check.findings
-            ]
-    if len(lines) > 2:
-        yield "\n".join(lines)
+    failed_checks = [check for check in block.checks if not check.passed]
+    if failed_checks and block.headline.text:
+        yield f"**{escape_markdown(block.headline.text)}**"
+    for check in failed_checks:
+        yield f"**{escape_markdown(check.text)}**"
+        yield "\n".join(
+            f"- {escape_markdown(text)}" + (f" ({_inline_code(location)})" if location else "")
+            for text, location in check.findings
+        )
 
 
 def _inline_code(text: str) -> str:
-    return f"`{safe_text(text).replace('`', '')}`"
+    return f"`{safe_text(_on_one_line(text)).replace('`', '')}`"
 
 
 def _render_fact(fact: Fact) -> str:

@@ -59,7 +59,12 @@ REPORT_KINDS: Final[Mapping[str, ReportKind]] = MappingProxyType(
         "SideBySide": _standard_kind("compare", "SideBySide"),
         "Gate": ReportKind(
             "kschedctl.reports.gate.model:Gate",
-            writer_loaders("kschedctl.reports.gate.document", names=False, extra_formats=_GATE_WRITERS),
+            writer_loaders(
+                "kschedctl.reports.gate.document",
+                names=False,
+                extra_formats=_GATE_WRITERS,
+                layouts={Format.MARKDOWN: "kschedctl.reports.gate.comment:documents"},
+            ),
         ),
         "SnapshotInfo": ReportKind(
             "kschedctl.reports.snapshot.info:SnapshotInfo", writer_loaders(_SNAPSHOT_MODULE, wide=False, names=False)

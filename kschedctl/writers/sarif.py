@@ -104,7 +104,8 @@ def _invocation(report: Gate, working_directory: Path) -> dict[str, Any]:
 
 
 def _notification(level: str, scenario: ScenarioResult, text: str, working_directory: Path) -> dict[str, Any]:
-    return {"level": level, "message": {"text": text}, "locations": [_location(scenario.source, working_directory)]}
+    locations = [_location(scenario.source, working_directory)] if scenario.source.file else []
+    return {"level": level, "message": {"text": text}, "locations": locations}
 
 
 def _sarif_results(
@@ -116,7 +117,7 @@ def _sarif_results(
             (
                 expectation.rule,
                 _fingerprint_subject(expectation.rule, gate_finding),
-                finding_annotation(gate_finding, expectation),
+                finding_annotation(gate_finding, expectation, scenario),
             )
             for expectation in scenario.expectations
             for gate_finding in expectation.findings

@@ -67,6 +67,7 @@ class _Shortener:
                 return Section(
                     self.apply(document_part.title),
                     self.apply(list(blocks_for_medium(document_part.blocks, self._medium))),
+                    document_part.is_folded,
                 )
             case ReasonsTable():
                 return replace(self._shorten_fields(document_part, "title", "groups"), nodes=self._nodes)

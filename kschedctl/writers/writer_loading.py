@@ -52,6 +52,7 @@ def writer_loaders(
     wide: bool = True,
     names: bool = True,
     extra_formats: Mapping[Format, str] = _NO_FORMATS,
+    layouts: Mapping[Format, str] = _NO_FORMATS,
 ) -> WriterLoaders[Any]:
     """Return the writer loaders for a report kind. JSON and YAML are always included.
 
@@ -61,6 +62,7 @@ def writer_loaders(
         wide: Whether to support `-o wide`.
         names: Whether to support `-o name`.
         extra_formats: Additional formats, each as the `module:function` that yields its output.
+        layouts: The `module:function` of each format that has its own layout.
     """
     loader_by_format = {
         output_format: partial(_data_writer, function_path)
@@ -70,7 +72,8 @@ def writer_loaders(
         for output_format, function_path in _DOCUMENT_FORMATS.items():
             if wide or output_format is not Format.WIDE:
                 make_writer = _html_writer if output_format is Format.HTML else _document_writer
-                loader_by_format[output_format] = partial(make_writer, f"{module}:{documents}", function_path)
+                layout = layouts.get(output_format, f"{module}:{documents}")
+                loader_by_format[output_format] = partial(make_writer, layout, function_path)
         if names:
             loader_by_format[Format.NAME] = partial(_name_writer, f"{module}:names")
     return MappingProxyType(

@@ -24,6 +24,20 @@ MANIFESTS_UNUSED = register(
     "A gate ignored `-f` or `-k`, because every scenario names its own manifests.",
     "some manifests were not checked",
 )
+BASE_UNREADABLE = register(
+    "base-unreadable",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "The base revision is invalid, so a gate deleted nothing and excused no failure.",
+    "the base revision was ignored",
+)
+
+
+@runs_on(CheckedScenario)
+def unreadable_base(scenario: CheckedScenario) -> Iterator[Finding]:
+    """Report a base revision that cannot be read. It is not an error, since the change may be the one to repair it."""
+    if scenario.base_error:
+        yield BASE_UNREADABLE.finding(f"ignored the base revision, so nothing was deleted: {scenario.base_error}")
 
 
 @runs_on(CheckedScenario)

@@ -19,7 +19,8 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.workload import user_facing_key
 
 # Deploy tools differ in whether they reject unknown fields or drop them, and the cluster may know newer ones.
 UNKNOWN_FIELDS = register(
@@ -39,6 +40,14 @@ MEMORY_IN_MILLIBYTES = register(
     "a memory request has the wrong unit",
     "Correct the unit of the memory requests that end in m",
     is_mistake=True,
+)
+NAMESPACE_GUESSED = register(
+    "namespace-guessed",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "A workload sets no namespace, and one of that kind and name exists only outside `default`.",
+    "the namespace of {} was guessed",
+    "Pass the release's namespace with -n",
 )
 CLUSTER_CHANGED = register(
     "cluster-changed-by-candidates",
@@ -76,6 +85,27 @@ def unknown_fields(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
                 f"{format_names(field_descriptions, _MAX_FIELDS)}"
             ),
             place=fields[0].place,
+        )
+
+
+@runs_on(AppliedWorkloads)
+def guessed_namespaces(applied: AppliedWorkloads) -> Iterator[Finding]:
+    """Report workloads that count as new in `default`, although deploy tools set the namespace after rendering."""
+    keys = {user_facing_key(obj): None for obj in applied.workloads if not obj.metadata.namespace}
+    namespaces: dict[WorkloadKey, set[str]] = {}
+    for obj in applied.manifests.cluster.objects if keys else ():
+        if (
+            isinstance(obj, (Pod, *WORKLOAD_TYPES))
+            and (key := user_facing_key(obj)._replace(namespace="default")) in keys
+        ):
+            namespaces.setdefault(key, set()).add(obj.namespace)
+    if guessed_keys := [key for key in keys if "default" not in namespaces.get(key, {"default"})]:
+        texts = [f"{key} exists in {format_names(sorted(namespaces[key]), 3)}" for key in guessed_keys]
+        yield NAMESPACE_GUESSED.finding(
+            f"workloads that set no namespace count as new ones in default, but {format_names(texts, 3)}; "
+            "pass the namespace with -n",
+            guessed_keys,
+            place=applied.manifests.release.locate_field(guessed_keys[0]),
         )
 
 

@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
+
+from msgspec.structs import replace
 
 from kschedctl._version import __version__
 from kschedctl.errors import InputErrors, KschedError, Place
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.reports.gate.model import Expectation, Gate, GateFinding, ScenarioResult
+from kschedctl.reports.gate.model import (
+    ChangedPool,
+    ChangedWorkload,
+    ChangeImpact,
+    Expectation,
+    Gate,
+    GateFinding,
+    Margin,
+    PoolRequests,
+    ScenarioResult,
+    WorkloadRequests,
+)
 from kschedctl.reports.gate.responsible_field import ManifestField, detailed_reasons_text, responsible_field
 from kschedctl.reports.model import SchedulerSummary, SourcePlace
 from kschedctl.reports.next_steps import failure_command
@@ -17,6 +30,8 @@ from kschedctl.reports.suggest.general_advice import failed_domain_step, next_st
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
+from kschedctl.whatif.scenarios.impact import Demand, Impact, PoolUsage, WorkloadChange
+from kschedctl.whatif.scenarios.margins import LostMargin, is_too_large
 from kschedctl.whatif.scenarios.scenario import Scenario
 
 _FAILED_TOPOLOGY_KEYS: Final[Mapping[tuple[str | int, ...], tuple[str, ...]]] = {
@@ -24,6 +39,11 @@ _FAILED_TOPOLOGY_KEYS: Final[Mapping[tuple[str | int, ...], tuple[str, ...]]] = 
     ("survives", "zones"): (HOSTNAME, *ZONE_KEYS),
 }
 """The topology keys of which an expectation fails a whole domain."""
+_ORIGIN_TEXTS: Final = {
+    "new": " (caused by this change)",
+    "worse": " (made worse by this change)",
+    "existing": " (not caused by this change)",
+}
 
 
 def gate_report(scenarios: Sequence[ScenarioResult], scheduler: SchedulerSummary) -> Gate:
@@ -57,6 +77,42 @@ def scenario_result(
     )
 
 
+def change_impact(impact: Impact, margins: Iterable[LostMargin], manifest_set: ManifestSet) -> ChangeImpact:
+    """Build the summary of what a change does."""
+    allocatable = {name: usage.allocatable for name, usage in impact.after.utilization_after.total().items()}
+
+    def share_of_cluster(change: WorkloadChange) -> float:
+        before, after = (demand.requests if demand else {} for demand in (change.before, change.after))
+        differences = {name: abs(after.get(name, 0) - before.get(name, 0)) for name in (*before, *after)}
+        return max((amount / (allocatable.get(name) or 1) for name, amount in differences.items()), default=0)
+
+    return ChangeImpact(
+        workloads=[
+            ChangedWorkload(str(change.workload), _workload_requests(change.before), _workload_requests(change.after))
+            for change in sorted(impact.workloads, key=share_of_cluster, reverse=True)
+        ],
+        pools=[ChangedPool(name, *map(_pool_requests, usages)) for name, usages in impact.pools.items()],
+        lost_margins=[
+            Margin(margin.kind, margin.message, SourcePlace.of(place) if place else None)
+            for margin in margins
+            for place in [manifest_set.locate_field(margin.about)]
+        ],
+        skips_failures=is_too_large(impact.after) and impact.may_need_more,
+    )
+
+
+def _workload_requests(demand: Demand | None) -> WorkloadRequests | None:
+    return None if demand is None else WorkloadRequests(demand.pods, dict(sorted(demand.requests.items())))
+
+
+def _pool_requests(pool: PoolUsage) -> PoolRequests:
+    return PoolRequests(
+        pool.nodes,
+        {name: usage.requested for name, usage in pool.resources.items()},
+        {name: usage.allocatable for name, usage in pool.resources.items()},
+    )
+
+
 def scenario_error_result(scenario: Scenario, error: KschedError) -> ScenarioResult:
     """Build the result of a scenario that could not be run."""
     problems = error.problems if isinstance(error, InputErrors) else (error,)
@@ -84,6 +140,13 @@ def _expectation_report(
             _finding_report(finding, expectation_result, expectation_source, manifest_set)
             for finding in expectation_result.findings
         ],
+        excused=[
+            replace(
+                _finding_report(replace(finding, change=None), expectation_result, expectation_source, manifest_set),
+                change="existing",
+            )
+            for finding in expectation_result.excused
+        ],
         next_steps=[*expectation_result.next_steps, *_failure_commands(scenario, expectation_result)],
     )
 
@@ -100,9 +163,14 @@ def _finding_report(
     expectation_source: SourcePlace,
     manifest_set: ManifestSet,
 ) -> GateFinding:
-    location = _finding_location(finding, manifest_set)
+    location, summary = _finding_location(finding, manifest_set), _finding_message(finding, with_event=False)
+    is_obvious = finding.change == "new" and not (finding.drained or finding.failed)
+    origin_text = "" if finding.change is None or is_obvious else _ORIGIN_TEXTS[finding.change]
     return GateFinding(
-        message=_finding_message(finding),
+        message=_finding_message(finding) + origin_text,
+        summary=summary and summary + origin_text,
+        cause=finding.cause,
+        change=finding.change,
         workload=None if finding.workload is None else str(finding.workload),
         source=expectation_source if location is None else SourcePlace.of(location),
         already_pending=finding.already_pending,
@@ -119,13 +187,17 @@ def _next_step(finding: Violation, expectation_result: ExpectationResult) -> str
     return next_step_text and f"{tracked_pod.workload}: {next_step_text}"
 
 
-def _finding_message(finding: Violation) -> str:
+def _finding_message(finding: Violation, *, with_event: bool = True) -> str:
     """Put the pod's detailed reasons before the event, which only counts nodes."""
     if finding.task is None or not (reasons := detailed_reasons_text(finding.task)):
-        return finding.message
+        return finding.message if with_event else ""
     if finding.other_drains:
         reasons = f"when draining {finding.drained[0]}: {reasons}"
-    return finding.message.replace(finding.task.cause, f"{reasons}. Event: {finding.task.cause}", 1)
+    return finding.message.replace(
+        finding.task.cause,
+        f"{reasons}. Event: {finding.task.cause}" if with_event or finding.task.no_scale_up_reasons else reasons,
+        1,
+    )
 
 
 def _finding_location(finding: Violation, manifest_set: ManifestSet) -> Place | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import cached_property
 from typing import Annotated, Literal
 
 from kschedctl.reports.model import (
@@ -31,6 +32,12 @@ class GateFinding(ReportObject, frozen=True):
     source: Annotated[SourcePlace, doc("The responsible line in the manifests, or else the expectation.")]
     already_pending: Annotated[bool, doc("Whether only pods that were pending before any change cause it.")] = False
     next_step: Annotated[str, doc("General advice for an unschedulable pod. Not verified by simulation.")] = ""
+    summary: Annotated[str, doc("The message without the scheduler's event. Empty if that is the same.")] = ""
+    cause: Annotated[str, doc("Equal for findings of one expectation that have the same cause. May be empty.")] = ""
+    change: Annotated[
+        Literal["new", "worse", "existing"] | None,
+        doc("How it compares with the base revision, or else with the unchanged cluster. Null if not compared."),
+    ] = None
 
 
 class Expectation(ReportObject, frozen=True):
@@ -42,9 +49,67 @@ class Expectation(ReportObject, frozen=True):
     source: Annotated[SourcePlace, doc("Its location in the scenario file.")]
     findings: Annotated[list[GateFinding], doc("Why it failed. Empty if it passed.")]
     next_steps: Annotated[list[str], doc("What to do about the first few blocked drains, or the first failure.")] = []
+    excused: Annotated[
+        list[GateFinding], doc("Violations that the base revision has too, and that are no worse.")
+    ] = []
 
 
-class ScenarioResult(ReportObject, frozen=True):
+class WorkloadRequests(ReportObject, frozen=True):
+    """The pods that a workload wants, and what they request together."""
+
+    pods: Annotated[int, doc("Replicas, the parallelism of a Job, or the nodes of a DaemonSet.")]
+    requests: Annotated[dict[str, int], doc("Total requests by resource: millicores for cpu, otherwise whole units.")]
+
+
+class ChangedWorkload(ReportObject, frozen=True):
+    """A workload that is added, deleted, resized or rolled out."""
+
+    workload: Annotated[str, doc("Kind/name, after the namespace unless that is default.")]
+    before: Annotated[WorkloadRequests | None, doc("Null if the change adds it.")]
+    after: Annotated[WorkloadRequests | None, doc("Null if the change deletes it.")]
+
+
+class PoolRequests(ReportObject, frozen=True):
+    """A node pool's schedulable nodes, and what the pods on them request."""
+
+    nodes: Annotated[int, doc("Number of nodes.")]
+    requested: Annotated[dict[str, int], doc("By resource: millicores for cpu, otherwise whole units.")]
+    allocatable: Annotated[dict[str, int], doc("By resource, in the same units.")]
+
+
+class ChangedPool(ReportObject, frozen=True):
+    """A node pool whose size or requests change."""
+
+    name: Annotated[str, doc("The value of its pool label. Empty for the nodes that have none.")]
+    before: Annotated[PoolRequests, doc("Without the change.")]
+    after: Annotated[PoolRequests, doc("With the change.")]
+
+
+class Margin(ReportObject, frozen=True):
+    """A disruption that the cluster handled before the change. It does not affect the verdict."""
+
+    kind: Annotated[Literal["drain", "node", "zone"], doc("A node drain, or the loss of a node or a zone.")]
+    message: Annotated[str, doc("What happens now, in a sentence.")]
+    source: Annotated[SourcePlace | None, doc("The affected object in the manifests, if it is there.")]
+
+
+class ChangeImpact(ReportObject, frozen=True):
+    """What the change does, compared with the base revision or else with the unchanged cluster."""
+
+    workloads: Annotated[list[ChangedWorkload], doc("The changed workloads, with the largest change first.")]
+    pools: Annotated[list[ChangedPool], doc("The changed node pools.")]
+    lost_margins: Annotated[list[Margin], doc("The margins that are lost and that no expectation checks.")]
+    skips_failures: Annotated[bool, doc("Whether the cluster is too large to try node and zone failures unasked.")]
+
+
+class RepositorySource(ReportObject, frozen=True):
+    """Where a rendered line comes from."""
+
+    rendered: Annotated[SourcePlace, doc("A source of a finding.")]
+    source: Annotated[SourcePlace, doc("The Helm template or Kustomize input, relative to the working directory.")]
+
+
+class ScenarioResult(ReportObject, frozen=True, dict=True):
     """One scenario's result."""
 
     name: Annotated[str, doc("Its name.")]
@@ -61,6 +126,37 @@ class ScenarioResult(ReportObject, frozen=True):
         doc("Whether it would pass with `autoscale`. Null unless it fails without, and there is an autoscaler."),
     ] = None
     unchanged: Annotated[bool, doc("Whether it has neither manifests nor changes.")] = False
+    has_base: Annotated[bool, doc("Whether it was compared with a base revision.")] = False
+    excused_caveats: Annotated[list[Caveat], doc("Blockers and unknowns that the base revision has too.")] = []
+    impact: Annotated[ChangeImpact | None, doc("What the change does. Null if there is nothing to compare.")] = None
+    repository_sources: Annotated[list[RepositorySource], doc("The files behind rendered manifests.")] = []
+
+    @property
+    def is_default(self) -> bool:
+        """Whether it stands in for a scenario file."""
+        return not self.source.file
+
+    @property
+    def has_no_effect(self) -> bool:
+        """Whether the change is known to leave all workloads, pools and margins as they are."""
+        impact = self.impact
+        return impact is not None and not (impact.workloads or impact.pools or impact.lost_margins)
+
+    @property
+    def excused(self) -> list[GateFinding | Caveat]:
+        """What does not count, because the base revision has it too."""
+        return [
+            *self.excused_caveats,
+            *(finding for expectation in self.expectations for finding in expectation.excused),
+        ]
+
+    def in_repository(self, place: SourcePlace) -> SourcePlace:
+        """Return the line to edit for a location in the manifests."""
+        return self._source_by_rendered.get(place, place)
+
+    @cached_property
+    def _source_by_rendered(self) -> dict[SourcePlace, SourcePlace]:
+        return {entry.rendered: entry.source for entry in self.repository_sources}
 
     @property
     def findings(self) -> list[GateFinding]:

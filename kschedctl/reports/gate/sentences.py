@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.document import Headline
@@ -20,17 +21,53 @@ from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
 from kschedctl.reports.verdicts import allow_flags, qualified
+from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.scenarios.registry import expectation_types
+
+NO_EFFECT: Final = "This change does not affect scheduling"
+_BACKGROUND_LABELS: Final = ("note", "already pending", "already in base")
 
 
 def headline(report: Gate) -> Headline:
-    """Return the verdict, with the unknowns that limit a pass."""
-    return qualified(Headline(Tone.YES if report.passed else Tone.NO, verdict(report)), report.all_caveats())
+    """Return the verdict, with the unknowns and the lost margins that limit a pass."""
+    text = verdict(report)
+    if margins := {margin for scenario in report.scenarios for margin in margin_rows(scenario) if report.passed}:
+        text += f", but the cluster loses {plural(len(margins), 'safety margin')}"
+    headline = Headline(Tone.YES if report.passed else Tone.NO, text, is_qualified=bool(margins))
+    return qualified(headline, report.all_caveats())
+
+
+def tone(scenario: ScenarioResult) -> Tone:
+    """Return the mark for a scenario."""
+    if scenario.error is not None:
+        return Tone.MIXED
+    if not scenario.passed:
+        return Tone.NO
+    return Tone.MIXED if any(caveat.is_open for caveat in scenario.caveats) else Tone.YES
+
+
+def failure_text(expectation: Expectation) -> str:
+    """Say what is wrong if an expectation is not met."""
+    return expectation_types()[expectation.rule].failure or f"expectation not met: {expectation.title}"
+
+
+def _release_verdict(scenario: ScenarioResult) -> str:
+    if scenario.error is not None:
+        return "The release could not be checked"
+    if scenario.passed:
+        if scenario.has_no_effect:
+            return NO_EFFECT
+        return "This change adds no failure" if scenario.excused else "The release fits"
+    failures = [blocker.summary for blocker in scenario.blockers]
+    failures += (failure_text(expectation) for expectation in scenario.expectations if not expectation.passed)
+    return f"The release fails: {failures[0]}"
 
 
 def verdict(report: Gate) -> str:
     """Summarize the scenarios in one sentence."""
     scenario_count = len(report.scenarios)
+    if scenario_count == 1 and report.scenarios[0].is_default:
+        return _release_verdict(report.scenarios[0])
     if report.passed:
         return "1 scenario passed" if scenario_count == 1 else f"All {scenario_count} scenarios passed"
     counts_with_labels = ((len(report.failed), "failed"), (len(report.errors), "could not be run"))
@@ -80,7 +117,34 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
             (label, _ignored_pods_text(row_text, scenario.simulation.cluster) if scenario.passed else row_text)
             for label, row_text in already_pending_facts(scenario.simulation.cluster, is_only_cause=is_only_cause)
         ),
+        *(("already in base", blocker.message) for blocker in scenario.excused_caveats),
+        *(
+            ("already in base", finding.summary or finding.message)
+            for item in scenario.expectations
+            for finding in item.excused
+        ),
     ]
+
+
+def main_rows(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Return the rows of `advice_rows` that are about the change."""
+    kept_rows, is_kept = [], True
+    for label, text in rows:
+        if is_kept := label not in _BACKGROUND_LABELS if label else is_kept:
+            kept_rows.append((label, text))
+    return kept_rows
+
+
+def margin_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
+    """Return a row for each margin that the change loses."""
+    return [("margin lost", margin.message) for margin in scenario.impact.lost_margins] if scenario.impact else []
+
+
+def scope_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
+    """Say which margins were not checked."""
+    if scenario.impact is None or not scenario.impact.skips_failures:
+        return []
+    return [("note", "On a cluster of this size, node and zone failures are checked only if a scenario has survives")]
 
 
 def _ignored_pods_text(pods: str, cluster: ClusterSummary) -> str:
@@ -133,6 +197,14 @@ def outcome_text(scenario: ScenarioResult) -> str:
     if scenario.unchanged and not (scenario.simulation.wanted or scenario.simulation.removed):
         return "No manifests or changes; checked the cluster as it is"
     return with_new_nodes(simulation_verdict(scenario.simulation), scenario.simulation.cluster)
+
+
+def place_text(scenario: ScenarioResult, place: SourcePlace, *, in_repository: bool = False) -> str:
+    """Format a location, or the line in the repository that it was rendered from. Empty if there is none."""
+    if not place.file:
+        return ""
+    is_invisible = place.file.startswith(KUSTOMIZE_PREFIX)
+    return source_location_text(scenario.in_repository(place) if in_repository or is_invisible else place)
 
 
 def source_location_text(source: SourcePlace) -> str:

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+from typing import Final, Literal
+
 from msgspec import Struct
 
 from kschedctl.errors import Place
+from kschedctl.objects.phrases import plural
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
@@ -14,6 +18,10 @@ from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
 __all__ = ["ExpectationResult", "ExpectationRule", "Violation"]
+
+MAX_FINDINGS: Final = 20
+OMITTED: Final = "omitted"
+"""The `cause` of the violation that stands for those beyond the limit."""
 
 
 class Violation(Struct, frozen=True):
@@ -30,6 +38,11 @@ class Violation(Struct, frozen=True):
         drained: The nodes of the first drain that it blocks.
         other_drains: Whether it blocks other drains too.
         failed: The nodes or zones whose failure causes it.
+        cause: What violations with the same cause have in common. Empty if there are no others.
+        amounts: What is wrong and by how much, to compare with a baseline. More is worse. Without any, only a
+            violation with the same message is comparable.
+        depends_on_placement: Whether it can come and go as the same pods move to other nodes.
+        change: How it compares with the baseline, if it was compared.
     """
 
     message: str
@@ -42,6 +55,18 @@ class Violation(Struct, frozen=True):
     drained: tuple[str, ...] = ()
     other_drains: bool = False
     failed: tuple[str, ...] = ()
+    cause: str = ""
+    amounts: Mapping[str, float] = {}
+    depends_on_placement: bool = False
+    change: Literal["new", "worse", "existing"] | None = None
+
+
+def limited(violations: Sequence[Violation], max_count: int | None, noun: str) -> tuple[Violation, ...]:
+    """Replace the violations beyond a limit with one that counts them."""
+    if max_count is None or len(violations) <= max_count:
+        return tuple(violations)
+    omitted_text = f"{plural(len(violations) - max_count, f'more {noun}')} not shown"
+    return (*violations[:max_count], Violation(omitted_text, cause=OMITTED))
 
 
 class ExpectationResult(Struct, frozen=True):
@@ -57,6 +82,7 @@ class ExpectationResult(Struct, frozen=True):
         next_steps: The fixes that were searched for after the check.
         with_new_nodes: A simulation with the nodes that it added, which has caveats of its own.
         tight_trials: The drains or failures that it passed narrowly, to repeat in other orders.
+        excused: The violations that the base revision has too, and that are no worse.
     """
 
     rule: ExpectationRule
@@ -68,6 +94,7 @@ class ExpectationResult(Struct, frozen=True):
     next_steps: tuple[str, ...] = ()
     with_new_nodes: SimulationResult | None = None
     tight_trials: tuple[Question, ...] = ()
+    excused: tuple[Violation, ...] = ()
 
     @property
     def passed(self) -> bool:

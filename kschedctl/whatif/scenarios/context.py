@@ -18,7 +18,8 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.whatif.changes.targets import find_object
 from kschedctl.whatif.manifests import ManifestSet
-from kschedctl.whatif.scenarios.check_results import Violation
+from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
+from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, Violation
 from kschedctl.whatif.scenarios.values import ALL, MANIFEST_PODS, Expectations
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
@@ -49,12 +50,14 @@ class CheckContext:
         inputs: ScenarioInputs | None,
         observer: Observer,
         workers: Workers,
+        max_findings: int | None = MAX_FINDINGS,
     ) -> None:
         self.expectations = expectations
         self.result = simulation_result
         self.release = manifest_set
         self.observer = observer
         self.workers = workers
+        self.max_findings = max_findings
         self.manifests = list(manifest_set.workload_locations)
         self._inputs = inputs
 
@@ -124,7 +127,14 @@ class CheckContext:
         )
         if violations or first_pod is None or self.nodes_by_pod(key):
             return violations
-        return [Violation(f"no pod of {key} is scheduled: {first_pod.cause}", key, task=first_pod)]
+        return [
+            Violation(
+                f"no pod of {key} is scheduled: {first_pod.cause}",
+                key,
+                task=first_pod,
+                amounts=unscheduled_amounts([first_pod]),
+            )
+        ]
 
     def nodes_by_pod(self, key: WorkloadKey) -> dict[str, str]:
         """Map a workload's pods to their final nodes, omitting terminating pods and those on unreachable nodes."""

@@ -20,14 +20,20 @@ from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.targets import ALL_NODES, find_nodes_to_drain
 from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation, drain
 from kschedctl.whatif.orders import Question, slack_of, tightest
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.baseline import cause_of, displaced_amounts
+from kschedctl.whatif.scenarios.check_results import (
+    MAX_FINDINGS,
+    ExpectationResult,
+    ExpectationRule,
+    Violation,
+    limited,
+)
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.values import DrainableExpectation
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey, workload_key
 
 _MAX_NAMES = 4
-_MAX_FINDINGS = 20
 
 
 class _DrainBlocker(Struct):
@@ -38,6 +44,7 @@ class _DrainBlocker(Struct):
     pdb: PodDisruptionBudget | None = None
     sample_pod: TrackedPod | None = None
     drains: list[list[str]] = field(default_factory=list)
+    amounts: Mapping[str, float] = {}
 
     def to_finding(self) -> Violation:
         """Convert to a finding that points at the PDB, if there is one."""
@@ -49,6 +56,9 @@ class _DrainBlocker(Struct):
             task=self.sample_pod,
             drained=tuple(self.drains[0]),
             other_drains=len(self.drains) > 1,
+            cause=cause_of(self.sample_pod) if self.sample_pod else "PDB" if self.pdb else "",
+            amounts=self.amounts,
+            depends_on_placement=self.sample_pod is not None,
         )
         if self.pdb is None:
             return violation
@@ -57,7 +67,10 @@ class _DrainBlocker(Struct):
 
 
 def check_drainable(
-    expectation: DrainableExpectation, simulation_result: SimulationResult, observer: Observer = SILENT
+    expectation: DrainableExpectation,
+    simulation_result: SimulationResult,
+    observer: Observer = SILENT,
+    max_findings: int | None = MAX_FINDINGS,
 ) -> ExpectationResult:
     """Check that nodes can be drained after the simulation, one at a time or together.
 
@@ -84,14 +97,14 @@ def check_drainable(
         for blocker in _blockers(drain_result, pdbs):
             existing_blocker = blockers_by_reason.setdefault(blocker.reason, blocker)
             existing_blocker.drains.append(node_batch)
-    violations = [blocker.to_finding() for blocker in [*blockers_by_reason.values()][:_MAX_FINDINGS]]
-    if (omitted_count := len(blockers_by_reason) - _MAX_FINDINGS) > 0:
-        violations.append(Violation(f"{plural(omitted_count, 'more drain blocker')} not shown"))
+    violations = limited(
+        [blocker.to_finding() for blocker in blockers_by_reason.values()], max_findings, "drain blocker"
+    )
     return ExpectationResult(
         ExpectationRule.DRAINABLE,
         _title(expectation, nodes),
         ("drainable",),
-        tuple(violations),
+        violations,
         tight_trials=tightest(trials),
     )
 
@@ -122,7 +135,11 @@ def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBud
     if unmanaged_pods := drain_result.unmanaged_pods:
         names_text = format_names([drained_pod.pod.full_name for drained_pod in unmanaged_pods], _MAX_NAMES)
         message = f"no controller manages {names_text}, so kubectl drain requires --force"
-        yield _DrainBlocker(message, unmanaged_pods[0].workload if len(unmanaged_pods) == 1 else None)
+        yield _DrainBlocker(
+            message,
+            unmanaged_pods[0].workload if len(unmanaged_pods) == 1 else None,
+            amounts={drained_pod.pod.full_name: 1 for drained_pod in unmanaged_pods},
+        )
     overlapping_pdbs: dict[tuple[str, ...], list[BlockingPdb]] = {}
     for blocking_pdb in drain_result.blocking_pdbs:
         owning_workloads = {workload_by_pod[name] for name in blocking_pdb.pods}
@@ -131,13 +148,17 @@ def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBud
             overlapping_pdbs.setdefault(blocking_pdb.pods, []).append(blocking_pdb)
             continue
         message = f"PodDisruptionBudget {blocking_pdb.pdb_name} allows no disruption: {blocking_pdb.status_text}"
-        yield _DrainBlocker(message, workload, pdbs.get(blocking_pdb.pdb_name))
+        yield _DrainBlocker(
+            message, workload, pdbs.get(blocking_pdb.pdb_name), amounts={f"PDB {blocking_pdb.pdb_name}": 1}
+        )
     for pods, covering_pdbs in overlapping_pdbs.items():
         names_text = format_names([blocking_pdb.pdb_name for blocking_pdb in covering_pdbs], _MAX_NAMES)
         message = (
             f"the Eviction API rejects {format_names(pods, _MAX_NAMES)}, selected by more than one PDB ({names_text})"
         )
-        yield _DrainBlocker(message, workload_by_pod[pods[0]], pdbs.get(covering_pdbs[0].pdb_name))
+        yield _DrainBlocker(
+            message, workload_by_pod[pods[0]], pdbs.get(covering_pdbs[0].pdb_name), amounts={f"PDBs {names_text}": 1}
+        )
     pending_by_reason: dict[tuple[WorkloadKey, str], list[TrackedPod]] = {}
     for tracked_pod in drain_result.unscheduled:
         pending_by_reason.setdefault((tracked_pod.workload, tracked_pod.cause), []).append(tracked_pod)
@@ -146,10 +167,11 @@ def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBud
             f"{plural(len(tracked_pods), 'pod')} of {workload} cannot be rescheduled: {reason}",
             workload,
             sample_pod=tracked_pods[0],
+            amounts=displaced_amounts(drain_result.unscheduled, {workload}),
         )
     for tracked_pod in drain_result.returning_pods:
         message = f"{tracked_pod.name} would return because it tolerates the cordon or sets spec.nodeName"
-        yield _DrainBlocker(message, tracked_pod.workload)
+        yield _DrainBlocker(message, tracked_pod.workload, amounts={f"{tracked_pod.workload} returns": 1})
 
 
 def _parse(raw_expectation: str | Mapping[str, Any], _: ChangeContext) -> DrainableExpectation:
@@ -162,6 +184,7 @@ def _parse(raw_expectation: str | Mapping[str, Any], _: ChangeContext) -> Draina
 
 DRAINABLE: Final = ExpectationType[DrainableExpectation](
     rule="drainable",
+    failure="nodes cannot be drained",
     key="drainable",
     description="Nodes can be drained: PDBs allow the evictions and all pods are rescheduled.",
     schema={
@@ -188,7 +211,7 @@ DRAINABLE: Final = ExpectationType[DrainableExpectation](
         ],
     },
     parse=_parse,
-    check=lambda wanted, context: [check_drainable(wanted, context.result, context.observer)],
+    check=lambda wanted, context: [check_drainable(wanted, context.result, context.observer, context.max_findings)],
     next_step="To see the fixes for another node, run kschedctl drain NODE on the same cluster",
     attributes=("drainable",),
     order=80,

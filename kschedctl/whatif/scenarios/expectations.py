@@ -5,7 +5,7 @@ from __future__ import annotations
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import IN_PROCESS, Workers
 from kschedctl.whatif.manifests import ManifestSet
-from kschedctl.whatif.scenarios.check_results import ExpectationResult
+from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult
 from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import Expectations
@@ -21,6 +21,8 @@ def check_expectations(
     inputs: ScenarioInputs | None = None,
     observer: Observer = SILENT,
     workers: Workers = IN_PROCESS,
+    *,
+    max_findings: int | None = MAX_FINDINGS,
 ) -> list[ExpectationResult]:
     """Check every expectation, in the order of `expectation_types`.
 
@@ -31,9 +33,10 @@ def check_expectations(
         inputs: The simulation's inputs. Required for `maxNewNodes`, `nodesNeeded` and `cost`.
         observer: Receives progress updates.
         workers: Runs the failure simulations.
+        max_findings: Limits the violations of each expectation about failures or drains. None reports all.
 
     Raises:
         UsageError: An expectation refers to an object that does not exist.
     """
-    context = CheckContext(expectations, simulation_result, manifest_set, inputs, observer, workers)
+    context = CheckContext(expectations, simulation_result, manifest_set, inputs, observer, workers, max_findings)
     return [check_result for expectation in expectation_types().values() for check_result in expectation.run(context)]

@@ -39,7 +39,11 @@ def check_headroom(expectation: PoolHeadroom, simulation_result: SimulationResul
         )
         pending_note = ", plus what the pending pods need" if simulation_result.pending else ""
         violations.append(
-            Violation(f"{shortfall_message} ({usage.shortfall_text(resource, expectation.percent)}{pending_note})")
+            Violation(
+                f"{shortfall_message} ({usage.shortfall_text(resource, expectation.percent)}{pending_note})",
+                amounts={resource: usage.requested_fraction},
+                depends_on_placement=bool(expectation.nodes),
+            )
         )
     title = f"{expectation.percent:g}% of {resource} stays free{selector_text}"
     return ExpectationResult(ExpectationRule.HEADROOM, title, ("headroom", *expectation.path), tuple(violations))
@@ -68,6 +72,7 @@ def _check(expectation: _Headroom, context: CheckContext) -> list[ExpectationRes
 
 HEADROOM: Final = ExpectationType[_Headroom](
     rule="headroom",
+    failure="too little capacity stays free",
     key="headroom",
     description="Enough of each resource stays free.",
     schema={

@@ -44,7 +44,13 @@ def _api_version_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
         else:
             continue
         yield Violation(
-            f"{skipped_object.kind} in version {skipped_object.api_version} {problem_text}", place=skipped_object.place
+            f"{skipped_object.kind} in version {skipped_object.api_version} {problem_text}",
+            place=skipped_object.place,
+            amounts={
+                f"{skipped_object.api_version} {skipped_object.kind}": manifest_set.skipped_counts.get(
+                    (skipped_object.api_version, skipped_object.kind), 1
+                )
+            },
         )
 
 
@@ -54,7 +60,7 @@ def _unknown_field_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
         workload = workload_key(manifest_object) if isinstance(manifest_object, WORKLOAD_TYPES) else None
         hint = f"; {unknown_field.hint}" if unknown_field.hint else ""
         problem_text = f"{workload_key(manifest_object)}: unknown field {unknown_field.place.field}{hint}"
-        yield Violation(problem_text, workload, place=unknown_field.place.without_field)
+        yield Violation(problem_text, workload, place=unknown_field.place.without_field, cause="unknown field")
 
 
 def _check_served_if_failing(_: None, context: CheckContext) -> Iterator[ExpectationResult]:
@@ -65,6 +71,7 @@ def _check_served_if_failing(_: None, context: CheckContext) -> Iterator[Expecta
 
 NO_UNREAD: Final = ExpectationType[bool](
     rule="no-unread",
+    failure="the manifests have unknown fields or API versions",
     key="noUnread",
     description="The manifests have no unknown fields or unsupported API versions.",
     schema={"const": True, "description": "The manifests must have no unknown fields or unsupported API versions."},
@@ -78,6 +85,7 @@ NO_UNREAD: Final = ExpectationType[bool](
 
 SERVED: Final = ExpectationType[None](
     rule="served",
+    failure="an API version is not served",
     description="The API server serves every API version in the manifests.",
     check=_check_served_if_failing,
     next_step="Move the manifests to an API version that the cluster serves",

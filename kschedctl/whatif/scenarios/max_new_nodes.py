@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
@@ -45,7 +46,8 @@ def check_new_nodes(
         pools_text = format_names([f"{node_count} in {pool}" for pool, node_count in node_count_by_pool.items()])
         violations.append(
             Violation(
-                f"autoscaling adds {plural(len(new_nodes), 'node')}, expected at most {max_new_nodes} ({pools_text})"
+                f"autoscaling adds {plural(len(new_nodes), 'node')}, expected at most {max_new_nodes} ({pools_text})",
+                amounts={"nodes": len(new_nodes)},
             )
         )
     unscheduled_pods = [
@@ -69,6 +71,7 @@ def check_new_nodes(
                 f"{summary_text}. {example_pod.name}: {example_pod.cause}",
                 example_pod.workload,
                 already_pending=example_pod.was_pending,
+                amounts=unscheduled_amounts(unscheduled_pods),
             )
         )
     return ExpectationResult(
@@ -81,6 +84,7 @@ def check_new_nodes(
 
 MAX_NEW_NODES: Final = ExpectationType[int](
     rule="max-new-nodes",
+    failure="the allowed new nodes are not enough",
     key="maxNewNodes",
     description="The number of nodes that autoscalers add is within the limit.",
     schema=count_schema("The pods must fit with at most this many nodes from Karpenter or Cluster Autoscaler."),

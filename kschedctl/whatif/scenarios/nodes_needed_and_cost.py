@@ -19,6 +19,7 @@ from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.node_type_catalog import load_catalog
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
+from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
@@ -83,6 +84,7 @@ def check_nodes_needed(
                     f"{_describe_unscheduled(still_unscheduled)}"
                 ),
                 _single_workload(still_unscheduled),
+                amounts=unscheduled_amounts(still_unscheduled),
             )
         elif search_result.nodes > expectation.max_nodes:
             violation_text = (
@@ -91,6 +93,7 @@ def check_nodes_needed(
             violation = Violation(
                 f"{violation_text}. Without new nodes, {_describe_unscheduled(unscheduled_pods)}",
                 _single_workload(unscheduled_pods),
+                amounts={"nodes": search_result.nodes},
             )
     if violation is not None:
         violation = replace(
@@ -133,11 +136,17 @@ def check_cost(
             "no combination of node types in the catalog is enough: "
             f"{node_plan.blocker or _describe_unscheduled(node_plan.unscheduled_pods)}"
         )
-        violation = Violation(violation_text, _single_workload(node_plan.unscheduled_pods))
+        violation = Violation(
+            violation_text,
+            _single_workload(node_plan.unscheduled_pods),
+            amounts=unscheduled_amounts(node_plan.unscheduled_pods),
+        )
     elif node_plan.cost > expectation.max_cost:
         bound_text = "" if node_plan.lower_bound is None else f"; the lower bound is {node_plan.lower_bound:.2f}"
         cost_text = f"new nodes cost {node_plan.cost:.2f} per hour ({_describe_added_nodes(node_plan, requirements)})"
-        violation = Violation(f"{cost_text}, expected at most {expectation.max_cost:.2f}{bound_text}")
+        violation = Violation(
+            f"{cost_text}, expected at most {expectation.max_cost:.2f}{bound_text}", amounts={"cost": node_plan.cost}
+        )
     if violation is not None and scenario_inputs.base_session.pending():
         unscheduled_pods = list(
             filter(
@@ -197,6 +206,7 @@ def _describe_added_nodes(node_plan: NodePlanResult, requirements: PlanRequireme
 
 NODES_NEEDED: Final = ExpectationType[NodesNeededExpectation](
     rule="nodes-needed",
+    failure="the allowed extra nodes are not enough",
     key="nodesNeeded",
     description="The number of new nodes needed is within the limit.",
     schema={
@@ -225,6 +235,7 @@ NODES_NEEDED: Final = ExpectationType[NodesNeededExpectation](
 
 COST: Final = ExpectationType[CostExpectation](
     rule="cost",
+    failure="the budget for new nodes is not enough",
     key="cost",
     description="The cost of new nodes is within the limit.",
     schema={

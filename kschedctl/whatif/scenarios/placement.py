@@ -29,7 +29,15 @@ def _check_on_nodes(
             f"{plural(len(misplaced_pods), 'pod')} of {workload_key} {verb} "
             f"not on {expectation.nodes}: {placement_text}"
         )
-        violations.append(Violation(violation_text, workload_key, field=pod_field(workload_key, "nodeSelector")))
+        violations.append(
+            Violation(
+                violation_text,
+                workload_key,
+                field=pod_field(workload_key, "nodeSelector"),
+                amounts={"misplaced": len(misplaced_pods)},
+                depends_on_placement=True,
+            )
+        )
     title = f"{workload_key} runs only on {expectation.nodes}"
     return ExpectationResult(ExpectationRule.ON_NODES, title, ("onNodes", expectation_index), tuple(violations))
 
@@ -43,6 +51,11 @@ def _check_spread(expectation_index: int, expectation: SpreadExpectation, contex
     placement_text = ", ".join(f"{domain_name} {pod_count}" for domain_name, pod_count in pod_count_by_domain.items())
     no_pod_findings = context.require_scheduled_pods(workload_key)
     violations = no_pod_findings.copy()
+
+    def violation(text: str, amounts: dict[str, float]) -> Violation:
+        field = pod_field(workload_key, "topologySpreadConstraints")
+        return Violation(text, workload_key, field=field, amounts=amounts, depends_on_placement=True)
+
     if unlabeled_nodes := [node for node in pod_nodes if node not in domain_by_node]:
         verb = "is on a node" if len(unlabeled_nodes) == 1 else "are on nodes"
         nodes_text = f": {format_names(sorted(set(unlabeled_nodes)))}" if domain_by_node else ", which no node has"
@@ -50,18 +63,14 @@ def _check_spread(expectation_index: int, expectation: SpreadExpectation, contex
             f"{plural(len(unlabeled_nodes), 'pod')} of {workload_key} {verb} without "
             f"the label {expectation.topology_key}{nodes_text}"
         )
-        violations.append(
-            Violation(violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints"))
-        )
+        violations.append(violation(violation_text, {"unlabeled": len(unlabeled_nodes)}))
     skew = max(pod_count_by_domain.values(), default=0) - min(pod_count_by_domain.values(), default=0)
     if expectation.max_skew is not None and skew > expectation.max_skew:
         violation_text = (
             f"{workload_key} has a skew of {skew} over {expectation.topology_key}, expected "
             f"at most {expectation.max_skew} ({placement_text})"
         )
-        violations.append(
-            Violation(violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints"))
-        )
+        violations.append(violation(violation_text, {"skew": skew}))
     used_domains = sum(pod_count > 0 for pod_count in pod_count_by_domain.values())
     if (
         domain_by_node
@@ -73,9 +82,7 @@ def _check_spread(expectation_index: int, expectation: SpreadExpectation, contex
             f"{workload_key} spans {plural(used_domains, 'domain')} of {expectation.topology_key}, "
             f"expected {expectation.min_domains} ({placement_text})"
         )
-        violations.append(
-            Violation(violation_text, workload_key, field=pod_field(workload_key, "topologySpreadConstraints"))
-        )
+        violations.append(violation(violation_text, {"domains": -used_domains}))
     limit_phrases = [f"skew at most {expectation.max_skew}"] if expectation.max_skew is not None else []
     limit_phrases += [f"at least {expectation.min_domains} domains"] if expectation.min_domains is not None else []
     title = f"{workload_key} is spread over {expectation.topology_key}, {', '.join(limit_phrases)}"
@@ -84,6 +91,7 @@ def _check_spread(expectation_index: int, expectation: SpreadExpectation, contex
 
 ON_NODES: Final = ExpectationType[tuple[OnNodesExpectation, ...]](
     rule="on-nodes",
+    failure="pods run on unexpected nodes",
     key="onNodes",
     description="Pods run on the expected nodes.",
     schema={
@@ -107,6 +115,7 @@ ON_NODES: Final = ExpectationType[tuple[OnNodesExpectation, ...]](
 
 SPREAD: Final = ExpectationType[tuple[SpreadExpectation, ...]](
     rule="spread",
+    failure="pods are not spread as expected",
     key="spread",
     description="Pods are spread as expected.",
     schema={

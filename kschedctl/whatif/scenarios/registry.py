@@ -37,6 +37,7 @@ class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
         schema: The JSON Schema of the key's value. It can refer to the `$defs` of the scenario schema.
         parse: Converts the validated value. The result must be picklable. None keeps the value as it is.
         check: Returns the results. It runs only if the scenario has the key.
+        failure: What is wrong if it is not met, as a clause.
         next_step: General advice after a failure.
         attributes: The attributes of `Expectations` that hold the value, for code other than the check. With
             several, the value is a tuple.
@@ -51,6 +52,7 @@ class ExpectationType(Struct, Generic[_T], frozen=True, kw_only=True):
     schema: Mapping[str, Any] = {}
     parse: Callable[[Any, ChangeContext], _T] | None = None
     check: Callable[[_T, CheckContext], Iterable[ExpectationResult]]
+    failure: str = ""
     next_step: str = ""
     attributes: tuple[str, ...] = ()
     order: int = MAX_INT32

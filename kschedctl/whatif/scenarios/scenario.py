@@ -80,6 +80,7 @@ class Scenario(Struct, frozen=True):
         ignore_pending: Keep pods that were already pending out of the verdict.
         allow_caveats: The ids of the caveats that strict mode accepts.
         autoscaling: The settings for node autoscalers.
+        base: The manifest paths of the base revision.
     """
 
     name: str
@@ -97,6 +98,7 @@ class Scenario(Struct, frozen=True):
     ignore_pending: bool = False
     allow_caveats: tuple[str, ...] = ()
     autoscaling: ScenarioAutoscaling = ScenarioAutoscaling()
+    base: tuple[str, ...] = ()
 
     @property
     def rollout(self) -> RolloutMode:
@@ -197,6 +199,7 @@ def scenario_from_document(document: Document, directory: Path) -> Scenario:
         description=raw_scenario.get("description", ""),
         cluster=tuple(context.resolve_path(path) for path in cluster_paths),
         manifests=tuple(context.resolve_path(path) for path in raw_scenario.get("manifests") or []),
+        base=tuple(context.resolve_path(path) for path in raw_scenario.get("base") or []),
         namespace=raw_scenario.get("namespace"),
         changes=tuple(next(iter(change.items())) for change in changes),
         context=context,

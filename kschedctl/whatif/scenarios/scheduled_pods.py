@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
@@ -9,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import join_with_remainder, plural
 from kschedctl.simulation.tracked_pod import PodOrigin, PreemptedPod, TrackedPod, pod_count
+from kschedctl.whatif.scenarios.baseline import by_workload, cause_of, unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext, pod_field
 from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
@@ -38,6 +40,7 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
         for rollout in context.result.stuck_rollouts
         if selected_workloads is None or rollout.workload in selected_workloads
     }
+    amounts = {key: unscheduled_amounts(pods) for key, pods in by_workload(context.result.unscheduled).items()}
     for tracked_pods, build_violation in (
         (context.result.pending, _pending_finding),
         (context.result.not_created, _not_created_finding),
@@ -49,7 +52,11 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
             if selected_workloads is None or context.belongs_to_any(tracked_pod, selected_workloads)
         ]
         for pod_group_by_cause in _by_workload_and_reason(pods_in_scope):
-            violation = build_violation(pod_group_by_cause)
+            violation = replace(
+                build_violation(pod_group_by_cause),
+                cause=cause_of(pod_group_by_cause[0]),
+                amounts=amounts[pod_group_by_cause[0].workload],
+            )
             # Sweeps and CI annotations show a finding alone, so a stuck rollout shares one with its cause.
             if pod_group_by_cause[0].origin is PodOrigin.NEW and stuck_rollouts.pop(
                 pod_group_by_cause[0].workload, ""
@@ -58,7 +65,12 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
             else:
                 violations.append(violation)
     violations += [
-        Violation(f"the rollout of {workload_key} is stuck: {cause}", workload_key)
+        Violation(
+            f"the rollout of {workload_key} is stuck: {cause}",
+            workload_key,
+            cause="rollout",
+            amounts={f"{workload_key}: rollout": 1},
+        )
         for workload_key, cause in stuck_rollouts.items()
     ]
     return ExpectationResult(ExpectationRule.SCHEDULABLE, title, ("schedulable",), tuple(violations))
@@ -84,6 +96,7 @@ def _check_max_pending(max_pending: int, context: CheckContext) -> ExpectationRe
                 f"{violation_text} ({pod_name_prefix}{example_pod.cause})",
                 task=example_pod,
                 already_pending=pod_count(newly_pending) <= max_pending,
+                amounts={**unscheduled_amounts(pending_pods), "pods": pending_count},
             )
         )
     return ExpectationResult(ExpectationRule.MAX_PENDING, title, ("maxPending",), tuple(violations))
@@ -92,11 +105,15 @@ def _check_max_pending(max_pending: int, context: CheckContext) -> ExpectationRe
 def _check_no_preemption(context: CheckContext) -> ExpectationResult:
     ignored_pods = {pod.name for pod in context.result.tasks if pod.was_pending and context.result.spec.ignore_pending}
     evictions = [eviction for eviction in context.result.evictions if eviction.preemptor not in ignored_pods]
+    violations = [_preemption_finding(eviction, context) for eviction in evictions]
+    # Which pods are the victims depends on placement, so only their number is compared.
+    victim_counts = Counter(violation.workload for violation in violations)
+    violations = [
+        replace(violation, cause="preemption", amounts={str(violation.workload): victim_counts[violation.workload]})
+        for violation in violations
+    ]
     return ExpectationResult(
-        ExpectationRule.NO_PREEMPTION,
-        "no pod is preempted",
-        ("noPreemption",),
-        tuple(_preemption_finding(eviction, context) for eviction in evictions),
+        ExpectationRule.NO_PREEMPTION, "no pod is preempted", ("noPreemption",), tuple(violations)
     )
 
 
@@ -155,6 +172,7 @@ def _pod_names_text(tracked_pods: Sequence[TrackedPod]) -> str:
 
 SCHEDULABLE: Final = ExpectationType[str | tuple[str, ...]](
     rule="schedulable",
+    failure="some pods are not scheduled",
     key="schedulable",
     description="Pods are scheduled.",
     schema={
@@ -175,6 +193,7 @@ SCHEDULABLE: Final = ExpectationType[str | tuple[str, ...]](
 
 MAX_PENDING: Final = ExpectationType[int](
     rule="max-pending",
+    failure="too many pods stay pending",
     key="maxPending",
     description="The number of pending pods is within the limit.",
     schema=count_schema("The maximum number of pending pods."),
@@ -187,6 +206,7 @@ MAX_PENDING: Final = ExpectationType[int](
 
 NO_PREEMPTION: Final = ExpectationType[bool](
     rule="no-preemption",
+    failure="running pods are preempted",
     key="noPreemption",
     description="No pod is preempted.",
     schema={"const": True, "description": "No pod may be preempted."},

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import islice
 from typing import Final
 
-from msgspec.structs import replace
-
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.tracked_pod import group_by_reason, pod_count
+from kschedctl.simulation.tracked_pod import TrackedPod, group_by_reason, pod_count
 from kschedctl.whatif.disruption.failure_tolerance import (
     FailureTolerance,
     FailureUnit,
@@ -19,11 +17,10 @@ from kschedctl.whatif.disruption.failure_tolerance import (
     simulate_node_loss,
 )
 from kschedctl.whatif.orders import Question, tightest
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.baseline import cause_of, displaced_amounts
+from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
-
-_MAX_FAILURES: Final = 20
 
 
 def _check(expectation: tuple[int, int, FailMode], context: CheckContext) -> Iterator[ExpectationResult]:
@@ -49,17 +46,18 @@ def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) 
     fatal_failures = failure_tolerance.fatal_failures(
         context.result.simulator, context.observer, context.workers, survived.append
     )
-    failures = list(islice(fatal_failures, _MAX_FAILURES + 1))
+    max_failures = context.max_findings
+    failures = list(islice(fatal_failures, max_failures and max_failures + 1))
     explained_failures = (
-        failure_tolerance.explain_failure(context.result.simulator, failure) for failure in failures[:_MAX_FAILURES]
+        failure_tolerance.explain_failure(context.result.simulator, failure) for failure in failures[:max_failures]
     )
     violations = [
-        _failure_finding(replace(failure, pending=tuple(tracked_pods)), failure_unit.singular)
+        _failure_finding(failure, tracked_pods, failure_unit.singular, len(failures))
         for failure in explained_failures
         for tracked_pods in group_by_reason(failure.pending) or [[]]
     ]
-    if len(failures) > _MAX_FAILURES:
-        violations.append(Violation(f"more than {_MAX_FAILURES} failures leave pods unscheduled"))
+    if max_failures and len(failures) > max_failures:
+        violations.append(Violation(f"more than {max_failures} failures leave pods unscheduled", cause=OMITTED))
     tight_trials = tightest(
         (
             failure.slack,
@@ -75,27 +73,38 @@ def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) 
     )
 
 
-def _failure_finding(failure: FatalFailure, failure_unit: str) -> Violation:
+def _failure_finding(
+    failure: FatalFailure, pods: Sequence[TrackedPod], failure_unit: str, failure_count: int
+) -> Violation:
     if failure.skip_reason:
         return Violation(failure.skip_reason)
-    example_pod = failure.pending[0]
+    example_pod = pods[0]
     failure_text = (
         f"{failure_unit} {failure.failed[0]} fails"
         if len(failure.failed) == 1
         else f"{' and '.join(failure.failed)} fail"
     )
-    workloads = {tracked_pod.workload for tracked_pod in failure.pending}
+    workloads = {tracked_pod.workload for tracked_pod in pods}
     workload_names_text = format_names([str(workload) for workload in sorted(workloads)])
     workload = example_pod.workload if len(workloads) == 1 else None
     violation_text = (
-        f"if {failure_text}, {plural(pod_count(failure.pending), 'pod')} of "
+        f"if {failure_text}, {plural(pod_count(pods), 'pod')} of "
         f"{workload_names_text} cannot be rescheduled: {example_pod.cause}"
     )
-    return Violation(violation_text, workload, task=example_pod, failed=failure.failed)
+    return Violation(
+        violation_text,
+        workload,
+        task=example_pod,
+        failed=failure.failed,
+        cause=cause_of(example_pod),
+        amounts={**displaced_amounts(failure.pending, workloads), "failures": failure_count},
+        depends_on_placement=True,
+    )
 
 
 SURVIVES: Final = ExpectationType[tuple[int, int, FailMode]](
     rule="survives",
+    failure="a node or zone failure leaves pods unscheduled",
     key="survives",
     description="All pods are rescheduled after a node or zone failure.",
     schema={

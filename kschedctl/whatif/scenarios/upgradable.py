@@ -7,7 +7,6 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
@@ -17,13 +16,18 @@ from kschedctl.whatif.changes.targets import ALL_NODES
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials, simulate_upgrade
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 from kschedctl.whatif.orders import Question, slack_of, tightest
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.check_results import (
+    MAX_FINDINGS,
+    ExpectationResult,
+    ExpectationRule,
+    Violation,
+    limited,
+)
 from kschedctl.whatif.scenarios.drainable import drain_findings
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.values import UpgradableExpectation
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 
-_MAX_FINDINGS: Final = 20
 _COUNT_OR_PERCENT: Final = [
     {"type": "integer", "minimum": 0, "maximum": 999999999},
     {"type": "string", "pattern": "^([0-9]{1,9}|(100|[0-9]{1,2})%)$", "examples": ["33%"]},
@@ -31,7 +35,10 @@ _COUNT_OR_PERCENT: Final = [
 
 
 def check_upgradable(
-    expectation: UpgradableExpectation, simulation_result: SimulationResult, observer: Observer = SILENT
+    expectation: UpgradableExpectation,
+    simulation_result: SimulationResult,
+    observer: Observer = SILENT,
+    max_findings: int | None = MAX_FINDINGS,
 ) -> ExpectationResult:
     """Check that node pools can be upgraded after the simulation.
 
@@ -54,12 +61,7 @@ def check_upgradable(
         smallest_surge = upgrade_trials.smallest_surge(upgrade_settings, upgrade_result)
         surge_hint = "" if smallest_surge is None else f"; the smallest maxSurge that works is {smallest_surge}"
         step_text = f"at step {len(upgrade_result.steps)} of {upgrade_result.step_count}"
-        violations = [
-            replace(blocker, message=f"{step_text}, {blocker.message}{surge_hint}")
-            for blocker in blockers[:_MAX_FINDINGS]
-        ]
-        if (omitted_count := len(blockers) - _MAX_FINDINGS) > 0:
-            violations.append(Violation(f"{plural(omitted_count, 'more blocker')} not shown"))
+        violations = [replace(blocker, message=f"{step_text}, {blocker.message}{surge_hint}") for blocker in blockers]
     title = f"{'every node pool' if expectation.nodes == ALL_NODES else expectation.nodes} can be upgraded"
 
     def upgrade(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
@@ -77,7 +79,7 @@ def check_upgradable(
         ExpectationRule.UPGRADABLE,
         title,
         ("upgradable",),
-        tuple(violations),
+        limited(violations, max_findings, "blocker"),
         upgrade=upgrade_result,
         smallest_surge=smallest_surge,
         tight_trials=tightest([(slack_of(upgrade_result.simulator), Question(upgrade, title="the upgrade"))]),
@@ -94,6 +96,7 @@ def _parse(raw_expectation: str | Mapping[str, Any], _: ChangeContext) -> Upgrad
 
 UPGRADABLE: Final = ExpectationType[UpgradableExpectation](
     rule="upgradable",
+    failure="a node pool cannot be upgraded",
     key="upgradable",
     description="Node pools can be upgraded with all pods scheduled at every step.",
     schema={
@@ -126,7 +129,7 @@ UPGRADABLE: Final = ExpectationType[UpgradableExpectation](
         ],
     },
     parse=_parse,
-    check=lambda wanted, context: [check_upgradable(wanted, context.result, context.observer)],
+    check=lambda wanted, context: [check_upgradable(wanted, context.result, context.observer, context.max_findings)],
     next_step="To see the steps and fixes, run kschedctl drain -l POOL --replace on the same cluster",
     attributes=("upgradable",),
     order=90,

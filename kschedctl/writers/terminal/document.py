@@ -45,7 +45,7 @@ _INDENT: Final = 2
 _MARKS: Final = MappingProxyType(
     {Tone.YES: ("✓", "bold green"), Tone.NO: ("✗", "bold red"), Tone.MIXED: ("!", "bold yellow")}
 )
-_ASCII: Final = MappingProxyType({"✓": "+", "✗": "x", "…": "..."})
+_ASCII: Final = MappingProxyType({"✓": "+", "✗": "x", "…": "...", "→": ">"})
 
 
 def table_pieces(documents: Iterable[ReportDocument], display: DisplayOptions) -> Iterator[str]:
@@ -176,16 +176,20 @@ def _styled_lines(block: TextLines, medium: OutputMedium) -> Iterator[tuple[str,
 def _checklist(block: Checklist) -> Iterator[RenderableType]:
     """Render a scenario's expectations with their findings."""
     mark = _MARKS[block.headline.tone]
-    yield Text.assemble(
-        mark, " ", (safe_text(block.headline.text), "bold"), ("  " + safe_text(block.description), "dim")
-    )
-    yield _indented(WrappedText(safe_text(block.outcome)))
+    indent = _INDENT if block.headline.text else 0
+    if block.headline.text:
+        yield Text.assemble(
+            mark, " ", (safe_text(block.headline.text), "bold"), ("  " + safe_text(block.description), "dim")
+        )
+    if block.outcome:
+        yield _indented(WrappedText(safe_text(block.outcome)), indent)
     for check in block.checks:
         mark = _MARKS[Tone.YES if check.passed else Tone.NO]
-        yield _indented(Text.assemble(mark, " ", safe_text(check.text)))
+        yield _indented(Text.assemble(mark, " ", safe_text(check.text)), indent)
         for finding, source_location in check.findings:
-            yield _indented(WrappedText(safe_text(finding)), 3 * _INDENT)
-            yield _indented(Text(safe_text(f"at {source_location}"), "dim"), 3 * _INDENT)
+            yield _indented(WrappedText(safe_text(finding)), indent + 2 * _INDENT)
+            if source_location:
+                yield _indented(Text(safe_text(f"at {source_location}"), "dim"), indent + 2 * _INDENT)
     for caveat in block.caveats:
         yield _indented(WrappedText(safe_text(f"{sentence_case(CAVEAT_LABEL)}: {caveat}"), "yellow"))
 

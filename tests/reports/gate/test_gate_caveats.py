@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.gate import gate
 from kschedctl.reports.document import DocumentContext
-from kschedctl.reports.gate.document import documents
+from kschedctl.reports.gate.comment import documents
 from kschedctl.reports.model import Caveat
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.markdown import markdown_pieces
@@ -29,5 +29,5 @@ def test_caveat_shared_by_scenarios_is_printed_once(monkeypatch):
     result = documents([replace(report, scenarios=scenarios)], DocumentContext())
     text = "".join(markdown_pieces(result, DisplayOptions()))
 
-    assert "\n\n- **Caveat**: no CSINode in the input\n" in text
+    assert "\n- **Caveat**: no CSINode in the input\n" in text
     assert text.count("**Caveat**") == 1

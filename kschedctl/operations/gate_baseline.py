@@ -1,0 +1,134 @@
+"""Compare a scenario with its baseline: the base revision if there is one, and otherwise the cluster as it is."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import cached_property
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.errors import KschedError
+from kschedctl.findings.subjects import CheckedScenario, SettledCluster
+from kschedctl.observer import Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.simulate import (
+    SimulationQuestion,
+    scheduling_options,
+    simulate_without_report,
+    simulation_spec,
+)
+from kschedctl.parallel import Workers
+from kschedctl.reports.model import Caveat
+from kschedctl.whatif.base_revision import unchanged_keys
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.scenarios.baseline import compare
+from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult
+from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
+from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.impact import Impact
+from kschedctl.whatif.scenarios.registry import expectation_types
+from kschedctl.whatif.scenarios.values import Expectations
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey
+
+_DISRUPTION_RULES: Final = ("survives", "drainable", "upgradable")
+"""The rules that mean the same for a cluster without manifests."""
+
+
+class Baseline(Struct, frozen=True, dict=True):
+    """A scenario without the change. A base revision gets the scenario's changes too, since they are not its own."""
+
+    cluster: Cluster
+    question: SimulationQuestion
+    expectations: Expectations
+    release: ManifestSet
+    base: ManifestSet | None
+    observer: Observer
+    workers: Workers
+
+    def inputs(self, manifests: ManifestSet) -> ScenarioInputs:
+        """Return what it takes to simulate the scenario with these manifests."""
+        options, spec = scheduling_options(self.cluster, self.question), simulation_spec(self.question, manifests)
+        return ScenarioInputs(self.cluster.session, options, spec)
+
+    def check(self, result: SimulationResult) -> tuple[list[ExpectationResult], Impact | None]:
+        """Check the expectations after the change, and return what it does. With a base, only its own faults fail."""
+        impact = None if self._context is None else Impact(self._context.result, result)
+        is_excusable = impact is not None and self.base is not None
+        results = check_expectations(
+            self.expectations,
+            result,
+            self.release,
+            self.inputs(self.release),
+            self.observer,
+            self.workers,
+            max_findings=None if is_excusable else MAX_FINDINGS,  # the omitted ones might be the new ones
+        )
+        return self._compared(results, impact), impact
+
+    def _compared(self, results: Sequence[ExpectationResult], impact: Impact | None) -> list[ExpectationResult]:
+        return [
+            compare(
+                result,
+                next((other for other in self._results(result.rule) if other.field == result.field), None),
+                is_base_revision=self.base is not None,
+                may_need_more=impact.may_need_more,
+            )
+            if impact is not None and result.findings and (self.base is not None or result.rule in _DISRUPTION_RULES)
+            else result
+            for result in results
+        ]
+
+    def excused(self, caveats: Sequence[Caveat]) -> list[Caveat]:
+        """Return the blockers that the base revision has too, and its unknowns about objects that do not change."""
+        caveats = [caveat for caveat in caveats if caveat.blocks or caveat.is_open]
+        if self.base is None or self._context is None or not caveats:
+            return []
+        cluster_input, result = self.cluster.input, self._context.result
+        outcomes = [outcome for outcomes in self._results_by_rule.values() for outcome in outcomes]
+        base_caveats = self.cluster.caveats(
+            SettledCluster(cluster_input, result, self.base),
+            CheckedScenario(cluster_input, result, self.expectations, outcomes),
+        )
+        identities, unchanged = set(map(_identity, base_caveats)), unchanged_keys(self.base, self.release)
+        return [
+            caveat
+            for caveat in caveats
+            if _identity(caveat) in identities and (caveat.blocks or (caveat.objects and _keys(caveat) <= unchanged))
+        ]
+
+    @cached_property
+    def _context(self) -> CheckContext | None:
+        if self.base is None and self.release.raw_input is None and not self.question.changes:
+            return None
+        question = replace(self.question, pruned=(), changes=() if self.base is None else self.question.changes)
+        manifests = self.base or ManifestSet()
+        with suppress(KschedError):  # a change may name an object that only the release has
+            result = simulate_without_report(self.cluster, question, manifests)
+            inputs = replace(self, question=question).inputs(manifests)
+            return CheckContext(
+                self.expectations, result, manifests, inputs, self.observer, self.workers, max_findings=None
+            )
+        return None
+
+    @cached_property
+    def _results_by_rule(self) -> dict[str, list[ExpectationResult]]:
+        return {}
+
+    def _results(self, rule: str) -> list[ExpectationResult]:
+        if rule not in self._results_by_rule and self._context is not None:
+            results = self._results_by_rule[rule] = []
+            with suppress(KschedError):  # an expectation may name such an object too
+                results.extend(expectation_types()[rule].run(self._context))
+        return self._results_by_rule.get(rule, [])
+
+
+def _keys(caveat: Caveat) -> set[WorkloadKey]:
+    return {WorkloadKey(obj.kind, obj.namespace or "default", obj.name) for obj in caveat.objects}
+
+
+def _identity(caveat: Caveat) -> object:
+    return caveat.code, caveat.weight, caveat.message, frozenset(_keys(caveat)), frozenset(caveat.workloads)

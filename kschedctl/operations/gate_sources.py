@@ -1,0 +1,56 @@
+"""Trace the findings of a gate from rendered manifests back to the repository."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import cache
+from typing import BinaryIO
+
+from kschedctl.errors import KschedError, Place
+from kschedctl.reports.gate.model import RepositorySource, ScenarioResult
+from kschedctl.reports.model import SourcePlace
+from kschedctl.sources.content import STDIN, Input, RenderedManifests
+from kschedctl.sources.repository import Repository
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.scenarios.scenario import Scenario
+from kschedctl.workloads.workload import user_facing_key
+
+
+def repository_sources(
+    result: ScenarioResult, scenario: Scenario, release: ManifestSet, open_stdin: Callable[[], BinaryIO | None]
+) -> Iterator[RepositorySource]:
+    """Yield the line to edit for each finding in a Helm template's or a kustomization's output."""
+    margins = result.impact.lost_margins if result.impact else []
+    places = {item.source: None for item in (*result.findings, *result.blockers, *margins) if item.source}
+    if not (places or result.blockers):
+        return
+    repository = Repository()
+    paths = {"stdin": STDIN} | {path: path for path in scenario.manifests if isinstance(path, RenderedManifests)}
+    objects = {
+        (place.file, place.document): obj for obj, place in zip(release.objects, release.source_locations, strict=True)
+    }
+
+    @cache
+    def lines_of(file: str) -> list[bytes]:
+        if file in paths or os.path.isfile(file):  # a pipe cannot be read again
+            with suppress(KschedError):
+                return bytes(
+                    Input.from_path(paths.get(file, file), open_stdin() if file == "stdin" else None).read()
+                ).splitlines()
+        return []
+
+    def source_of(place: SourcePlace) -> Place | None:
+        obj, line = objects.get((place.file, place.document)), place.line or 1
+        kind, _, name = user_facing_key(obj) if obj else ("", "", "")
+        line_text = b"".join(lines_of(place.file or "")[line - 1 : line]).decode(errors="replace")
+        return repository.source_of(Place(place.file, template=place.template), kind, name, line_text)
+
+    for place in places:
+        if place.file and place.file != result.source.file and (source := source_of(place)):
+            yield RepositorySource(place, SourcePlace.of(source))
+    # Code scanning requires a location, and without a scenario file only the manifests have one.
+    if result.is_default and release.source_locations:
+        first_place = release.source_locations[0]
+        yield RepositorySource(result.source, SourcePlace.of(source_of(SourcePlace.of(first_place)) or first_place))

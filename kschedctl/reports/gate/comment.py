@@ -1,0 +1,116 @@
+"""Lay out a `gate` report as a pull request comment: the verdict, what the change does, and folded details."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import plural
+from kschedctl.reports.document import Block, Checklist, DocumentContext, FactList, Headline, ReportDocument, Section
+from kschedctl.reports.gate import sentences
+from kschedctl.reports.gate.causes import Cause, causes, check_items, clipped
+from kschedctl.reports.gate.document import frame, summary_table
+from kschedctl.reports.gate.impact_tables import pool_table, workload_table
+from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.table import Column, Row, Table
+from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import caveat_facts
+
+MAX_CHARACTERS: Final = 60_000
+"""GitHub rejects a comment of more than 65,536. The rest is left for what a workflow adds."""
+_MAX_VISIBLE: Final = 10
+_MAX_FOLDED: Final = 100
+_MAX_ROW_LENGTH: Final = 1_500
+
+
+def documents(reports: Iterable[Gate], context: DocumentContext) -> Iterator[ReportDocument]:
+    """Lay out each report."""
+    for report in reports:
+        document = frame(report, context)
+        if report.passed and all(map(_has_nothing_to_show, report.scenarios)):
+            yield ReportDocument(Headline(Tone.YES, _one_line(report, document.header_line)))
+        else:
+            yield replace(document, blocks=list(_blocks(report)), max_characters=MAX_CHARACTERS)
+
+
+def _has_nothing_to_show(scenario: ScenarioResult) -> bool:
+    return scenario.has_no_effect and not any(caveat.is_open for caveat in scenario.caveats)
+
+
+def _one_line(report: Gate, header_line: str) -> str:
+    excused_count = len({excused.message for scenario in report.scenarios for excused in scenario.excused})
+    remarks = [f"the base revision already has {plural(excused_count, 'finding')}"] if excused_count else []
+    remarks += filter(None, header_line.split(", ", 1)[1:])
+    return sentences.NO_EFFECT + (f" ({'; '.join(remarks)})" if remarks else "")
+
+
+def _blocks(report: Gate) -> Iterator[Block]:
+    has_several = len(report.scenarios) > 1
+    if has_several:
+        yield summary_table(report)
+    details: list[Block] = []
+    shown_impacts: list[object] = []
+    shown_rows: set[tuple[str, str]] = set()
+    for scenario in sorted(report.scenarios, key=lambda scenario: scenario.passed):
+        title = scenario.name if has_several else ""
+        all_causes, rows = list(causes(scenario, in_repository=True)), sentences.advice_rows(scenario)
+        if scenario.error is not None and not has_several:
+            rows = [("error", scenario.error)]
+        open_caveats = [caveat for caveat in scenario.caveats if caveat.is_open]
+        visible_rows = [*sentences.margin_rows(scenario), *caveat_facts(open_caveats)]
+        visible_rows[:0] = sentences.main_rows(rows)[:_MAX_VISIBLE]
+        blocks = [*_cause_list(all_causes[:_MAX_VISIBLE]), *_facts(visible_rows, shown_rows, 3 * _MAX_VISIBLE)]
+        if (impact := scenario.impact) is not None and impact not in shown_impacts:
+            shown_impacts.append(impact)
+            blocks += [workload_table(impact.workloads, _limit(_MAX_VISIBLE))] if impact.workloads else []
+            blocks += [pool_table(scenario, _limit(_MAX_VISIBLE))] if impact.pools else []
+            if other_workloads := impact.workloads[_MAX_VISIBLE:]:
+                table = workload_table(other_workloads, _limit(_MAX_FOLDED))
+                blocks.append(Section(plural(len(other_workloads), "more workload"), [table], is_folded=True))
+        if other_causes := all_causes[_MAX_VISIBLE:]:
+            folded_causes = _cause_list(other_causes[:_MAX_FOLDED])
+            blocks.append(Section(plural(len(other_causes), "more cause"), folded_causes, is_folded=True))
+        yield from _titled(title, blocks)
+        other_rows = [*rows, *caveat_facts(scenario.caveats), *sentences.scope_rows(scenario)]
+        details += _titled(title, [*_expectation_table(scenario), *_facts(other_rows, shown_rows, _MAX_FOLDED)])
+    if details:
+        excused_count = sum(len(scenario.excused) for scenario in report.scenarios)
+        suffix = (
+            f", and {plural(excused_count, 'finding')} that the base revision already has" if excused_count else ""
+        )
+        yield Section(f"Details{suffix}", details, is_folded=True)
+
+
+def _limit(row_count: int) -> dict[OutputMedium, int]:
+    return {OutputMedium.MARKDOWN: row_count}
+
+
+def _titled(title: str, blocks: list[Block]) -> list[Block]:
+    return [Section(f"Scenario {title}", blocks)] if title and blocks else blocks
+
+
+def _facts(rows: Sequence[tuple[str, str]], shown_rows: set[tuple[str, str]], max_rows: int) -> list[Block]:
+    """List the rows that are not in `shown_rows`, and add them to it."""
+    rows = [row for row in dict.fromkeys(rows) if row not in shown_rows]
+    shown_rows.update(rows[:max_rows])
+    if len(rows) > max_rows:
+        rows = [*rows[:max_rows], ("note", f"{len(rows) - max_rows} more not shown")]
+    return [FactList.from_pairs((label, clipped(text, _MAX_ROW_LENGTH)) for label, text in rows)] if rows else []
+
+
+def _cause_list(shown_causes: Sequence[Cause]) -> list[Block]:
+    return [Checklist(Headline(Tone.NO, ""), "", "", check_items(shown_causes))] if shown_causes else []
+
+
+def _expectation_table(scenario: ScenarioResult) -> list[Block]:
+    rows = [
+        Row(
+            [Tone.NO if not expectation.passed else Tone.MIXED if expectation.excused else Tone.YES, expectation.title]
+        )
+        for expectation in scenario.expectations
+    ]
+    notes = [f"{sentences.outcome_text(scenario)}."]
+    return [Table([Column(""), Column("expectation")], rows, "expectation", notes=notes)] if rows else []

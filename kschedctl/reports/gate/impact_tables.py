@@ -1,0 +1,102 @@
+"""Lay out what a change does to workloads and node pools."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
+from kschedctl.reports.gate.model import ChangedPool, ChangedWorkload, PoolRequests, ScenarioResult
+from kschedctl.reports.output_media import UNLIMITED, RowLimits
+from kschedctl.reports.table import CellKind, Column, Row, Table
+
+_MAX_OTHER_RESOURCES: Final = 3
+
+
+def workload_table(workloads: Sequence[ChangedWorkload], limits: RowLimits = UNLIMITED) -> Table:
+    """List each workload's pods and total requests, before and after."""
+    requests = [[side.requests if side else {} for side in (change.before, change.after)] for change in workloads]
+    resources = _resources(requests)
+    rows = [
+        Row(
+            [
+                change.workload,
+                _action(change),
+                _arrow(*(str(side.pods if side else 0) for side in (change.before, change.after))),
+                *(_amounts(name, before.get(name, 0), after.get(name, 0)) for name in resources),
+            ]
+        )
+        for change, (before, after) in zip(workloads, requests, strict=True)
+    ]
+    columns = [Column("workload", CellKind.NAME), Column("change"), Column("pods", CellKind.NUMBER)]
+    return Table([*columns, *_columns(resources, " requests")], rows, "workload", limits)
+
+
+def pool_table(scenario: ScenarioResult, limits: RowLimits = UNLIMITED) -> Table:
+    """List each pool's nodes and the requested share of its resources, before and after."""
+    pools = scenario.impact.pools if scenario.impact else []
+    resources = _resources([(pool.before.requested, pool.after.requested) for pool in pools])
+    rows = [
+        Row(
+            [
+                pool.name or "(no pool label)",
+                _arrow(str(pool.before.nodes), str(pool.after.nodes)),
+                *(_shares(pool, name) for name in resources),
+            ]
+        )
+        for pool in pools
+    ]
+    columns = [
+        Column("node pool", CellKind.NAME),
+        Column("nodes", CellKind.NUMBER),
+        *_columns(resources, " requested"),
+    ]
+    has_unscheduled = scenario.simulation is not None and scenario.simulation.placed < scenario.simulation.wanted
+    notes = ["Pods without a node are not counted."] if has_unscheduled and not scenario.passed else []
+    return Table(columns, rows, "pool", limits, notes)
+
+
+def _resources(request_pairs: Iterable[Sequence[Mapping[str, int]]]) -> list[str]:
+    """Return cpu and memory, and the other resources that change."""
+    changed = {
+        name
+        for before, after in request_pairs
+        for name in (*before, *after)
+        if before.get(name, 0) != after.get(name, 0)
+    }
+    return ["cpu", "memory", *sorted(changed - {"cpu", "memory", "pods"})[:_MAX_OTHER_RESOURCES]]
+
+
+def _columns(resources: Iterable[str], suffix: str) -> list[Column]:
+    titles = ["CPU" if name == "cpu" else name for name in resources]
+    return [
+        Column(title, CellKind.NUMBER, long_title=title + suffix, keep_title_case="/" in title) for title in titles
+    ]
+
+
+def _action(change: ChangedWorkload) -> str:
+    before, after = change.before, change.after
+    if before is None or after is None:
+        return "added" if before is None else "deleted"
+    if before.pods != after.pods:
+        return "scaled"
+    return "updated" if before.requests == after.requests else "resized"
+
+
+def _arrow(before: str, after: str) -> str:
+    return after if before == after else f"{before} → {after}"
+
+
+def _amounts(resource: str, before: int, after: int) -> str:
+    return _arrow(*format_distinct_amounts(resource, (before, after)))
+
+
+def _shares(pool: ChangedPool, resource: str) -> str:
+    def share(side: PoolRequests) -> str:
+        allocatable = side.allocatable.get(resource)
+        return f"{side.requested[resource] / allocatable:.0%}" if allocatable else "-"
+
+    difference = pool.after.requested.get(resource, 0) - pool.before.requested.get(resource, 0)
+    sign = "+" if difference > 0 else "-"
+    difference_text = f" ({sign}{format_resource_amount(resource, abs(difference))})" if difference else ""
+    return _arrow(share(pool.before), share(pool.after)) + difference_text

@@ -1,0 +1,112 @@
+"""Decide which violations a change causes, by checking the same expectations without it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Container, Iterable, Mapping
+from typing import Literal
+
+from msgspec.structs import replace
+
+from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
+from kschedctl.simulation.stages import BlockCode
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, OMITTED, ExpectationResult, Violation, limited
+from kschedctl.workloads import WorkloadKey
+
+
+def compare(
+    result: ExpectationResult, baseline: ExpectationResult | None, *, is_base_revision: bool, may_need_more: bool
+) -> ExpectationResult:
+    """Mark each violation as new, worse or existing.
+
+    Args:
+        result: The result with the change.
+        baseline: The result without it, or None if the expectation could not be checked there.
+        is_base_revision: Whether existing violations are excused.
+        may_need_more: Whether the change can make pods harder to place. If not, it only moves pods to other nodes,
+            so a violation that depends on their placement is no worse than one that the baseline has.
+    """
+    baseline_violations = baseline.findings if baseline else ()
+    max_amounts: dict[str, float] = {}
+    for violation in baseline_violations:
+        for name, amount in _amounts(violation).items():
+            max_amounts[name] = max(amount, max_amounts.get(name, amount))
+    ignores_placement = not may_need_more and any(violation.depends_on_placement for violation in baseline_violations)
+
+    def change_of(violation: Violation) -> Literal["new", "worse", "existing"]:
+        amounts = _amounts(violation)
+        if ignores_placement and violation.depends_on_placement:
+            return "existing"
+        if amounts.keys().isdisjoint(max_amounts):
+            return "new"
+        is_worse = any(name not in max_amounts or amount > max_amounts[name] for name, amount in amounts.items())
+        return "worse" if is_worse else "existing"
+
+    violations = [
+        replace(violation, change=change_of(violation)) for violation in result.findings if violation.cause != OMITTED
+    ]
+    caused = tuple(violation for violation in violations if violation.change != "existing")
+    existing = tuple(violation for violation in violations if violation.change == "existing")
+    if is_base_revision:
+        # Advice repeats each blocked drain, so their number stays bounded.
+        max_findings = MAX_FINDINGS if any(violation.drained or violation.failed for violation in caused) else None
+        return replace(result, findings=limited(caused, max_findings, "finding"), excused=existing)
+    return replace(
+        result, findings=(*caused, *existing, *(other for other in result.findings if other.cause == OMITTED))
+    )
+
+
+def _amounts(violation: Violation) -> Mapping[str, float]:
+    return violation.amounts or {violation.message: 1}
+
+
+def unscheduled_amounts(tracked_pods: Iterable[TrackedPod]) -> dict[str, float]:
+    """Measure pods without a node: how many each workload has, for which reasons, and what one of them requests."""
+    amounts: dict[str, float] = {}
+    for workload, pods in by_workload(tracked_pods).items():
+        amounts[str(workload)] = pod_count(pods)
+        for pod in {(pod.cause, pod.was_pending): pod for pod in pods}.values():
+            for name, amount in (dict.fromkeys(_reasons(pod), 1) | _requests(pod)).items():
+                amounts[f"{workload}: {name}"] = max(amount, amounts.get(f"{workload}: {name}", 0))
+    return amounts
+
+
+def displaced_amounts(tracked_pods: Iterable[TrackedPod], workloads: Container[WorkloadKey]) -> dict[str, float]:
+    """Like `unscheduled_amounts` for some workloads, but without the reasons, which vary with the lost nodes."""
+    amounts: dict[str, float] = {}
+    for workload, pods in by_workload(pod for pod in tracked_pods if pod.workload in workloads).items():
+        amounts[str(workload)] = pod_count(pods)
+        for resource, amount in _requests(pods[0]).items():
+            amounts[f"{workload}: {resource}"] = amount if f"Insufficient {resource}" in pods[0].cause else 0
+    return amounts
+
+
+def cause_of(tracked_pod: TrackedPod) -> str:
+    """Return why a pod has no node, without the counts that differ between pods with the same problem."""
+    return ", ".join(_reasons(tracked_pod))
+
+
+def _reasons(tracked_pod: TrackedPod) -> list[str]:
+    if (reason := tracked_pod.reason) is None:
+        return []
+    if reason.code != BlockCode.UNSCHEDULABLE:
+        is_own_pod = reason.blocker is None or reason.blocker.kind == "Pod"
+        return [str(reason.code) if is_own_pod else f"{reason.code} {reason.blocker}"]
+    event_reasons = tracked_pod.cause.partition(". No scale-up")[0].split("nodes are available: ", 1)[-1]
+    return sorted(re.split(r"(?:^|, )\d+ ", event_reasons)[1:] or [event_reasons])
+
+
+def _requests(tracked_pod: TrackedPod) -> dict[str, int]:
+    if tracked_pod.invalid_field:
+        return {}
+    spec = (tracked_pod.record or tracked_pod).pod.spec
+    return {name: to_saturated_units(name, quantity) for name, quantity in pod_requests(spec).items()}
+
+
+def by_workload(tracked_pods: Iterable[TrackedPod]) -> dict[WorkloadKey, list[TrackedPod]]:
+    """Group pods by their workloads."""
+    pods_by_workload: dict[WorkloadKey, list[TrackedPod]] = {}
+    for tracked_pod in tracked_pods:
+        pods_by_workload.setdefault(tracked_pod.workload, []).append(tracked_pod)
+    return pods_by_workload

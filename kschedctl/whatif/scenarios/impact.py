@@ -1,0 +1,193 @@
+"""What a change does to workloads and node pools: the difference between two settled simulations."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.objects.apps import Job
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.kinds import object_key
+from kschedctl.objects.meta import ObjectMeta, TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import host_ports, pod_requests, to_saturated_units
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.whatif.changes.utilization import POOL_KEYS, ResourceUsage, is_tainted_control_plane
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, expand, workload_key
+from kschedctl.workloads.replica_sets import is_same_template
+from kschedctl.workloads.workload import pod_template, user_facing_key
+
+
+class Demand(Struct, frozen=True):
+    """The pods that a workload wants, and their total requests after admission, in the scheduler's units."""
+
+    pods: int
+    requests: Mapping[str, int]
+
+
+class WorkloadChange(Struct, frozen=True):
+    """A workload whose pods change. A demand is None if the workload does not exist on that side."""
+
+    workload: WorkloadKey
+    before: Demand | None
+    after: Demand | None
+
+
+class PoolUsage(Struct, frozen=True):
+    """A node pool's size and requests."""
+
+    nodes: int = 0
+    resources: Mapping[str, ResourceUsage] = {}
+
+
+class Impact:
+    """The difference between a cluster without and with a change."""
+
+    def __init__(self, before: SimulationResult, after: SimulationResult) -> None:
+        self.before, self.after = before, after
+
+    @cached_property
+    def workloads(self) -> list[WorkloadChange]:
+        """The workloads that are added, deleted, resized or rolled out."""
+        workload_changes = []
+        for key, (old_objects, new_objects) in self._changed_workloads.items():
+            before, after = _demand(self.before, key, old_objects), _demand(self.after, key, new_objects)
+            if before != after or (after and after.pods and _template_differs(old_objects, new_objects)):
+                workload_changes.append(WorkloadChange(key, before, after))
+        return workload_changes
+
+    @cached_property
+    def pools(self) -> dict[str, tuple[PoolUsage, PoolUsage]]:
+        """The usage of each node pool that changes. Nodes without a pool label are under the empty name."""
+        before, after = _pool_usage(self.before), _pool_usage(self.after)
+        return {
+            pool: (before.get(pool, PoolUsage()), after.get(pool, PoolUsage()))
+            for pool in sorted(before.keys() | after.keys())
+            if before.get(pool) != after.get(pool)
+        }
+
+    @cached_property
+    def may_need_more(self) -> bool:
+        """Whether pods may be harder to place: false if the change only restarts, shrinks or deletes workloads."""
+        for change in self.workloads:
+            if change.after is None:
+                continue
+            before, after = change.before, change.after
+            old_objects, new_objects = self._changed_workloads[change.workload]
+            if (
+                before is None
+                or after.pods > before.pods
+                or any(
+                    amount * before.pods > before.requests.get(resource, 0) * after.pods
+                    for resource, amount in after.requests.items()
+                )
+                or list(map(_constraints, old_objects)) != list(map(_constraints, new_objects))
+            ):
+                return True
+        return any(
+            _without_metadata(self.before.api_state, obj) != _without_metadata(self.after.api_state, obj)
+            for obj in (*self._applied_objects, *self.before.api_state.nodes, *self.after.api_state.nodes)
+            if not isinstance(obj, (Pod, *WORKLOAD_TYPES))
+        )
+
+    @property
+    def _applied_objects(self) -> Sequence[TopLevel]:
+        return (*self.before.spec.manifests, *self.after.spec.manifests)
+
+    @cached_property
+    def _changed_workloads(self) -> dict[WorkloadKey, tuple[list[Pod | Workload], list[Pod | Workload]]]:
+        pods = [obj for obj in self._applied_objects if isinstance(obj, Pod)]
+        before, after = _workloads_by_key(self.before.api_state, pods), _workloads_by_key(self.after.api_state, pods)
+        return {
+            key: (before.get(key, []), after.get(key, []))
+            for key in sorted(before.keys() | after.keys())
+            if before.get(key) != after.get(key)
+        }
+
+
+def _workloads_by_key(api_state: ApiState, pods: Iterable[Pod]) -> dict[WorkloadKey, list[Pod | Workload]]:
+    """Return the top-level workloads and the named pods. A custom resource has one object for each pod template."""
+    objects: dict[WorkloadKey, Pod | Workload | None] = {
+        workload_key(pod): api_state.find(Pod, pod.name, pod.namespace) for pod in pods
+    }
+    objects |= {workload_key(obj): obj for kind in WORKLOAD_TYPES for obj in api_state.all(kind)}
+    objects_by_key: dict[WorkloadKey, list[Pod | Workload]] = {}
+    for key, obj in objects.items():
+        if obj is not None and (obj.metadata.controller is None or user_facing_key(obj) != key):
+            objects_by_key.setdefault(user_facing_key(obj), []).append(obj)
+    return objects_by_key
+
+
+def _demand(result: SimulationResult, key: WorkloadKey, objects: Sequence[Pod | Workload]) -> Demand | None:
+    """Count from the templates, because the pods of a stuck rollout or a finished hook would mislead."""
+    pod_count, requests = 0, Counter[str]()
+    for pod, count in _wanted_pods(result.api_state, key, objects):
+        admitted_pod = pod if pod.spec.node_name and not objects else result.session.admit(pod)
+        spec = (pod if isinstance(admitted_pod, AdmissionRejection) else admitted_pod).spec
+        pod_count += count
+        requests.update({name: count * to_saturated_units(name, value) for name, value in pod_requests(spec).items()})
+    return Demand(pod_count, dict(+requests)) if objects or pod_count else None
+
+
+def _wanted_pods(
+    api_state: ApiState, key: WorkloadKey, objects: Sequence[Pod | Workload]
+) -> Iterator[tuple[Pod, int]]:
+    if not objects:  # the cluster has a custom resource's pods, but not its templates
+        yield from ((pod, 1) for pod in api_state.descendant_pods(key) if not (pod.is_terminal or pod.is_terminating))
+    for obj in (replace(obj, status=Job().status) if isinstance(obj, Job) else obj for obj in objects):
+        if isinstance(obj, Pod):
+            yield obj, 1
+        elif (expansion := expand(obj, nodes=api_state.nodes, most=1)).pods:
+            yield expansion.pods[0], len(expansion.pods) + expansion.counted
+
+
+def _template_differs(old_objects: Sequence[Pod | Workload], new_objects: Sequence[Pod | Workload]) -> bool:
+    return any(
+        not (isinstance(old, Pod) or isinstance(new, Pod) or is_same_template(pod_template(new), pod_template(old)))
+        for old, new in zip(old_objects, new_objects, strict=False)
+    )
+
+
+def _constraints(obj: Pod | Workload) -> object:
+    """Return what decides on which nodes a pod can run, other than its requests."""
+    spec = obj.spec if isinstance(obj, Pod) else pod_template(obj).spec
+    return (
+        (spec.node_selector, spec.affinity, spec.tolerations, spec.topology_spread_constraints, spec.node_name),
+        (spec.priority_class_name, spec.scheduler_name, spec.runtime_class_name, spec.resource_claims),
+        [
+            (volume.persistent_volume_claim, volume.ephemeral)
+            for volume in spec.volumes
+            if volume.persistent_volume_claim or volume.ephemeral
+        ],
+        host_ports(spec),
+        # Other pods may select these labels. Those that name a version change with every release.
+        {
+            name: value
+            for name, value in (obj if isinstance(obj, Pod) else pod_template(obj)).metadata.labels.items()
+            if not name.endswith(("version", "chart"))
+        },
+    )
+
+
+def _without_metadata(api_state: ApiState, obj: TopLevel) -> object:
+    namespace, name = object_key(obj)
+    stored_object = api_state.find(type(obj), name, namespace)
+    if isinstance(stored_object, Node | Namespace):  # their labels are selected
+        return stored_object
+    return stored_object and replace(stored_object, metadata=ObjectMeta())
+
+
+def _pool_usage(result: SimulationResult) -> dict[str, PoolUsage]:
+    utilization = result.utilization_after
+    names_by_pool: dict[str, set[str]] = {}
+    for node, is_schedulable in zip(utilization.nodes, utilization.is_schedulable, strict=True):
+        if is_schedulable and not is_tainted_control_plane(node):
+            names_by_pool.setdefault(node.metadata.first_label(POOL_KEYS) or "", set()).add(node.name)
+    return {pool: PoolUsage(len(names), utilization.total(names)) for pool, names in names_by_pool.items()}

@@ -1,0 +1,97 @@
+"""Find the safety margins that a change loses although no expectation asks for them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.phrases import format_names
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit
+from kschedctl.whatif.scenarios.baseline import cause_of
+from kschedctl.whatif.scenarios.impact import Impact
+from kschedctl.whatif.scenarios.values import Expectations
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.controllers import is_daemon_set_pod
+
+MAX_PODS: Final = 3_000
+"""Each kind of failure reschedules every pod once, so larger clusters must ask for it with `survives`."""
+
+
+class LostMargin(Struct, frozen=True):
+    """A disruption that the cluster handled before a change. `about` is the object to look at."""
+
+    kind: Literal["drain", "node", "zone"]
+    message: str
+    about: WorkloadKey
+
+
+def lost_margins(impact: Impact, expectations: Expectations) -> Iterator[LostMargin]:
+    """Yield the margins that the change loses, except those that the expectations check."""
+    if expectations.drainable is None and impact.after.api_state.all(PodDisruptionBudget):
+        blocked_before = _blocked_evictions(impact.before.api_state)
+        for pdb_key, reason in _blocked_evictions(impact.after.api_state).items():
+            if pdb_key not in blocked_before:
+                yield LostMargin("drain", f"{pdb_key} now blocks node drains: {reason}", pdb_key)
+    if impact.may_need_more and not is_too_large(impact.after):
+        if not expectations.survives_zones:
+            yield from _lost_tolerance(impact, FailureUnit.ZONES)
+        if not expectations.survives_nodes:
+            yield from _lost_tolerance(impact, FailureUnit.NODES)
+
+
+def is_too_large(result: SimulationResult) -> bool:
+    """Return whether node and zone failures are left out."""
+    return int(result.session.cluster.usage.pod_count.sum()) > MAX_PODS
+
+
+def _blocked_evictions(api_state: ApiState) -> dict[WorkloadKey, str]:
+    budgets, reasons = DisruptionBudgets(api_state), {}
+    for pdb in budgets.all:
+        for pod in filter(pdb.selects, api_state.candidate_pods(pdb.source.namespace, pdb.selector).values()):
+            if pod.spec.node_name and not is_daemon_set_pod(pod) and (refusing := budgets.refusing(pod)):
+                names = format_names([other.name for other in refusing])
+                overlap = f"the Eviction API rejects pods that several PDBs select ({names})"
+                reasons[workload_key(pdb.source)] = overlap if len(refusing) > 1 else pdb.blocking_reason()
+                break
+    return reasons
+
+
+def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
+    if not (after := _stranded_workloads(impact.after, unit)):
+        return
+    before = _stranded_workloads(impact.before, unit)
+    if before is None:
+        return
+    # A workload that is new had no margin to lose, unless the cluster as a whole did.
+    added = {change.workload for change in impact.workloads if before and change.before is None}
+    if not (workloads := sorted(after.keys() - before.keys() - added)):
+        return
+    kind: Literal["node", "zone"] = "zone" if unit is FailureUnit.ZONES else "node"
+    names = format_names([str(workload) for workload in workloads], 3)
+    lead = (
+        f"The loss of a {kind} now also strands"
+        if before
+        else f"No longer survives the loss of a {kind}, which strands"
+    )
+    yield LostMargin(kind, f"{lead} pods of {names} ({after[workloads[0]]})", workloads[0])
+
+
+def _stranded_workloads(result: SimulationResult, unit: FailureUnit) -> dict[WorkloadKey, str] | None:
+    """Map the workloads that lose pods to an example. Return None if there is no second node or zone."""
+    nodes = result.api_state.nodes
+    domains = {node.metadata.first_label(ZONE_KEYS) if unit is FailureUnit.ZONES else node.name for node in nodes}
+    if len(domains - {None}) < 2:
+        return None
+    tolerance = FailureTolerance(zones=1) if unit is FailureUnit.ZONES else FailureTolerance(nodes=1)
+    examples: dict[WorkloadKey, str] = {}
+    for failure in tolerance.fatal_failures(result.simulator):
+        for pod in failure.pending:
+            examples.setdefault(pod.workload, f"without {failure.failed[0]}: {cause_of(pod)}")
+    return examples
