@@ -224,10 +224,9 @@ class JobSpec(KubeObject, frozen=True):
     backoff_limit: Int32 | None = None
     backoff_limit_per_index: Int32 | None = None
     pod_failure_policy: PodFailurePolicy | None = None
+    managed_by: str = ""
 
-    unread_fields = (
-        "activeDeadlineSeconds managedBy maxFailedIndexes scheduling selector successPolicy ttlSecondsAfterFinished"
-    )
+    unread_fields = "activeDeadlineSeconds maxFailedIndexes scheduling selector successPolicy ttlSecondsAfterFinished"
 
 
 class JobStatus(KubeObject, frozen=True):

@@ -137,6 +137,11 @@ def test_webhook_without_a_backend_may_reject_new_pods(run, question, objects, i
     assert outcome(run, question, [*BASE, *objects]) == ((2, {"webhook-unavailable"}) if is_open else YES)
 
 
+@pytest.mark.parametrize("question", ["explain", "gate"])
+def test_release_may_bring_its_own_webhook(run, question):
+    assert outcome(run, question, BASE, [guard(["pods"]), GUARD_SERVICE, m.deployment("guard", 1, SPEC)]) == YES
+
+
 def cron(count):
     return scaled_object(triggers=[{"type": "cron", "metadata": {"start": "0 6 * * *", "desiredReplicas": count}}])
 
@@ -172,3 +177,23 @@ def test_suspended_job_is_unknown_only_if_something_starts_it(run, labels, expec
     job = m.manifest("batch/v1", "Job", "train", m.NAMESPACE, spec=spec)
     job["metadata"]["labels"] = labels
     assert outcome(run, "gate", BASE, [job]) == expected
+
+
+@pytest.mark.parametrize(
+    ("manager", "expected"), [("example.com/runner", (2, {"foreign-suspend"})), ("kubernetes.io/job-controller", YES)]
+)
+def test_job_with_another_manager_is_unknown(run, manager, expected):
+    spec = {"managedBy": manager, "template": {"spec": SPEC | {"restartPolicy": "Never"}}}
+    assert outcome(run, "gate", BASE, [m.manifest("batch/v1", "Job", "train", m.NAMESPACE, spec=spec)]) == expected
+
+
+def test_fix_for_a_pod_that_an_operator_owns_belongs_in_its_resource(run):
+    deployment, *objects = live_deployment(spec=SPEC | {"nodeSelector": {m.HOSTNAME: "a1"}})
+
+    def owners():
+        findings = report_of(run, "drain", [*BASE, deployment, *objects])[1]["findings"]
+        return [finding["objects"][0]["kind"] for finding in findings if finding["code"] == "operator-owned"]
+
+    assert owners() == []
+    owned(deployment, LEDGER)
+    assert owners() == ["Ledger"]

@@ -33,10 +33,11 @@ FOREIGN_SUSPEND = register(
     "foreign-suspend",
     Stage.HOLD,
     Weight.UNKNOWN,
-    "A queue or controller that is not simulated decides when a suspended Job starts.",
+    "A queue or controller that is not simulated starts a Job that is suspended or has `managedBy`.",
     "another controller starts {}",
 )
 
+_JOB_CONTROLLER: Final = "kubernetes.io/job-controller"
 _MAX_TRIAL_PODS: Final = 5000
 
 
@@ -53,9 +54,11 @@ def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
     for key in dict.fromkeys(keys):
         workload = api_state.ownership.workload(key)
         if isinstance(workload, Job) and (manager := _manager_of(workload)):
-            problem = _trial(simulator, replace(workload, spec=replace(workload.spec, suspend=False)))
-            outlook = f"If it started now, {problem}" if problem else "Its pods would fit now"
-            yield FOREIGN_SUSPEND.finding(f"{key} is suspended until {manager} starts it. {outlook}", [key])
+            message = f"{manager} decides when and where {key} runs"
+            if workload.spec.suspend:
+                problem = _trial(simulator, replace(workload, spec=replace(workload.spec, suspend=False)))
+                message += f". If it started now, {problem}" if problem else ". Its pods would fit now"
+            yield FOREIGN_SUSPEND.finding(message, [key])
         elif isinstance(workload, Deployment | StatefulSet):
             starter, replicas = _later_scale(api_state, workload, bounds_by_workload.get(key))
             scaled = replace(workload, spec=replace(workload.spec, replicas=min(replicas, _MAX_TRIAL_PODS)))
@@ -64,9 +67,13 @@ def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
 
 
 def _manager_of(job: Job) -> str:
-    """Name what will resume a suspended Job, if anything shows it."""
+    """Name what starts a Job in place of the Job controller, if anything shows it."""
     metadata = job.metadata
-    if not job.spec.suspend or any(map(is_simulated_key, metadata.labels)):
+    if any(map(is_simulated_key, (*metadata.labels, job.spec.managed_by))):
+        return ""
+    if job.spec.managed_by not in ("", _JOB_CONTROLLER):
+        return job.spec.managed_by
+    if not job.spec.suspend:
         return ""
     if (owner := metadata.controller) and not is_upstream_group(owner.api_version):
         return f"{owner.kind} {owner.name}"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -13,7 +13,8 @@ from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.admission.webhook_rules import intercepts_pod_create, may_select
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import CreatedPods, SettledCluster
+from kschedctl.findings.subjects import CreatedPods, SettledCluster, SinglePod
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.extensions import MutatingWebhookConfiguration, ValidatingWebhookConfiguration, WebhookService
 from kschedctl.objects.phrases import format_names, plural
@@ -21,6 +22,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER
 from kschedctl.products.pod_controllers import is_simulated_key
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.controllers.gate_owners import foreign_gates
 from kschedctl.simulation.replacement import replacement_pod, running_pod
 from kschedctl.simulation.session import Session
@@ -28,7 +31,7 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replacement_pods import controller_template_spec
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import pod_template, user_facing_key
 
 FOREIGN_GATE = register(
     "foreign-gate",
@@ -52,7 +55,11 @@ WEBHOOK_UNAVAILABLE = register(
     "{} may reject all new pods",
     "Repair the webhook's Service and pods. If its product was uninstalled, delete the webhook configuration",
 )
+OPERATOR_OWNED = register(
+    "operator-owned", Stage.SCHEDULE, Weight.NOTE, "An operator owns pending pods, so fixes belong in its resource."
+)
 
+_BUILT_IN_OWNERS: Final = frozenset({"Pod", "Node", *(kind.__name__ for kind in WORKLOAD_TYPES)})
 _GROUP_KEY: Final = re.compile(r"(pod|task)-?group|\bgang\b|group-name")
 _MAX_GROUPS: Final = 8
 _MAX_GROUP_TRIAL: Final = 200
@@ -161,15 +168,15 @@ def unavailable_webhooks(created: CreatedPods) -> Iterator[Finding]:
                 service = webhook.client_config.service
                 if webhook.failure_policy == "Ignore" or service is None or not intercepts_pod_create(webhook):
                     continue
-                # A webhook that comes with the release gets its pods from it.
-                if configuration in created.manifests:
-                    continue
                 workloads = {
                     str(root_owner(pod, objects))
                     for pod in pods
                     if may_select(webhook, pod.namespace, objects.find(Namespace, pod.namespace), pod.labels)
                 }
-                if workloads and (problem := _backend_problem(created.session, service)):
+                problem = _backend_problem(created.session, service) if workloads else ""
+                # A webhook that comes with the release gets its pods from it.
+                loaded = created.session.autoscaling.loaded.objects
+                if problem and any(type(obj) is kind and obj.name == configuration.name for obj in loaded):
                     yield WEBHOOK_UNAVAILABLE.finding(
                         f"new pods of {format_names(sorted(workloads))} must pass webhook {webhook.name} "
                         f"(failurePolicy Fail), but its Service {service.namespace}/{service.name} {problem}",
@@ -194,3 +201,39 @@ def _backend_problem(session: Session, reference: WebhookService) -> str:
         for record in cluster.pods.records
     )
     return "" if has_backend else "has no ready pod"
+
+
+@runs_on(SinglePod)
+def owner_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
+    """Name the custom resource behind a pod of the cluster that is unschedulable."""
+    decision = single_pod.decision
+    if decision is not None and decision.outcome is Outcome.UNSCHEDULABLE and isinstance(single_pod.pod, PodRecord):
+        yield from _operator_note([decision.pod.pod], single_pod.cluster.session)
+
+
+@runs_on(SettledCluster)
+def owners_of_pending_pods(settled: SettledCluster) -> Iterator[Finding]:
+    """Name the custom resources behind new pending pods. Fixes already patch those in the manifests."""
+    applied = set(map(user_facing_key, settled.result.spec.manifests))
+    tasks = (task for task in settled.result.unscheduled if not task.was_pending and task.workload not in applied)
+    yield from _operator_note(
+        {task.workload: task.record.pod for task in tasks if task.record}.values(), settled.result.session
+    )
+
+
+def _operator_note(pods: Iterable[AdmittedPod], session: Session) -> Iterator[Finding]:
+    owners = set()
+    for pod in pods:
+        owner = root_owner(pod, session.cluster.objects)
+        if owner.kind == "Deployment" and (
+            deployment := session.cluster.objects.find(Deployment, owner.name, owner.namespace)
+        ):
+            owner = user_facing_key(deployment)
+        if owner.kind not in _BUILT_IN_OWNERS:
+            owners.add(owner)
+    if owners:
+        yield OPERATOR_OWNED.finding(
+            f"a fix to the pods of {format_names(sorted(map(str, owners)))} belongs in that custom resource, "
+            "because its operator would undo other edits",
+            sorted(owners),
+        )
