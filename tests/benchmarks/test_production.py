@@ -38,4 +38,4 @@ def test_failed_baseline_run_gets_no_speedup_ratio(capsys):
 def test_summary_shows_speedup_ratio_and_growth_exponent():
     sides = [(60, "current", 2), (60, "baseline", 9), (600, "current", 200)]
     table = summary([Measurement("drain", nodes, side, Run(0, cpu, 50, "ok")) for nodes, side, cpu in sides])
-    assert [line[-2:] for line in cells(table)] == [["", ""], ["4.5x", ""], ["", "2.00"]]
+    assert [line[-2:] for line in cells(table)] == [["", ""], ["4.50x", ""], ["", "2.00"]]
