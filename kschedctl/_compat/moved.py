@@ -727,6 +727,10 @@ MOVED: Final = {
     "reports.explain.written_event:written_by_scheduler": "scheduler.framework.recorded_message:recorded_scheduler_message",  # noqa: E501
     "sources.access:resource_of": "_compat.caveats",
     "sources.access:without": "_compat.caveats",
+    "simulation.controllers.helm": "simulation.controllers.release",
+    "simulation.controllers.helm:HelmController": "simulation.controllers.release:ReleaseController",
+    "workloads.helm_hooks": "workloads.release",
+    "workloads.helm_hooks:HelmRelease": "workloads.release:Release",
     "whatif.scenarios.checks:Check": "whatif.scenarios.check_results:ExpectationResult",
     "whatif.scenarios.checks:Finding": "whatif.scenarios.check_results:Violation",
 }

@@ -14,7 +14,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.objects.apps import DaemonSet, Deployment, Job, StatefulSet
+from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.constraints import Affinity
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import TopLevel
@@ -68,7 +68,11 @@ class _Workload(msgspec.Struct):
 
 def with_digest(obj: _T, raw_workload: Mapping[str, Any] | msgspec.Raw | memoryview | None) -> _T:
     """Return a workload with the digest of the template in its source data, and any other object unchanged."""
-    if not isinstance(obj, (*ROLLOUT_KINDS, Job)) or obj.spec.template.kschedctl_digest:
+    if not isinstance(obj, (*ROLLOUT_KINDS, Job, ReplicaSet)) or obj.spec.template.kschedctl_digest:
+        return obj
+    # A Deployment has the digest itself. A custom resource is not stored, so its active ReplicaSets have it.
+    owner = obj.metadata.controller
+    if isinstance(obj, ReplicaSet) and (owner is None or owner.kind == "Deployment" or obj.spec.replicas == 0):
         return obj
     try:
         if raw_workload is None or isinstance(raw_workload, Mapping):

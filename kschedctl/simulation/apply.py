@@ -20,7 +20,6 @@ from kschedctl.simulation.nodes import put_node
 from kschedctl.simulation.pvc_binding import is_claim_unchanged
 from kschedctl.simulation.replicas import is_paused_before_first_rollout
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, generated_names, replica_count, workload_key
-from kschedctl.workloads.helm_hooks import is_hook
 from kschedctl.workloads.job import idle_reason
 from kschedctl.workloads.paused_deployments import is_paused, with_effective_template
 from kschedctl.workloads.queued_jobs import with_default_queue
@@ -126,9 +125,7 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
         and template_changed(old_workload.spec.template, workload.spec.template) is None  # type: ignore[union-attr]
     ):
         api_state.maybe_changed_workloads.append(workload_key(workload))
-    deferred_keys = (
-        workload_key(obj) for release_step in api_state.release_steps for obj in release_step if not is_hook(obj)
-    )
+    deferred_keys = (workload_key(obj) for release_step in api_state.release_steps for obj in release_step.objects)
     if rollout_mode is RolloutMode.RECREATE and workload_key(workload) not in deferred_keys:
         delete_old_pods(api_state, workload)
     api_state.put(workload)
@@ -187,7 +184,7 @@ def _no_op_reason(api_state: ApiState, workload: Workload, *, is_unchanged_rollo
 def _with_live_state(workload: Workload, old_workload: Workload | None) -> Workload:
     """Keep the live replica count if the manifest omits it, a Job's status, and a paused workload's template."""
     if isinstance(workload, Job) and isinstance(old_workload, Job):
-        return replace(workload, status=old_workload.status)
+        return workload if _needs_recreating(workload, old_workload) else replace(workload, status=old_workload.status)
     if not isinstance(workload, ReplicatedWorkload) or not isinstance(old_workload, ReplicatedWorkload):
         return workload
     replicas = old_workload.spec.replicas if workload.spec.replicas is None else workload.spec.replicas

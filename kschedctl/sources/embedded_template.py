@@ -6,8 +6,10 @@ import json
 from collections.abc import Mapping
 from typing import Any, Final
 
+import msgspec
 from msgspec import Struct
 
+from kschedctl.objects.apps import RollingUpdateDeployment
 from kschedctl.objects.kueue import PRIORITY_CLASS_LABEL, QUEUE_LABEL
 from kschedctl.objects.meta import TopLevel
 from kschedctl.products.deploy_tools import DEPLOY_ANNOTATIONS
@@ -24,6 +26,31 @@ UNMODELED_UPDATE: Final = "kschedctl.dev/unmodeled-update"
 ELASTIC: Final = "kschedctl.dev/elastic"
 TEMPLATE_FROM: Final = "kschedctl.dev/template-from"
 """These annotations carry the `EmbeddedTemplate` attributes of the same names, one value per line."""
+STRATEGY: Final = "kschedctl.dev/strategy"
+
+
+class StagedStrategy(Struct, frozen=True):
+    """An update in which the new and the stable pods run side by side, in the proportions that its steps set.
+
+    Attributes:
+        steps: The share of each step that the new pods serve, and their number if the step fixes it.
+        max_weight: The share that means all traffic.
+        limits: Set if pod counts approximate the shares. None if a router or a Service moves the traffic.
+        shrinks_stable: Whether the stable pods are scaled down as their traffic moves.
+        min_pods: The smallest size of a ReplicaSet that serves traffic.
+        avoids_stable_pods: Whether new pods must not share a node with stable ones.
+        added_labels: The keys of the labels that the controller puts on pods, by their role.
+        has_replicas: Whether the manifest sets the number of pods.
+    """
+
+    steps: tuple[tuple[int, int | None], ...] = ()
+    max_weight: int = 100
+    limits: RollingUpdateDeployment | None = None
+    shrinks_stable: bool = False
+    min_pods: int = 0
+    avoids_stable_pods: bool = False
+    added_labels: tuple[str, ...] = ()
+    has_replicas: bool = True
 
 
 class EmbeddedTemplate(Struct, frozen=True):
@@ -43,6 +70,7 @@ class EmbeddedTemplate(Struct, frozen=True):
         unmodeled_update: Likewise, but they matter only if the custom resource already has pods.
         template_from: The `Kind/name` of the workload that holds the real template.
         elastic: Whether the operator adds pods under load.
+        strategy: How the operator replaces running pods, if not all at once.
     """
 
     data: Mapping[str, Any]
@@ -58,6 +86,7 @@ class EmbeddedTemplate(Struct, frozen=True):
     template_from: str = ""
     elastic: bool = False
     budgets: Mapping[str, Mapping[str, Any]] = {}
+    strategy: StagedStrategy | None = None
 
     def to_workload(self, owner: Mapping[str, Any]) -> dict[str, Any]:
         """Build the synthetic workload; `owner` must have metadata."""
@@ -94,6 +123,7 @@ class EmbeddedTemplate(Struct, frozen=True):
             UNMODELED_UPDATE: "\n".join(self.unmodeled_update),
             ELASTIC: "true" if self.elastic else "",
             TEMPLATE_FROM: self.template_from,
+            STRATEGY: self.strategy and msgspec.json.encode(self.strategy).decode(),
             **{key: mapping_at(metadata, "annotations").get(key) for key in sorted(DEPLOY_ANNOTATIONS)},
         }
         labels = {key: mapping_at(metadata, "labels").get(key) for key in (QUEUE_LABEL, PRIORITY_CLASS_LABEL)}
@@ -149,6 +179,12 @@ def embedded_template_path(obj: TopLevel) -> FieldPath | None:
     annotations = obj.metadata.annotations
     path_annotation = annotations.get(HELD_AT) or annotations.get(MADE_OF)
     return None if path_annotation is None else tuple(json.loads(path_annotation))
+
+
+def staged_strategy(obj: TopLevel) -> StagedStrategy | None:
+    """Return the update strategy of the custom resource that a synthetic ReplicaSet stands for, if it has one."""
+    annotation = obj.metadata.annotations.get(STRATEGY)
+    return msgspec.json.decode(annotation, type=StagedStrategy) if annotation else None
 
 
 def has_synthesized_template(obj: TopLevel) -> bool:

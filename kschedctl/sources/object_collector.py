@@ -20,6 +20,7 @@ from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import with_digest
+from kschedctl.products.bundles import bundle_kind
 from kschedctl.sources.auxiliary_objects import decode_auxiliary, malformed_note
 from kschedctl.sources.cluster_autoscaler import CONFIG_MAP_MARKER, is_autoscaler_config_map, with_autoscaler_command
 from kschedctl.sources.collected_objects import CollectedObjects
@@ -228,7 +229,7 @@ class ObjectCollector(CollectedObjects):
         else:
             first_object_index = len(self.objects)
             if not add_custom_resource(self, raw_object, object_path, type_meta):
-                self._skip_object(type_meta, object_path)
+                self._skip_object(type_meta, object_path, raw_object)
             if self.check_fields:
                 self._keep_document(raw_object, object_path, first_object_index)
 
@@ -288,7 +289,7 @@ class ObjectCollector(CollectedObjects):
                 self.report_problem((*object_path, name), f"expected a string, got {describe(field_value)}")
         return TypeMeta(*type_meta_values) if len(type_meta_values) == 2 else None
 
-    def _skip_object(self, type_meta: TypeMeta, object_path: FieldPath) -> None:
+    def _skip_object(self, type_meta: TypeMeta, object_path: FieldPath, raw_object: Mapping[str, Any] = {}) -> None:
         if template_rules(self, type_meta) == ():
             return  # declared to create no pods
         suggested_kind = suggest_kind(type_meta.api_version, type_meta.kind)
@@ -301,8 +302,10 @@ class ObjectCollector(CollectedObjects):
         self.skipped[type_meta.api_version, type_meta.kind] += 1
         if self.check_fields:
             position = self.provenance.origins[-1].position
+            fields = ("metadata", "spec") if bundle_kind(type_meta.api_version, type_meta.kind) else ("metadata",)
+            data = {name: raw_object.get(name) for name in fields}
             self.skipped_objects.append(
-                SkippedObject(type_meta.api_version, type_meta.kind, position.place_of_object(object_path))
+                SkippedObject(type_meta.api_version, type_meta.kind, position.place_of_object(object_path), data)
             )
 
     def _with_digest(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> TopLevel:

@@ -57,8 +57,12 @@ class ManifestDocument(Struct, frozen=True):
 
 
 class SkippedObject(Struct, frozen=True):
-    """A manifest object that was skipped because of its kind or API version."""
+    """A manifest object that was skipped because of its kind or API version.
+
+    `data` has only its metadata, unless it stands for other manifests.
+    """
 
     api_version: str
     kind: str
     place: Place
+    data: Mapping[str, Any] = {}

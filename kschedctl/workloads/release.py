@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec import Struct, field
 
@@ -14,6 +14,7 @@ from kschedctl.objects.go_semantics import parse_int
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.deploy_tools import (
     DEPLOY_ANNOTATIONS,
     DEPLOY_TOOLS,
@@ -46,9 +47,6 @@ class ReleaseStep(Struct):
     pruned: list[TopLevel] = field(default_factory=list)
     awaited: list[TopLevel] = field(default_factory=list)
     finishing: list[TopLevel] = field(default_factory=list)
-
-    def __iter__(self) -> Iterator[TopLevel]:
-        return iter(self.objects)
 
 
 class Release:
@@ -115,8 +113,9 @@ class Release:
         return any(obj.metadata.annotations.get(annotation) for annotation in self.tool.hooks)
 
     def may_recreate(self, obj: TopLevel) -> bool:
-        """Return whether the tool deletes and creates an object if it cannot update it."""
-        return self.is_hook(obj) or self._has_option(obj, Option.FORCE)
+        """Return whether the tool deletes and creates an object if it cannot update it. A PVC in use would stay."""
+        is_forced = self._has_option(obj, Option.FORCE) and _identity(obj) in self._live
+        return self.is_hook(obj) or (is_forced and not isinstance(obj, PersistentVolumeClaim))
 
     def recreates(self, obj: TopLevel) -> bool:
         """Return whether the tool deletes the live object before it creates this one."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable
 from itertools import islice
+from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -29,6 +30,7 @@ HASH_LABEL = "pod-template-hash"
 CHANGED_DIGEST = "changed"
 """The digest of a template that is known, or assumed, to differ from the running one."""
 _GRACE_SECONDS = 30
+_Rolled = TypeVar("_Rolled", bound=Deployment | StatefulSet | DaemonSet | ReplicaSet)
 
 
 def expand_replicas(
@@ -160,7 +162,7 @@ def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpe
     )
 
 
-def with_changed_template(workload: Deployment | StatefulSet | DaemonSet) -> Deployment | StatefulSet | DaemonSet:
+def with_changed_template(workload: _Rolled) -> _Rolled:
     """Return a workload that starts a rollout when it is applied."""
     template = replace(workload.spec.template, kschedctl_digest=CHANGED_DIGEST)
     return replace(workload, spec=replace(workload.spec, template=template))

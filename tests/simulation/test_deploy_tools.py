@@ -208,3 +208,89 @@ def test_pruned_namespace_takes_its_pods_unless_the_release_uses_it(prune, names
         namespaces[:1], [web() | {"metadata": {"name": "web", "namespace": namespace}}], [*OLD, *namespaces]
     )
     assert (code, caveats(report)) == expected
+
+
+FORCE = {f"{FLUX}force": "enabled"}
+REPLACE = {f"{ARGO}sync-options": "Replace=true,Force=true"}
+
+
+@pytest.mark.parametrize(
+    "annotations", [FORCE, REPLACE, {f"{ARGO}sync-options": "Force=true"}, {f"{ARGO}hook": "Sync"}]
+)
+@pytest.mark.parametrize(("cpu", "expected"), [("2", 0), ("9", 1)])
+def test_changed_job_runs_again_if_its_tool_replaces_it(ask, annotations, cpu, expected):
+    code, report = ask(SIMULATE, cluster=[*CLUSTER, job("1") | COMPLETE], chart=[annotated(job(cpu), annotations)])
+    assert (code, scheduled(report), caveats(report)) == (expected, {"migrate": 1 - expected}, [])
+
+
+@pytest.mark.parametrize("annotations", [{}, {f"{ARGO}sync-options": "Replace=true"}])
+def test_changed_job_is_otherwise_rejected_and_must_fit_if_that_is_allowed(ask, annotations):
+    files = {"cluster": [*CLUSTER, job("1") | COMPLETE], "chart": [annotated(job("9"), annotations)]}
+    assert "apply-rejected" in caveats(ask(SIMULATE, **files)[1])
+    assert ask(f"{SIMULATE} --allow-caveat apply-rejected")[0] == 1
+
+
+@pytest.mark.parametrize(("annotations", "expected"), [(FORCE, 0), (REPLACE, 1)])
+def test_unchanged_job_runs_again_only_if_it_is_always_replaced(ask, annotations, expected):
+    cluster = [*CLUSTER, job("9") | COMPLETE]
+    assert ask(SIMULATE, cluster=cluster, chart=[annotated(job("9"), annotations)])[0] == expected
+
+
+@pytest.mark.parametrize(
+    ("option", "value", "cluster", "expected"),
+    [("reconcile", "disabled", CLUSTER, 0), ("ssa", "IfNotPresent", RUNNING, 0), ("ssa", "IfNotPresent", CLUSTER, 1)],
+)
+def test_flux_does_not_apply_excluded_objects(ask, option, value, cluster, expected):
+    assert ask(SIMULATE, cluster=cluster, chart=[annotated(web(9), {FLUX + option: value})])[0] == expected
+
+
+def bundle(api_version, kind, **spec):
+    return {
+        "apiVersion": api_version,
+        "kind": kind,
+        "metadata": {"name": "shop", "namespace": "default"},
+        "spec": spec,
+    }
+
+
+def labeled(obj, labels, **metadata):
+    return obj | {"metadata": obj["metadata"] | {"labels": labels} | metadata}
+
+
+HELM_RELEASE = ("helm.toolkit.fluxcd.io/v2", "HelmRelease")
+KUSTOMIZATION = ("kustomize.toolkit.fluxcd.io/v1", "Kustomization")
+APPLICATION = ("argoproj.io/v1alpha1", "Application")
+INSTANCE = {"app.kubernetes.io/instance": "shop"}
+CHART = INSTANCE | {"app.kubernetes.io/managed-by": "Helm"}
+CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
+
+
+@pytest.mark.parametrize(
+    ("resource", "other", "is_rendered"),
+    [
+        (bundle(*HELM_RELEASE), web(), False),
+        (bundle(*HELM_RELEASE), labeled(web(), CHART), True),
+        (bundle(*HELM_RELEASE), labeled(CONFIG_MAP, CHART), True),
+        (bundle(*HELM_RELEASE), labeled(web(), INSTANCE), False),
+        (bundle(*HELM_RELEASE), labeled(CONFIG_MAP, CHART, namespace="other"), False),
+        (bundle(*HELM_RELEASE, releaseName="store"), labeled(web(), CHART), False),
+        (bundle(*HELM_RELEASE, suspend=True), web(), True),
+        (labeled(bundle(*HELM_RELEASE), CHART), web(), False),
+        (bundle(*HELM_RELEASE) | {"spec": "text"}, web(), False),
+        (bundle(*KUSTOMIZATION, path="./"), web(), False),
+        (bundle(*KUSTOMIZATION), labeled(web(), {f"{FLUX}name": "shop"}), True),
+        (bundle(*APPLICATION), annotated(web(), {f"{ARGO}tracking-id": "shop:apps/Deployment:default/web"}), True),
+        (bundle(*APPLICATION), annotated(web(), {f"{ARGO}tracking-id": "shop2:apps/Deployment:default/web"}), False),
+        (bundle("argoproj.io/v1alpha1", "ApplicationSet"), labeled(web(), CHART), False),
+    ],
+)
+def test_resource_is_unknown_unless_its_rendered_objects_are_in_the_input(ask, resource, other, is_rendered):
+    report = ask(SIMULATE, cluster=CLUSTER, chart=[resource, other, deployment("api", 0)])[1]
+    assert caveats(report) == ([] if is_rendered else ["not-rendered"])
+
+
+@pytest.mark.parametrize(("spec", "expected"), [({}, []), ({"patches": [{}]}, ["not-rendered"])])
+def test_files_of_its_directory_render_a_kustomization_without_patches(ask, tmp_path, spec, expected):
+    (tmp_path / "apps/shop").mkdir(parents=True)
+    files = {"cluster": CLUSTER, "chart": [bundle(*KUSTOMIZATION, path="./apps/shop", **spec)], "apps/shop/web": web()}
+    assert caveats(ask(f"{SIMULATE} -f apps/shop", **files)[1]) == expected

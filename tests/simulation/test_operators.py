@@ -176,7 +176,7 @@ def test_argo_rollout_workload_ref_uses_the_deployment_template(ask):
 @pytest.mark.parametrize(
     ("name", "running", "owner", "has_caveat"),
     [
-        ("rollout", "x-abc", "Rollout/x", True),
+        ("rollout", "x-abc", "Rollout/x", False),
         ("postgres", "x-1", "Cluster/x", False),
         ("postgres", "x-7", "Cluster/x", True),
         ("alertmanager", "alertmanager-x-0", "StatefulSet/alertmanager-x", False),

@@ -12,6 +12,7 @@ from kschedctl.objects.kinds import KINDS, may_create_pods
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.products.bundles import bundle_kind
 from kschedctl.products.podless_kinds import creates_no_pods
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
@@ -50,7 +51,7 @@ def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
     if unevaluated_kind_texts := [
         f"{object_count} {kind} ({api_version})"
         for (api_version, kind), object_count in sorted(manifests.release.skipped_counts.items())
-        if _may_create_pods(api_version, kind)
+        if _may_create_pods(api_version, kind) and not bundle_kind(api_version, kind)
         if not any(
             known_kind.is_add_on and known_kind.kind == kind and known_kind.is_in_group_of(api_version)
             for known_kind in KINDS
@@ -106,8 +107,8 @@ def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
         # A pod that has a template of its own, such as a database instance, is replaced one for one.
         if any(pod.full_name not in template_names for pod in store.descendant_pods(owner)):
             message = (
-                f"the running pods of {owner} were replaced all at once; "
-                f"its operator's handling of {format_names(unmodeled_fields)} is not simulated"
+                f"{owner} has running pods, and its operator's handling of {format_names(unmodeled_fields)} "
+                "during an update is not simulated"
             )
             yield CUSTOM_ROLLOUT.finding(message, [owner])
     if templates:

@@ -36,7 +36,7 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.helm_hooks import ignored_hooks, is_hook
+from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
@@ -82,7 +82,6 @@ RUNTIME_CLASS_MISSING = register(
 )
 
 _BUILT_IN_NAMESPACES: Final = frozenset(("default", "kube-system", "kube-public", "kube-node-lease"))
-_ARGO_HOOK: Final = "argocd.argoproj.io/hook"
 
 
 @runs_on(AppliedObjects)
@@ -236,6 +235,7 @@ class _ManifestValidator:
         self._gates = applied_objects.cluster.session.admission.context.gates
         self._documents = applied_objects.release.documents_by_id()
         self._is_old_snapshot = bool(applied_objects.cluster.unstored)
+        self._release = Release(manifests, objects)
         self._ignored_hook_ids = ignored_hook_ids = ignored_hooks(manifests, objects)
         self._is_input_partial = Namespace in applied_objects.cluster.gaps or any(
             header.redacted or any(note.code in PARTIAL_INPUT for note in header.notes)
@@ -271,9 +271,7 @@ class _ManifestValidator:
                 if id(document.get("spec")) in checked_pod_specs:  # the input reader shares equal specs
                     continue
                 checked_pod_specs.add(id(document.get("spec")))
-            is_recreated = (
-                isinstance(api_object, Pod) or is_hook(api_object) or _ARGO_HOOK in api_object.metadata.annotations
-            )
+            is_recreated = isinstance(api_object, Pod) or self._release.may_recreate(api_object)
             live = None if is_recreated else self._live_store.all(type(api_object)).get(object_key(api_object))
             problems = manifest_problems(api_object, document, live, self._gates) if document else []
             if live is not None:

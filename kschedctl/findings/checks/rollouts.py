@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
-from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.template_digest import ROLLOUT_KINDS, UNKNOWN_DIGEST
@@ -21,6 +21,7 @@ from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.replica_sets import with_changed_template
 from kschedctl.workloads.revisions import outdated_pods
+from kschedctl.workloads.workload import user_facing_key
 
 if TYPE_CHECKING:
     from kschedctl.whatif.simulate import SimulationResult
@@ -124,7 +125,8 @@ def possible_rollouts(settled_cluster: SettledCluster) -> Iterator[Finding]:
         return
     manifests = [
         with_changed_template(api_object)
-        if isinstance(api_object, ROLLOUT_KINDS) and workload_key(api_object) in maybe_changed_keys
+        if isinstance(api_object, (*ROLLOUT_KINDS, ReplicaSet))
+        and maybe_changed_keys & {workload_key(api_object), user_facing_key(api_object)}
         else api_object
         for api_object in result.spec.manifests
     ]

@@ -8,9 +8,9 @@ from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.daemon_set import DaemonSetController
 from kschedctl.simulation.controllers.fargate import FargateScheduler
 from kschedctl.simulation.controllers.gate_owners import GateOwners
-from kschedctl.simulation.controllers.helm import HelmController
 from kschedctl.simulation.controllers.horizontal_autoscaler import HorizontalAutoscaler
 from kschedctl.simulation.controllers.persistent_volume import PersistentVolumeController
+from kschedctl.simulation.controllers.release import ReleaseController
 from kschedctl.simulation.controllers.service_load_balancer import ServiceLoadBalancer
 from kschedctl.simulation.controllers.stateful_set import StatefulSetClaimController
 from kschedctl.simulation.controllers.workloads import WorkloadController
@@ -18,7 +18,7 @@ from kschedctl.simulation.controllers.workloads import WorkloadController
 CONTROLLERS: Final[list[type[Controller]]] = [
     DaemonSetController,
     HorizontalAutoscaler,
-    HelmController,
+    ReleaseController,
     ServiceLoadBalancer,
     WorkloadController,
     StatefulSetClaimController,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from kschedctl.objects.apps import CronJob, Job
+from kschedctl.objects.apps import CronJob, Job, ReplicaSet
 from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, ResourceQuota
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.kinds import object_key
@@ -18,11 +18,13 @@ from kschedctl.products.deploy_tools import Phase
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload
 from kschedctl.simulation.apply import apply_object, delete_old_pods, delete_workload
 from kschedctl.simulation.controllers.controller import Controller
+from kschedctl.simulation.controllers.staged_rollout import apply_staged_workload
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import remove_nodes
 from kschedctl.simulation.pvc_binding import resolve_storage_class
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.sources.embedded_template import staged_strategy
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, expand, workload_key
 from kschedctl.workloads.release import Release, ReleaseStep, is_hook
 from kschedctl.workloads.workload import user_facing_key
@@ -59,8 +61,10 @@ def install_release(
         is_recreated = isinstance(obj, WORKLOAD_TYPES) and release.recreates(obj)
         if is_recreated and isinstance(obj, Job) and (old_job := api_state.ownership.workload(workload_key(obj))):
             delete_workload(api_state, old_job)
-        if not (api_state.release_steps and isinstance(obj, _APPLIED_IN_THEIR_STEP)):
-            is_rolling = rollout_mode is RolloutMode.ROLLING
+        is_rolling = rollout_mode is RolloutMode.ROLLING
+        if isinstance(obj, ReplicaSet) and is_rolling and not is_recreated and (strategy := staged_strategy(obj)):
+            apply_staged_workload(api_state, obj, strategy)
+        elif not (api_state.release_steps and isinstance(obj, _APPLIED_IN_THEIR_STEP)):
             apply_object(api_state, obj, RolloutMode.RECREATE if is_recreated and is_rolling else rollout_mode)
 
 
@@ -224,7 +228,11 @@ class ReleaseController(Controller):
             ):
                 keeps_pods = applied_workload.rollout is RolloutMode.ROLLING and not applied_workload.rolls
                 pods = expand(workload, nodes=api_state.nodes, taken=api_state.pod_names_in(obj.namespace)).pods
-                pods = pods[len(api_state.pods_of(workload)) if keeps_pods else 0 :]
+                pods = pods[
+                    len(api_state.descendant_pods(user_facing_key(obj)) or api_state.pods_of(workload))
+                    if keeps_pods
+                    else 0 :
+                ]
             for pod in pods:
                 yield TrackedPod(pod, None, user_facing_key(obj), PodOrigin.NEW, blocked=reason)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.pod import Pod
 from kschedctl.products.platforms import FARGATE_SCHEDULER
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
@@ -13,11 +13,13 @@ from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.daemon_set import DaemonSetRollout
 from kschedctl.simulation.controllers.deployment import DeploymentRollout
 from kschedctl.simulation.controllers.rollout import RecreateRollout, WorkloadRollout
+from kschedctl.simulation.controllers.staged_rollout import start_staged_rollout
 from kschedctl.simulation.controllers.stateful_set import StatefulSetRollout
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.replica_sets import scale_proportionally
 from kschedctl.simulation.replicas import condemned_pods, create_expansion, create_missing_pods, delete_surplus_pods
+from kschedctl.sources.embedded_template import staged_strategy
 from kschedctl.workloads import Expansion, Workload, WorkloadKey, expand, workload_key
 from kschedctl.workloads.deployment import is_rolling_update
 from kschedctl.workloads.paused_deployments import is_paused
@@ -96,6 +98,10 @@ class WorkloadController(Controller):
     def _sync_applied_workload(
         self, api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload
     ) -> None:
+        strategy = staged_strategy(workload) if applied_workload.rollout is RolloutMode.ROLLING else None
+        if strategy is not None and isinstance(workload, ReplicaSet):
+            self.rollouts += filter(None, [start_staged_rollout(api_state, workload, strategy)])
+            return
         old_pods = (
             api_state.pods_of(workload)
             if applied_workload.rolls

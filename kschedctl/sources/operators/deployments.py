@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.sources.embedded_template import EmbeddedTemplate
+from kschedctl.objects.apps import RollingUpdateDeployment
+from kschedctl.sources.embedded_template import EmbeddedTemplate, StagedStrategy
 from kschedctl.sources.operators.custom_field import CustomField
 from kschedctl.sources.operators.templates import template_at
 
@@ -24,7 +26,47 @@ def rollout(resource: CustomField) -> Iterator[EmbeddedTemplate]:
             pod_template = replace(pod_template, unmodeled=workload_ref.paths_in_use("scaleDown"))
     else:
         pod_template = template_at(spec["template"], replicas)
-    yield replace(pod_template, unmodeled_update=spec.paths_in_use("strategy"))
+    canary, blue_green = spec["strategy"]["canary"], spec["strategy"]["blueGreen"]
+    settings = blue_green or canary
+    if not settings:
+        yield pod_template
+        return
+    preview = blue_green["previewReplicaCount"]
+    roles = ("active", "preview", "canary", "stable")
+    strategy = replace(
+        StagedStrategy(((0, preview.count()),) if preview else ()) if blue_green else _canary_strategy(canary),
+        avoids_stable_pods=bool(settings["antiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]),
+        added_labels=tuple(str(key) for role in roles for key in settings[f"{role}Metadata"]["labels"].mapping()),
+        has_replicas=bool(spec["replicas"]),
+    )
+    experiments = tuple(path for step in canary["steps"].entries() for path in step.paths_in_use("experiment"))
+    yield replace(pod_template, strategy=strategy, unmodeled_update=experiments)
+
+
+def _canary_strategy(canary: CustomField) -> StagedStrategy:
+    """Read the steps as GetCanaryReplicasOrWeight does. `setCanaryScale` needs traffic routing, and lasts."""
+    routing = canary["trafficRouting"]
+    max_weight = routing["maxTrafficWeight"].count(100) or 100
+    weight, scale, steps = 0, CustomField(None), []
+    for step in canary["steps"].entries():
+        weight = min(step["setWeight"].count(weight), max_weight)
+        if routing and (new_scale := step["setCanaryScale"]):
+            scale = CustomField(None) if new_scale["matchTrafficWeight"].flag() else new_scale
+        fixed_size = scale["replicas"].count() if scale["replicas"] else None
+        steps.append((min(scale["weight"].count(weight), max_weight) if fixed_size is None else 0, fixed_size))
+    if routing:
+        shrinks_stable, min_pods = canary["dynamicStableScale"].flag(), canary["minPodsPerReplicaSet"].count(0)
+        return StagedStrategy(tuple(steps), max_weight, None, shrinks_stable, min_pods)
+    limits = RollingUpdateDeployment(
+        max_unavailable=_limit(canary["maxUnavailable"]), max_surge=_limit(canary["maxSurge"])
+    )
+    return StagedStrategy(tuple(steps), max_weight, limits)
+
+
+def _limit(field: CustomField) -> int | str | None:
+    if isinstance(field.value, str) and re.fullmatch(r"[0-9]{1,9}%?", field.value):
+        return f"{field.value.removesuffix('%')}%"  # the controller reads any string as a percentage
+    return field.count() if field else None
 
 
 def clone_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:

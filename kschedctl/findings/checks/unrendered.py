@@ -1,0 +1,119 @@
+"""A check for HelmReleases, Kustomizations and Applications whose manifests are not in the input."""
+
+from __future__ import annotations
+
+import shlex
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from pathlib import PurePosixPath
+from string import Formatter
+from typing import TYPE_CHECKING, Any
+
+from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import AppliedObjects
+from kschedctl.objects.phrases import format_names
+from kschedctl.products.bundles import BundleKind, bundle_kind
+from kschedctl.simulation.stages import Stage
+from kschedctl.sources.provenance import SkippedObject
+from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.workloads import WorkloadKey
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.manifests import ManifestSet
+
+NOT_RENDERED = register(
+    "not-rendered",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "A HelmRelease, Flux Kustomization or Argo CD Application is in the manifests, but its rendered objects are not.",
+    "the objects of {} are not in the input",
+    "Render them, and pass the result with -f",
+)
+
+
+@runs_on(AppliedObjects)
+def unrendered_bundles(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report, kind by kind, the resources whose pods are not counted because nothing was rendered from them."""
+    bundles_by_kind: dict[str, list[_Bundle]] = defaultdict(list)
+    rendered_objects = None
+    for skipped in manifests.release.skipped_objects:
+        if (row := bundle_kind(skipped.api_version, skipped.kind)) and not mapping_at(skipped.data, "spec").get(
+            "suspend"
+        ):
+            rendered_objects = rendered_objects or _RenderedObjects(manifests.release)
+            if not rendered_objects.include(bundle := _Bundle(row, skipped)):
+                bundles_by_kind[row.kind].append(bundle)
+    for bundles in bundles_by_kind.values():
+        first, keys = bundles[0], [bundle.key for bundle in bundles]
+        command = first.text(first.row.commands, quote=shlex.quote)
+        yield NOT_RENDERED.finding(
+            f"pods of {format_names(list(map(str, keys)))} are not counted; "
+            f"render {'it' if len(keys) == 1 else 'the first'} with: {command}",
+            keys,
+            place=first.skipped.place,
+        )
+
+
+class _Bundle:
+    def __init__(self, row: BundleKind, skipped: SkippedObject) -> None:
+        self.row, self.skipped, self._fields = row, skipped, dict(skipped.data)
+        self._fields |= {"release": self.text(row.release_names), "namespace": self.text(row.namespaces)}
+        self.namespace = self._fields["namespace"]
+        self.key = WorkloadKey(row.kind, self.text(["{metadata[namespace]}"]), self.text(["{metadata[name]}"]))
+
+    def text(self, templates: Iterable[str], quote: Callable[[str], str] = str) -> str:
+        """Fill in the first template whose fields are all set."""
+        for template in templates:
+            parts = [(text, name and self._field(name)) for text, name, _, _ in Formatter().parse(template)]
+            if all(value != "" for _, value in parts):
+                return "".join(text + (quote(value) if value else "") for text, value in parts)
+        return ""
+
+    def _field(self, name: str) -> str:
+        *parents, last = name.replace("]", "").split("[")
+        mapping: Mapping[str, Any] = self._fields
+        for parent in parents:
+            mapping = mapping_at(mapping, parent)
+        return str(mapping.get(last) or "")
+
+
+class _RenderedObjects:
+    """The labels, annotations and files of the manifests."""
+
+    def __init__(self, release: ManifestSet) -> None:
+        self._by_sign: dict[tuple[str, str], list[tuple[Mapping[str, Any], object, SkippedObject | None]]] = {}
+        # As written: a chart often leaves the namespace to its installer.
+        for obj in release.raw_input.objects if release.raw_input else ():
+            self._add({**obj.metadata.labels, **obj.metadata.annotations}, obj.metadata.namespace, None)
+        for skipped in release.skipped_objects:
+            metadata = mapping_at(skipped.data, "metadata")
+            signs = {**mapping_at(metadata, "labels"), **mapping_at(metadata, "annotations")}
+            self._add(signs, metadata.get("namespace"), skipped)
+        self._paths = {f"/{PurePosixPath(place.file or '')}/" for place in release.source_locations}
+
+    def _add(self, signs: Mapping[str, Any], namespace: object, skipped: SkippedObject | None) -> None:
+        for key, value in signs.items():
+            if isinstance(value, str):
+                self._by_sign.setdefault((key, "".join(value.partition(":")[:2])), []).append(
+                    (signs, namespace, skipped)
+                )
+
+    def include(self, bundle: _Bundle) -> bool:
+        """Return whether some object comes from a bundle."""
+        for sign in bundle.row.signs:
+            first_pair, *other_pairs = ((key, bundle.text([value])) for key, value in sign.items())
+            for signs, namespace, skipped in self._by_sign.get(first_pair, ()):
+                is_elsewhere = bool(namespace and bundle.namespace) and namespace != bundle.namespace
+                if (
+                    skipped is not bundle.skipped
+                    and not is_elsewhere
+                    and all(signs.get(k) == v for k, v in other_pairs)
+                ):
+                    return True
+        directory = PurePosixPath(bundle.text([bundle.row.directory]).lstrip("/"))
+        return (
+            bool(directory.parts)
+            and not bundle.text(bundle.row.transforms)
+            and any(f"/{directory}/" in path for path in self._paths)
+        )
