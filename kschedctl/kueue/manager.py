@@ -10,6 +10,8 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final, Protocol, TypeVar
 
+from msgspec.structs import replace
+
 from kschedctl.kueue.cycle import Entry, EntryStatus, process_entries
 from kschedctl.kueue.flavor_assigner import Assignment, FlavorAssigner
 from kschedctl.kueue.pending_queue import PendingQueue
@@ -100,6 +102,16 @@ class QueueManager:
     def local_queue(self, source: KueueWorkload) -> LocalQueue | None:
         """Return the LocalQueue that a Workload names, if it exists."""
         return self.objects.find(LocalQueue, source.spec.queue_name, source.namespace)
+
+    def pods_that_fit(self, workload: WorkloadInfo) -> int:
+        """Return how many pods of a Workload with one pod set fit the unused quota, if that is why it waits."""
+        queue, source = self.queues.get(workload.cluster_queue), workload.source
+        if queue is None or workload.assigned or not workload.waiting.problems or len(source.spec.pod_sets) != 1:
+            return 0
+        spec = replace(source.spec, pod_sets=(replace(source.spec.pod_sets[0], min_count=1),))
+        smaller = WorkloadInfo(replace(source, spec=spec), self.pod_resources, self._now)
+        assignment = FlavorAssigner(smaller, queue, may_preempt=False).get_initial_assignments()
+        return 0 if assignment.waiting else assignment.pod_sets[0].count
 
     def settle(self) -> None:
         """Run cycles until nothing changes. Trees share no quota, so each runs by itself."""

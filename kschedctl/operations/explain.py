@@ -172,10 +172,14 @@ def explain_request(
         and is_not_started(evaluation_request.pod.pod)
     ):
         return explain_bound(evaluation_request.cluster, [evaluation_request.pod])[0]
+    kueue = evaluation_request.kueue_decision()
+    if kueue is not None and not kueue.admitted:
+        search_limits = None  # no change to the nodes helps, and removing Kueue's gate would bypass the quota
     if (scale_up := evaluation_request.simulate_scale_up()) is None:
-        return _explain(
+        explanation = _explain(
             evaluation_request, search_limits, fix_costs, detail_nodes, with_node_capacities=with_node_capacities
         )
+        return msgspec.structs.replace(explanation, kueue=kueue)
     with scale_up.new_nodes_applied():
         explanation = _explain(
             evaluation_request,
@@ -189,7 +193,7 @@ def explain_request(
         explanation.suggestions if search_limits is None else scale_up.merge_fixes(explanation.suggestions)
     )
     return msgspec.structs.replace(
-        explanation, cluster=scale_up.summarize(explanation.cluster), suggestions=suggested_fixes
+        explanation, cluster=scale_up.summarize(explanation.cluster), suggestions=suggested_fixes, kueue=kueue
     )
 
 

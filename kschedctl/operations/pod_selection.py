@@ -29,11 +29,13 @@ from kschedctl.reports.explain.pending_overview import (
     summarize_invalid_pod,
 )
 from kschedctl.reports.explain.recorded_event import compare_with_recorded
+from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadSummary
 from kschedctl.reports.summaries import pod_summary, with_caveats, workload_summary
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
+from kschedctl.simulation.controllers.kueue import KueueController
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.evaluation.candidates import build_candidates, candidates_from_manifests, one_per_daemon_set
@@ -121,6 +123,15 @@ class PodEvaluationRequest(Struct, frozen=True):
             if _recorded_message(equivalent_pod) not in (None, recorded_message)
         ]
         return compare_with_recorded(recorded_message, decision.event, differing_pods)
+
+    def kueue_decision(self) -> KueueDecision | None:
+        """Return Kueue's decision for the pod's workload, or None if it is in no queue."""
+        metadata = self.pod.metadata if isinstance(self.pod, Pod) else self.pod.pod.metadata
+        if not KueueController.selects_in(metadata, self.cluster.session.cluster.objects):
+            return None
+        from kschedctl.operations.queue_decisions import decision_for_pod  # most clusters have no Kueue
+
+        return decision_for_pod(self.cluster, self.pod)
 
     def simulate_scale_up(self) -> PodScaleUp | None:
         """Run the node autoscalers for the pod. Return None if there are none and none were requested."""

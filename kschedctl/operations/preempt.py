@@ -88,11 +88,12 @@ def preempt_pod(cluster: Cluster, pod: Pod | PodRecord, place: Place | None = No
 
 def evaluate_preemption(evaluation_request: PodEvaluationRequest, *, rooms: bool = True) -> Preemption:
     """Evaluate preemption for one pod. `rooms` includes every node's capacity in the report."""
+    kueue = evaluation_request.kueue_decision()
     if not evaluation_request.cluster.autoscales or (scale_up := evaluation_request.simulate_scale_up()) is None:
-        return _preempt(evaluation_request, with_node_capacities=rooms)
+        return replace(_preempt(evaluation_request, with_node_capacities=rooms), kueue=kueue)
     with scale_up.new_nodes_applied():
         report = _preempt(evaluation_request, with_node_capacities=rooms)
-    return replace(report, cluster=scale_up.summarize(report.cluster, with_victims=True))
+    return replace(report, cluster=scale_up.summarize(report.cluster, with_victims=True), kueue=kueue)
 
 
 def _preempt(evaluation_request: PodEvaluationRequest, *, with_node_capacities: bool) -> Preemption:

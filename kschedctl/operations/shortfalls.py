@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
-from kschedctl.objects.apps import CronJob
+from kschedctl.objects.apps import CronJob, Job
+from kschedctl.objects.kueue import KueueWorkload, is_queued
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_bound, explain_request
@@ -26,6 +28,9 @@ from kschedctl.simulation.records import Records
 from kschedctl.whatif.shortfalls import Shortfall, desired_count, find_shortfalls
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
+
+if TYPE_CHECKING:
+    from kschedctl.operations.queue_decisions import WaitingWorkload
 
 _MAX_REPORTS = 3
 
@@ -51,6 +56,8 @@ def explain_missing_first(
             )
             yield from map(explain, stuck.pending)
             yield from (report for report in stuck.reports if report.shortfall is not None)
+            if any(report.kueue for report in stuck.reports):
+                continue  # one more pod would wait for the same reason
         yield explain(request)
 
 
@@ -83,7 +90,14 @@ class StuckWorkloads:
         bound_pods = [pod for pod in cluster.session.loaded_pods if is_not_started(pod.pod) and self._is_selected(pod)]
         bound_names = {pod.full_name for pod in bound_pods}
         shortfall_by_pod, groups = {}, dict[object, list[Shortfall]]()
+        queued = self._queued_workloads()
+        queued_keys = {workload.key for workload in queued}
         for shortfall in self._shortfalls:
+            if shortfall.reason.code == "job-suspended" and queued_keys & {
+                shortfall.reason.blocker,
+                shortfall.workload,
+            }:
+                continue
             if shortfall.reason.code != "rollout-stuck" and {pod.full_name for pod in shortfall.pods} & bound_names:
                 shortfall_by_pod[shortfall.pods[0].full_name] = self._report([shortfall])
             else:
@@ -99,7 +113,21 @@ class StuckWorkloads:
             )
             not_started = replace(report.not_started, starting=is_new and stuck_report is None)
             bound_reports.append(replace(report, not_started=not_started, shortfall=stuck_report))
-        return [*map(self._explanation, groups.values()), *bound_reports]
+        return [*map(self._explanation, groups.values()), *map(self._queued_explanation, queued), *bound_reports]
+
+    def _queued_workloads(self) -> list[WaitingWorkload]:
+        objects = self.cluster.session.cluster.objects
+        if not objects.has_any(KueueWorkload) and not any(map(is_queued, objects.all(Job).values())):
+            return []
+        from kschedctl.operations.queue_decisions import waiting_workloads  # most clusters have no Kueue
+
+        return list(waiting_workloads(self.cluster, self._namespace, self._workload))
+
+    def _queued_explanation(self, workload: WaitingWorkload) -> Explanation:
+        shortfall = Shortfall(workload.key, workload.reason, workload.pods, is_certain=workload.is_certain)
+        report = self._explanation([shortfall])
+        caveats = (caveat_of(finding, self.cluster.allowed_caveats) for finding in workload.findings)
+        return replace(report, cluster=with_caveats(report.cluster, *caveats), kueue=workload.decision)
 
     def _report(self, shortfalls: Sequence[Shortfall]) -> ShortfallReport:
         count = sum(shortfall.count for shortfall in shortfalls)

@@ -24,6 +24,7 @@ from kschedctl.kueue.workload_info import AssignedPodSet, WorkloadInfo
 from kschedctl.objects.apps import Job
 from kschedctl.objects.go_semantics import parse_int
 from kschedctl.objects.kueue import (
+    KUEUE_GROUP,
     POD_GROUP_LABEL,
     POD_GROUP_SIZE,
     POD_SET_LABEL,
@@ -55,7 +56,7 @@ from kschedctl.workloads.queued_jobs import QueuedJob, queued_job
 
 _GROUP_LABEL: Final = "kschedctl.dev/group"
 _CONFIGURATION_KINDS: Final = (ClusterQueue, LocalQueue, Cohort, ResourceFlavor)
-RECORDED_WAIT: Final = "kueue-recorded"
+RECORDED_WAIT: Final = "kueue-recorded-status"
 """The code of a hold that only the Workload's status explains."""
 
 
@@ -82,6 +83,7 @@ class QueueAdmission:
         self._allowance: dict[tuple[WorkloadInfo, str], set[Key]] = {}
         """For each pod set that was admitted with fewer pods, the pods that were let through."""
         self._copy_limits: dict[WorkloadInfo, BlockReason] = {}
+        self._arrivals: dict[WorkloadInfo, WorkloadKey] = {}
         self._outdated: set[Key] = set()
         """The jobs whose Workloads were deleted because the jobs changed."""
         self._stopped_pods: list[Pod] = []
@@ -101,6 +103,13 @@ class QueueAdmission:
         if _GROUP_LABEL not in workload.source.metadata.labels:
             for owner in workload.source.metadata.owner_references:
                 self._by_owner[WorkloadKey(owner.kind, workload.source.namespace, owner.name)] = workload
+
+    @property
+    def depends_on_order(self) -> bool:
+        """Whether several jobs arrived in one cohort, so that another order could give them other flavors or none."""
+        queues = self.manager.queues
+        jobs = {(queues[w.cluster_queue].root, key) for w, key in self._arrivals.items() if w.cluster_queue in queues}
+        return len(jobs) > len({root for root, _ in jobs})
 
     def workload_of(self, pod: Pod, job: QueuedJob | None = None) -> WorkloadInfo | None:
         """Return the Workload of a pod, if there is one."""
@@ -125,15 +134,8 @@ class QueueAdmission:
         if (workload := self.workload_of(pod, job)) is None:
             return (self._refused.get(self._workload_key(job)) if job else None) or pod
         self.decided[workload] = None
-        if workload.assigned is None:
-            # Fair sharing may well admit it, so the verdict is an unknown unless the cluster shows otherwise.
-            queue = self.manager.queues.get(workload.cluster_queue)
-            is_open = workload.waiting.code.is_temporary and not (self._is_recorded(workload) or self._max_copies)
-            return (
-                pod if is_open and queue and fair_sharing_evidence(self.manager, queue) else self.hold_reason(workload)
-            )
-        if status := self.contradicting_record(workload):
-            return BlockReason(Stage.HOLD, RECORDED_WAIT, blocking_object(workload), status)
+        if reason := self.hold_reason(workload):
+            return pod if self._may_share_fairly(workload) else reason
         if self.manager.evicted:
             return BlockReason(
                 Stage.HOLD, "kueue-preempting", blocking_object(workload), "its victims are terminating"
@@ -148,8 +150,17 @@ class QueueAdmission:
             allowed.add(pod_key(pod))
         return self._with_flavors(pod, workload, pod_set)
 
-    def hold_reason(self, workload: WorkloadInfo) -> BlockReason:
-        """Return why a Workload without quota waits."""
+    def _may_share_fairly(self, workload: WorkloadInfo) -> bool:
+        """Return whether fair sharing may admit a new workload that waits here. A check then reports an unknown."""
+        queue = self.manager.queues.get(workload.cluster_queue)
+        is_open = workload.waiting.code.is_temporary and not (self._is_recorded(workload) or self._max_copies)
+        return is_open and queue is not None and bool(fair_sharing_evidence(self.manager, queue))
+
+    def hold_reason(self, workload: WorkloadInfo) -> BlockReason | None:
+        """Return why a Workload waits, or None if it is admitted."""
+        if workload.assigned is not None:
+            status = self.contradicting_record(workload)
+            return BlockReason(Stage.HOLD, RECORDED_WAIT, blocking_object(workload), status) if status else None
         text = describe_wait(self.manager, workload)
         if workload.preemptions and workload not in self.manager.endless:
             text = f"preempted by {owner_key(workload.preemptions[-1].by.source)}; {text}"
@@ -189,6 +200,7 @@ class QueueAdmission:
             stale = {label for flavor in flavors.values() for label in flavor.spec.node_labels.items()}
             selector = {k: v for k, v in spec.node_selector.items() if k in own_keys or (k, v) not in stale}
             spec = replace(spec, node_selector=selector)
+        spec = replace(spec, scheduling_gates=tuple(g for g in spec.scheduling_gates if KUEUE_GROUP not in g.name))
         spec = with_flavors(spec, (flavors[name] for name in pod_set.flavors.values() if name in flavors))
         return pod if spec == pod.spec else replace(pod, spec=spec)
 
@@ -251,7 +263,8 @@ class QueueAdmission:
         elif self._max_copies and (job.owner.kind != "Pod" or job.group):
             self._submit_largest(source, job)
         else:
-            self._index(self.manager.add(source))
+            self._index(workload := self.manager.add(source))
+            self._arrivals[workload] = job.display_key
 
     def _submit_largest(self, source: KueueWorkload, job: QueuedJob) -> None:
         """Submit the job with as many copies of the requested pods as Kueue admits at once."""
@@ -276,7 +289,7 @@ class QueueAdmission:
         @cache
         def probe(size: int) -> BlockReason | None:
             workload = submit(size)
-            reason = self.hold_reason(workload) if workload.assigned is None else None
+            reason = self.hold_reason(workload)
             self.manager.remove(workload)
             return reason
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from kschedctl.errors import EndlessError
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
@@ -115,7 +116,8 @@ def slack_of(simulator: Simulator) -> float:
     api_state, informer = simulator.api_state, simulator.informer
     if api_state.immediate_volumes.open_classes or api_state.scale_up.nodes or informer.pod_creation.had_contention:
         return 0
-    return simulator.measure_slack().slack
+    admission = admission_of(simulator.controllers)
+    return 0 if admission is not None and admission.depends_on_order else simulator.measure_slack().slack
 
 
 def tightest(slack_by_question: Iterable[tuple[float, Question]]) -> tuple[Question, ...]:

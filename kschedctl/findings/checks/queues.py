@@ -13,13 +13,14 @@ from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.kueue import ClusterQueue, Cohort, KueueWorkload, LocalQueue, is_queued
 from kschedctl.objects.phrases import format_names, join_with_or
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
-from kschedctl.simulation.controllers.kueue import QUEUE_KINDS, KueueController
+from kschedctl.simulation.controllers.kueue import QUEUE_KINDS, KueueController, admission_of
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.job import idle_reason
 from kschedctl.workloads.queued_jobs import QueuedJob, queued_job
 
 if TYPE_CHECKING:
+    from kschedctl.kueue.unmodeled import UnmodeledFeatures
     from kschedctl.kueue.workload_info import WorkloadInfo
     from kschedctl.simulation.queue_admission import QueueAdmission
 
@@ -63,15 +64,25 @@ def queued_workloads(created: CreatedPods) -> Iterator[Finding]:
         jobs = (queued_job(pod.metadata, objects.find) for pod in pods)
         yield from _missing_kinds(created, [job for job in jobs if job is not None and not _is_running(job)])
         return
-    from kschedctl.simulation.queue_admission import try_admission  # most clusters have no Kueue
+    # Most clusters have no Kueue.
+    from kschedctl.kueue.diagnosis import owner_key
+    from kschedctl.kueue.unmodeled import UnmodeledFeatures
+    from kschedctl.simulation.queue_admission import try_admission
 
     if created.simulator is not None:
-        admission = next((c.admission for c in created.simulator.controllers if isinstance(c, KueueController)), None)
+        admission = admission_of(created.simulator.controllers)
     else:
         queued_pods = [to_api_pod(pod) for pod in pods if KueueController.selects_in(pod.metadata, objects)]
         admission = try_admission(created.session, queued_pods) if queued_pods else None
-    if admission is not None:
-        yield from admission_findings(created.cluster, admission, list(admission.decided))
+    if admission is None:
+        return
+    workloads = list(admission.decided)
+    yield from admission_findings(admission, UnmodeledFeatures(admission.manager), workloads)
+    new_workloads = [workload for workload in workloads if workload.source.status.admission is None]
+    if new_workloads and (gap := _unknown_usage(created.cluster, new_workloads)):
+        yield QUEUE_NOT_EVALUATED.finding(gap, [owner_key(workload.source) for workload in new_workloads])
+    if victims := [owner_key(w.source) for w in admission.manager.workloads.values() if w.preemptions]:
+        yield QUEUE_PREEMPTS.finding(f"Kueue preempts {format_names(list(map(str, victims)))}", victims)
 
 
 def _is_running(job: QueuedJob) -> bool:
@@ -98,13 +109,12 @@ def _missing_kinds(created: CreatedPods, jobs: Sequence[QueuedJob]) -> Iterator[
 
 
 def admission_findings(
-    cluster: ClusterInput, admission: QueueAdmission, workloads: Sequence[WorkloadInfo]
+    admission: QueueAdmission, features: UnmodeledFeatures, workloads: Sequence[WorkloadInfo]
 ) -> Iterator[Finding]:
     """Yield the findings about Kueue's decisions for some Workloads."""
     from kschedctl.kueue.diagnosis import owner_key, recorded_status
-    from kschedctl.kueue.unmodeled import UnmodeledFeatures
 
-    features, keys_by_feature = UnmodeledFeatures(admission.manager), dict[str, list[WorkloadKey]]()
+    keys_by_feature: dict[str, list[WorkloadKey]] = {}
     for workload in workloads:
         key, status = owner_key(workload.source), recorded_status(workload.source)
         suffix = f"; its Workload records: {status}" if status else ""
@@ -114,11 +124,6 @@ def admission_findings(
             yield QUEUE_DIFFERS.finding(f"{key} fits the quota according to the simulation{suffix}", [key])
     for text, keys in keys_by_feature.items():
         yield QUEUE_FEATURE.finding(f"{format_names(list(map(str, keys)), 3)}: {text}", keys)
-    new_workloads = [workload for workload in workloads if workload.source.status.admission is None]
-    if new_workloads and (gap := _unknown_usage(cluster, new_workloads)):
-        yield QUEUE_NOT_EVALUATED.finding(gap, [owner_key(workload.source) for workload in new_workloads])
-    if victims := [owner_key(w.source) for w in admission.manager.workloads.values() if w.preemptions]:
-        yield QUEUE_PREEMPTS.finding(f"Kueue preempts {format_names(list(map(str, victims)))}", victims)
 
 
 def _unknown_usage(cluster: ClusterInput, workloads: Sequence[WorkloadInfo]) -> str:

@@ -38,6 +38,7 @@ from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
 from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import explain_key_figures
+from kschedctl.reports.kueue.document import with_kueue
 from kschedctl.reports.output_media import (
     BRIEF_MEDIA,
     DEFAULT_MEDIA,
@@ -73,7 +74,7 @@ def documents(reports: Iterable[Explanation], context: DocumentContext) -> Itera
             not_started_reports.append(report)
             continue
         if report.shortfall is not None:
-            yield shortfall_document(report, report.shortfall, context)
+            yield document(report, context)
             continue
         yield document(_without_repeated_group_caveat(report, printed_caveats), context, printed_groups)
         report_count += 1
@@ -126,7 +127,7 @@ def document(
     if report.not_started is not None:
         return not_started_document([report], context)
     if report.shortfall is not None:
-        return shortfall_document(report, report.shortfall, context)
+        return with_kueue(shortfall_document(report, report.shortfall, context), report.kueue, report.cluster.caveats)
     group = report.group
     if printed_groups is not None and group is not None:
         if group in printed_groups:
@@ -144,6 +145,7 @@ def document(
         key_figures=explain_key_figures(report),
         blocks=list(_blocks(report, group, registry)),
     )
+    report_document = with_kueue(report_document, report.kueue, report.cluster.caveats)
     return with_findings(with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats)
 
 

@@ -14,6 +14,7 @@ from kschedctl.reports.explain.plugin_context import BackgroundReport
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.queue_state import QueueState
 from kschedctl.reports.free_capacity.model import NodeRoom
+from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
@@ -421,6 +422,7 @@ class Explanation(Report, frozen=True, kw_only=True):
     records: Annotated[
         list[RecordReport], doc("What components other than kube-scheduler recorded about the pod or its PVCs.")
     ] = []
+    kueue: Annotated[KueueDecision | None, doc("Kueue's decision, if the pod's workload is in a queue.")] = None
 
     @property
     def needs_preemption(self) -> bool:

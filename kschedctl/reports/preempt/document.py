@@ -23,6 +23,7 @@ from kschedctl.reports.explain.pod_group_document import group_block
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import preempt_key_figures
+from kschedctl.reports.kueue.document import with_kueue
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, SHORT_ROW_LIMITS
 from kschedctl.reports.preempt import sentences
@@ -69,6 +70,7 @@ def document(
         min_width=_WIDE_WIDTH,
         nodes=report.rooms or [NamedNode(node_name) for node_name in _node_names(report)],
     )
+    report_document = with_kueue(report_document, report.kueue, report.cluster.caveats)
     return with_findings(with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats)
 
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.free_capacity.model import NodeRoom
+from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
@@ -200,6 +201,7 @@ class Preemption(Report, frozen=True, kw_only=True):
     blocked_by: Annotated[
         BlockedBy | None, doc("For outcomes Gated and NotCreated: what keeps the pod from the scheduler.")
     ] = None
+    kueue: Annotated[KueueDecision | None, doc("Kueue's decision, if the pod's workload is in a queue.")] = None
 
     def brief(self) -> Preemption:
         """Return a copy without per-node capacity."""

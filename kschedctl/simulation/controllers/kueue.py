@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from kschedctl.objects.kueue import ClusterQueue, LocalQueue, ResourceFlavor
@@ -67,3 +68,8 @@ class KueueController(Controller):
 
             self.admission = QueueAdmission(api_state, self._max_copies)
         return self.admission
+
+
+def admission_of(controllers: Iterable[Controller]) -> QueueAdmission | None:
+    """Return the state of Kueue's admission in a simulation, if it has started."""
+    return next((c.admission for c in controllers if isinstance(c, KueueController)), None)

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects import karpenter_labels
+from kschedctl.objects import karpenter_labels, kueue
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.kinds import Kind, RedactedName
 from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
@@ -33,6 +33,7 @@ _KEPT_LABELS: Final = frozenset(
         "pod-security.kubernetes.io/enforce",
         "pod-security.kubernetes.io/enforce-version",
         "pod-template-generation",
+        kueue.PRIORITY_CLASS_LABEL,
         platforms.EKS_COMPUTE_TYPE,
         karpenter_labels.CAPACITY_TYPE,
         karpenter_labels.INITIALIZED,
@@ -42,7 +43,7 @@ _KEPT_LABELS: Final = frozenset(
     }
 )
 _LABELS_WITH_NAMES: Final = frozenset(
-    {"batch.kubernetes.io/job-name", "job-name", "statefulset.kubernetes.io/pod-name"}
+    {"batch.kubernetes.io/job-name", "job-name", "statefulset.kubernetes.io/pod-name", kueue.POD_GROUP_LABEL}
 )
 _UID_LABELS: Final = frozenset({"batch.kubernetes.io/controller-uid", "controller-uid"})
 _GENERATED_UID: Final = re.compile(r"[-0-9a-f]{32,36}")
@@ -66,6 +67,8 @@ def object_name(kind: Kind | None, name: str, redaction_scope: RedactionScope) -
         return name
     if redacted_as is RedactedName.LABEL_VALUE:
         return redaction_scope.names.value("", name)
+    if redacted_as is RedactedName.QUEUE:
+        return label_value(kueue.QUEUE_LABEL, name, redaction_scope)
     if redacted_as is RedactedName.NAMESPACE:
         return redaction_scope.names.namespace(name)
     if redaction_scope.namespace and (kind is None or kind.namespaced):
@@ -85,6 +88,10 @@ def label_value(key: str, value: str, redaction_scope: RedactionScope) -> str:
     """Return the replacement for a label value."""
     if key in _KEPT_LABELS or not value:
         return value
+    if (key, value) == (kueue.QUEUE_LABEL, kueue.DEFAULT_QUEUE):
+        return value
+    if key == kueue.POD_SET_LABEL:
+        return redaction_scope.names.text(value)
     if key in _UID_LABELS:
         return uid(value, redaction_scope)
     if key == _NAMESPACE_LABEL:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.kueue import LocalQueue, is_queued
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
@@ -188,6 +189,10 @@ class CapacityCounter:
                 apply_object(api_state, api_object, RolloutMode.RECREATE)
             else:
                 apply_without_pods(api_state, api_object)
+        for source in (replica_source.source for replica_source in fill_request.wanted):
+            # Kueue reads the queue from the owner of a pod.
+            if not isinstance(source, Pod) and (is_queued(source) or api_state.has_any(LocalQueue)):
+                api_state.put(source)
         for change in fill_request.changes:
             change.apply(api_state)
         reserve_headroom(api_state, fill_request.headroom)

@@ -1,0 +1,143 @@
+"""Kueue's decisions for `explain` and `preempt`: for the workload of one pod, and for all that wait."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.findings.checks.queues import admission_findings
+from kschedctl.findings.finding import Finding
+from kschedctl.kueue.diagnosis import owner_key, recorded_status
+from kschedctl.kueue.unmodeled import UnmodeledFeatures
+from kschedctl.kueue.workload_info import WorkloadInfo
+from kschedctl.objects.apps import Job
+from kschedctl.objects.kueue import KueueWorkload, is_queued
+from kschedctl.objects.pod import Pod
+from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.kueue.build import cause_text, kueue_decision, without_workload
+from kschedctl.reports.kueue.model import KueueDecision
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.queue.timed_changes import to_api_pod
+from kschedctl.simulation.controllers.kueue import KueueController
+from kschedctl.simulation.queue_admission import RECORDED_WAIT, QueueAdmission, try_admission
+from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.job import concurrent_pods, expand_job
+from kschedctl.workloads.queued_jobs import queued_job
+
+
+class WaitingWorkload(Struct, frozen=True):
+    """A workload that waits in a queue now.
+
+    Attributes:
+        key: Its Job or custom resource.
+        pods: The number of pods that it lacks.
+        reason: Why it waits.
+        decision: The details. None if the input lacks the queues.
+        findings: What limits the simulation.
+        is_certain: False if the cluster does not show that it waits for a reason.
+    """
+
+    key: WorkloadKey
+    pods: int
+    reason: BlockReason
+    decision: KueueDecision | None = None
+    findings: tuple[Finding, ...] = ()
+    is_certain: bool = True
+
+
+def decision_for_pod(cluster: Cluster, pod: Pod | PodRecord) -> KueueDecision | None:
+    """Return Kueue's decision for the workload of a pod, or None if it has none."""
+    session = cluster.session
+    admitted_pod = session.admit(pod) if isinstance(pod, Pod) else pod.pod
+    if isinstance(admitted_pod, AdmissionRejection):
+        return None
+    admission = try_admission(session, [api_pod := to_api_pod(admitted_pod)])
+    return _decision(cluster, admission, api_pod)
+
+
+def _decision(cluster: Cluster, admission: QueueAdmission, pod: Pod) -> KueueDecision | None:
+    admission.manager.evicted = {}  # as if the victims had terminated
+    result = admission.admit_pod(pod)
+    reason = result if isinstance(result, BlockReason) else None
+    if (workload := admission.workload_of(pod)) is not None:
+        is_undecided = workload.assigned is None and reason is None
+        return None if is_undecided else _workload_decision(admission, workload, reason)
+    job = queued_job(pod.metadata, cluster.session.cluster.objects.find)
+    return without_workload(job.display_key, job.queue_name, reason) if job and reason else None
+
+
+def _workload_decision(admission: QueueAdmission, workload: WorkloadInfo, reason: BlockReason | None) -> KueueDecision:
+    decision = kueue_decision(admission.manager, workload, reason)
+    is_job = decision.workload.kind == "Job"
+    return replace(decision, pods_that_fit=admission.manager.pods_that_fit(workload) or None) if is_job else decision
+
+
+def waiting_workloads(cluster: Cluster, namespace: str | None, only: WorkloadKey | None) -> Iterator[WaitingWorkload]:
+    """Yield the Workloads that wait and have no pods yet, and the suspended Jobs in queues that have no Workload."""
+    session, objects = cluster.session, cluster.session.cluster.objects
+    store = cluster.records.store
+
+    def is_selected(key: WorkloadKey) -> bool:
+        return namespace in (None, key.namespace) and only in (None, key)
+
+    owners = {owner_key(source): source for source in objects.all(KueueWorkload).values()}
+    sources = [
+        source
+        for key, source in owners.items()
+        if source.is_waiting and is_selected(key) and key.kind != "Pod" and not store.descendant_pods(key)
+        if not (key.kind == "Workload" and source.metadata.owner_references)  # a group of gated pods
+    ]
+    pods = {
+        key: expansion.pods[0]
+        for job in objects.all(Job).values()
+        if job.spec.suspend and is_queued(job) and (key := workload_key(job)) not in owners and is_selected(key)
+        if not any(WorkloadKey(o.kind, job.namespace, o.name) in owners for o in job.metadata.owner_references)
+        if (expansion := expand_job(job, max_pods=1)).pods
+    }
+    if not KueueController.is_needed(objects):
+        yield from _without_queues(cluster, sources, list(pods))
+        return
+    if not sources and not pods:
+        return
+    admission = try_admission(session, list(pods.values()))
+    features = UnmodeledFeatures(admission.manager)
+    workloads = [admission.manager.workloads.get((source.namespace, source.name)) for source in sources]
+    for key, pod in pods.items():
+        workloads.append(workload := admission.workload_of(pod))
+        if workload is None and isinstance(reason := admission.admit_pod(pod), BlockReason):
+            text_reason = replace(reason, text=cause_text(reason))
+            yield WaitingWorkload(key, _job_size(cluster, key), text_reason, _decision(cluster, admission, pod))
+    for workload in filter(None, workloads):
+        key, pod_count = owner_key(workload.source), sum(pod_set.count for pod_set in workload.pod_sets)
+        findings = tuple(admission_findings(admission, features, [workload]))
+        if (hold_reason := admission.hold_reason(workload)) is None:
+            text = f"it is still suspended, although it fits the quota of ClusterQueue {workload.cluster_queue}"
+            reason = BlockReason(Stage.HOLD, "kueue-not-admitted-yet", None, text)
+            yield WaitingWorkload(key, pod_count, reason, None, findings, is_certain=False)
+        else:
+            decision = _workload_decision(admission, workload, hold_reason)
+            yield WaitingWorkload(key, pod_count, replace(hold_reason, text=decision.cause), decision, findings)
+
+
+def _job_size(cluster: Cluster, key: WorkloadKey) -> int:
+    job = cluster.session.cluster.objects.find(Job, key.name, key.namespace)
+    return concurrent_pods(job) if job else 1
+
+
+def _without_queues(
+    cluster: Cluster, sources: list[KueueWorkload], jobs: list[WorkloadKey]
+) -> Iterator[WaitingWorkload]:
+    """Quote the Workloads' statuses, because the input lacks what a simulation needs."""
+    unknown_text = "it waits for Kueue, and the input lacks its queues"
+    for source in sources:
+        status, queue = recorded_status(source), WorkloadKey("LocalQueue", source.namespace, source.spec.queue_name)
+        reason = BlockReason(Stage.HOLD, RECORDED_WAIT, queue, f"{queue}: {status}" if status else unknown_text)
+        pod_count = sum(pod_set.count for pod_set in source.spec.pod_sets)
+        yield WaitingWorkload(owner_key(source), pod_count, reason, is_certain=bool(status))
+    for key in jobs:
+        reason = BlockReason(Stage.HOLD, "kueue-not-evaluated", None, unknown_text)
+        yield WaitingWorkload(key, _job_size(cluster, key), reason, is_certain=False)

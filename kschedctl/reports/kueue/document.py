@@ -1,0 +1,130 @@
+"""Add Kueue's decision to the document about a pod."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.units import format_resource_amount
+from kschedctl.reports.document import RECORDED_LABEL, Block, FactList, Headline, ReportDocument
+from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser
+from kschedctl.reports.model import Caveat, NamedObject
+from kschedctl.reports.output_media import SHORT_ROW_LIMITS
+from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import caveat_facts
+
+_NEXT_STEPS: Final = {
+    "kueue-quota-in-use": "Wait for workloads to finish, or raise the nominalQuota of the ClusterQueue",
+    "kueue-exceeds-maximum": "Request less, or raise the nominalQuota or borrowingLimit of the ClusterQueue",
+    "kueue-uncovered-resource": "Add the resource to a resource group of the ClusterQueue, or stop requesting it. "
+    "A LimitRange or a RuntimeClass may add the request",
+    "kueue-no-matching-flavor": "Tolerate the nodeTaints of a flavor, and select only its nodeLabels",
+    "kueue-behind-head": "Explain the first workload in the queue, or give this one a higher priority",
+    "kueue-namespace-mismatch": "Label the namespace to match, or use another queue",
+    "kueue-no-local-queue": "Create the LocalQueue, or correct the label kueue.x-k8s.io/queue-name",
+    "kueue-no-cluster-queue": "Create the ClusterQueue, or use another LocalQueue",
+    "kueue-no-priority-class": "Create the class, or correct its name",
+    "kueue-endless-preemption": "Change the priorities, or the preemption policies of the ClusterQueues",
+}
+
+
+def with_kueue(document: ReportDocument, decision: KueueDecision | None, caveats: Sequence[Caveat]) -> ReportDocument:
+    """Put Kueue's decision before the scheduler's. If the workload is held, the scheduler has nothing to add."""
+    if decision is None:
+        return document
+    title, verdict = f"{decision.workload.kind} {_name(decision.workload)}", document.verdict
+    queue = f"LocalQueue {decision.local_queue}"
+    queue += f", ClusterQueue {decision.cluster_queue}, priority {decision.priority}" if decision.cluster_queue else ""
+    if not decision.admitted:
+        verb = "has not admitted" if decision.recorded else "does not admit"
+        shown_caveats = [caveat for caveat in caveats if caveat.may_change_answer]
+        is_listed = len(decision.shortages) > 1
+        return replace(
+            document,
+            verdict=Headline(Tone.NO, f"Kueue {verb} {title}"),
+            lead_lines=[f"Cause: {decision.cause.partition(':')[0] if is_listed else decision.cause}"],
+            blocks=[*_waiting_blocks(decision, queue), FactList.from_pairs(caveat_facts(shown_caveats))],
+            build_charts=tuple,
+        )
+    blocks: list[Block] = [_victims_table(decision.victims)] if decision.victims else []
+    blocks.append(FactList.from_pairs([("queue", queue), *_admitted_rows(decision)]))
+    if decision.victims:
+        text = f"Kueue preempts {plural(len(decision.victims), 'workload')} to admit {title}"
+        tone = Tone.MIXED if verdict.tone is Tone.YES else verdict.tone
+        verdict = replace(verdict, tone=tone, text=f"{text}. {verdict.text}", short_text="")
+    elif verdict.tone is Tone.NO:
+        verdict = replace(verdict, text=f"{verdict.text}, although Kueue admits it")
+    return replace(document, verdict=verdict, blocks=[*blocks, *document.blocks])
+
+
+def _name(workload: NamedObject) -> str:
+    return f"{workload.namespace}/{workload.name}"
+
+
+def _admitted_rows(decision: KueueDecision) -> Iterator[tuple[str, str]]:
+    for index, pod_set in enumerate(decision.pod_sets):
+        text = plural(pod_set.requested, "pod")
+        text = text if pod_set.admitted == pod_set.requested else f"{pod_set.admitted} of {text}"
+        text += f" of {pod_set.name}" if decision.pod_sets[1:] else ""
+        if flavors := list(dict.fromkeys(pod_set.flavors.values())):
+            text += f" in {'flavors' if flavors[1:] else 'flavor'} {format_names(flavors)}"
+        if pod_set.node_selector:
+            text += f", with nodeSelector {','.join(f'{key}={value}' for key, value in pod_set.node_selector.items())}"
+        yield "" if index else "admitted", text
+    if decision.borrows:
+        yield "", "The ClusterQueue borrows from its cohort, which may reclaim the quota"
+
+
+def _waiting_blocks(decision: KueueDecision, queue: str) -> Iterator[Block]:
+    if decision.shortages[1:]:
+        columns = [Column("flavor", CellKind.NAME_CUT, merge_repeats=True), Column("reason")]
+        rows = [Row([shortage.flavor, shortage.message]) for shortage in decision.shortages]
+        yield Table(columns, rows, row_noun="reason", limits=SHORT_ROW_LIMITS)
+    facts = [("queue", queue)]
+    users_by_quota: dict[tuple[str, str], list[QuotaUser]] = {}
+    for user in decision.quota_users:
+        users_by_quota.setdefault((user.flavor, user.resource), []).append(user)
+    for index, ((flavor, resource), users) in enumerate(users_by_quota.items()):
+        names = [_user_text(user, decision) for user in users]
+        others = ", and others" if names[3:] else ""
+        facts.append(("" if index else "in use", f"{resource} in {flavor}: {', '.join(names[:3])}{others}"))
+    if decision.pods_that_fit:
+        facts.append(("fits now", f"{decision.pods_that_fit} of its {plural(decision.pod_sets[0].requested, 'pod')}"))
+    if next_step := _NEXT_STEPS.get(decision.code or ""):
+        facts.append(("next step", next_step))
+    if decision.recorded and decision.recorded not in decision.cause:
+        facts.append((RECORDED_LABEL, decision.recorded))
+    yield FactList.from_pairs(facts)
+
+
+def _user_text(user: QuotaUser, decision: KueueDecision) -> str:
+    name = user.workload.name if user.workload.namespace == decision.workload.namespace else _name(user.workload)
+    queue = "" if user.cluster_queue == decision.cluster_queue else f" in {user.cluster_queue}"
+    return f"{user.workload.kind} {name} ({format_resource_amount(user.resource, user.amount)}{queue})"
+
+
+def _victims_table(victims: Sequence[PreemptedWorkload]) -> Table:
+    columns = [
+        Column("victim", CellKind.NAME),
+        Column("queue", CellKind.NAME_CUT),
+        Column("priority", CellKind.NUMBER),
+        Column("pods", CellKind.NUMBER),
+        Column("reason"),
+    ]
+    rows = [
+        Row(
+            [
+                f"{victim.workload.namespace}/{victim.workload.kind}/{victim.workload.name}",
+                victim.cluster_queue,
+                victim.priority,
+                victim.pods,
+                victim.reason + ("; admitted again" if victim.readmitted else ""),
+            ]
+        )
+        for victim in victims
+    ]
+    return Table(columns, rows, row_noun="victim")
