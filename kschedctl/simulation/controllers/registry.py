@@ -9,6 +9,7 @@ from kschedctl.simulation.controllers.daemon_set import DaemonSetController
 from kschedctl.simulation.controllers.fargate import FargateScheduler
 from kschedctl.simulation.controllers.gate_owners import GateOwners
 from kschedctl.simulation.controllers.horizontal_autoscaler import HorizontalAutoscaler
+from kschedctl.simulation.controllers.kueue import KueueController
 from kschedctl.simulation.controllers.persistent_volume import PersistentVolumeController
 from kschedctl.simulation.controllers.release import ReleaseController
 from kschedctl.simulation.controllers.service_load_balancer import ServiceLoadBalancer
@@ -20,6 +21,7 @@ CONTROLLERS: Final[list[type[Controller]]] = [
     HorizontalAutoscaler,
     ReleaseController,
     ServiceLoadBalancer,
+    KueueController,
     WorkloadController,
     StatefulSetClaimController,
     PersistentVolumeController,
