@@ -115,6 +115,7 @@ class ScaleUp(Struct):
         unmodeled: Features in use, or assumptions, that can change whether pods get a node.
         notes: Remarks that cannot change that, such as a choice that the real autoscaler makes at random.
         repeated_counts: The number of new nodes in each other order of events that has the same verdict.
+        waited_pods: The number of pending pods, summed over the passes that added nodes.
     """
 
     nodes: list[NewNode] = field(default_factory=list)
@@ -122,6 +123,7 @@ class ScaleUp(Struct):
     unmodeled: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     repeated_counts: list[int] = field(default_factory=list)
+    waited_pods: int = 0
 
     def add_assumptions(self, unmodeled_notes: Iterable[str], notes: Iterable[str] = ()) -> None:
         """Add assumptions and notes without duplicates. This works in place, because forks share `unmodeled_notes`."""

@@ -14,8 +14,8 @@ from kschedctl.autoscaling.cluster_autoscaler.balancing import GroupSize, Templa
 from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
 from kschedctl.autoscaling.cluster_autoscaler.discovery import NOT_READY
 from kschedctl.autoscaling.cluster_autoscaler.estimator import spread_keys
-from kschedctl.autoscaling.cluster_autoscaler.limits import ClusterLimit, too_many_unready
-from kschedctl.autoscaling.cluster_autoscaler.node_groups import AutoscaledGroup, ClusterAutoscaler, node_zone
+from kschedctl.autoscaling.cluster_autoscaler.limits import ClusterLimit, NodeCensus
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import AutoscaledGroup, ClusterAutoscaler
 from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoScaleUpCode, NoScaleUpReason, PoolLimit
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.node_group_members import GKE_POOL
@@ -142,10 +142,9 @@ def group_candidates(
     settings: AutoscalingSettings,
     snapshot: ClusterSnapshot,
     sample_pods: Sequence[PodRecord],
-    limits: Sequence[ClusterLimit],
+    census: NodeCensus,
 ) -> list[GroupCandidate]:
     """Try one pod of each class on an empty node of each group."""
-    nodes_by_group = autoscaler.membership.nodes_by_group(snapshot.cluster.nodes_by_addition())
     templates = [
         template
         for group in autoscaler.groups.values()
@@ -166,16 +165,14 @@ def group_candidates(
     ]
     candidates = []
     for name, group in autoscaler.groups.items():
+        nodes_per_zone = census.nodes_per_zone[name]
         group_size = GroupSize(
-            len(nodes_by_group[name]) + group.instances_without_node, settings.max_sizes.get(name, group.max_size)
+            nodes_per_zone.total() + group.instances_without_node, settings.max_sizes.get(name, group.max_size)
         )
         group_fits = [template_fit for template_fit in template_fits if template_fit.template.pool == name]
-        is_unhealthy = too_many_unready(autoscaler.flags, nodes_by_group[name], snapshot.cluster.looked_at)
-        unhealthy_reason = NOT_READY if is_unhealthy else ""
-        skip_reason = _skip_reason(group, group_size, group_fits, limits, group.unavailable_reason or unhealthy_reason)
-        candidates.append(
-            GroupCandidate(group, group_size, Counter(map(node_zone, nodes_by_group[name])), group_fits, skip_reason)
-        )
+        unavailable_reason = group.unavailable_reason or (NOT_READY if name in census.unhealthy_groups else "")
+        skip_reason = _skip_reason(group, group_size, group_fits, census.limits, unavailable_reason)
+        candidates.append(GroupCandidate(group, group_size, nodes_per_zone, group_fits, skip_reason))
     return candidates
 
 

@@ -26,6 +26,8 @@ NodeLauncher = Callable[[Sequence[NewNode], bool], tuple[list[str], list[PodReco
 
 _CACHE_AFTER_REPEATS: Final = 4
 """Building a cache entry costs several evaluations, so it waits for this many equivalent pods in a row."""
+_MIN_SPARE_NODES: Final = 4
+_MAX_SPARE_NODES: Final = 64
 
 
 class ClusterSnapshot:
@@ -35,6 +37,8 @@ class ClusterSnapshot:
         self.cluster, self._framework, self._launch_nodes = cluster, framework, launch_nodes
         self._evaluation_cache, self._last_template, self._template_repeats = EvaluationCache(), -1, 0
         self._next_row = 0
+        self._spare_nodes: dict[tuple[str, str], dict[str, list[int]]] = {}
+        self._spare_count = 0
         self._daemon_pods: dict[tuple[str, str], list[AdmittedPod]] = {}
 
     @contextmanager
@@ -48,6 +52,47 @@ class ClusterSnapshot:
 
     def add_nodes(self, templates: Sequence[NewNode]) -> list[str]:
         """Add nodes with their DaemonSet pods, and return their names."""
+        return self._use_spare_nodes(templates) or self._launch(templates)
+
+    def keep_spare_nodes(self, templates: Sequence[NewNode]) -> None:
+        """Prepare hidden nodes, which `add_nodes` reveals without rebuilding the node table and its caches.
+
+        Call it outside the forks that use them. Each time they run short, it prepares twice as many.
+        """
+        for spare_nodes in self._spare_nodes.values():
+            for name in [name for name in spare_nodes if not self._is_hidden(name)]:
+                del spare_nodes[name]
+        if all(len(self._spare_nodes.get((t.pool, t.zone), ())) >= _MIN_SPARE_NODES for t in templates):
+            return
+        cluster, self._spare_count = self.cluster, min(2 * max(self._spare_count, _MIN_SPARE_NODES), _MAX_SPARE_NODES)
+        batch = [template for template in templates for _ in range(self._spare_count)]
+        self._spare_nodes, names = {}, self._launch(batch)
+        for template, name in zip(batch, names, strict=True):
+            pod_ids = list(cluster.usage.pods[cluster.nodes.row_of[name]])
+            self._spare_nodes.setdefault((template.pool, template.zone), {})[name] = pod_ids
+            for pod_id in pod_ids:
+                cluster.remove(pod_id, for_good=False)
+        cluster.lose_nodes([cluster.nodes.row_of[name] for name in names])
+
+    def _is_hidden(self, name: str) -> bool:
+        return name in self.cluster.nodes.row_of and self.cluster.row_of(name) is None
+
+    def _use_spare_nodes(self, templates: Sequence[NewNode]) -> list[str]:
+        """Reveal a spare node for each template, or none if there are too few."""
+        cluster, pod_ids_by_node = self.cluster, dict[str, list[int]]()
+        for template in templates:
+            spare_nodes = self._spare_nodes.get((template.pool, template.zone), {})
+            name = next((name for name in spare_nodes if name not in pod_ids_by_node and self._is_hidden(name)), None)
+            if name is None:
+                return []
+            pod_ids_by_node[name] = spare_nodes[name]
+        cluster.restore_nodes([cluster.nodes.row_of[name] for name in pod_ids_by_node])
+        for name, pod_ids in pod_ids_by_node.items():
+            for pod_id in pod_ids:
+                cluster.assume(pod_id, cluster.nodes.row_of[name])
+        return list(pod_ids_by_node)
+
+    def _launch(self, templates: Sequence[NewNode]) -> list[str]:
         cluster, pool_zone_keys = self.cluster, [(template.pool, template.zone) for template in templates]
         has_new_template = any(pool_zone not in self._daemon_pods for pool_zone in pool_zone_keys)
         node_names, pending_daemon_pods = self._launch_nodes(templates, has_new_template)
@@ -66,14 +111,14 @@ class ClusterSnapshot:
         self._template_repeats = 0
         return node_names
 
-    def evaluate(self, pod: PodRecord) -> Evaluation:
-        """Run PreFilter and Filter on all nodes."""
+    def evaluate(self, pod: PodRecord) -> Evaluation | None:
+        """Run PreFilter and Filter on all nodes. The result may be None if no node passes."""
         self._template_repeats = self._template_repeats + 1 if pod.pod_class.template == self._last_template else 0
         self._last_template = pod.pod_class.template
-        if self._template_repeats >= _CACHE_AFTER_REPEATS and (
-            cached_evaluation := self._evaluation_cache.evaluate(self._framework, pod, self.cluster)
+        if (self._spare_nodes or self._template_repeats >= _CACHE_AFTER_REPEATS) and (
+            cached_result := self._evaluation_cache.lookup(self._framework, pod, self.cluster)
         ):
-            return cached_evaluation
+            return cached_result if isinstance(cached_result, Evaluation) else None
         return evaluate_filters(self._framework, pod, self.cluster, None)
 
     def feasible_nodes(self, evaluation: Evaluation) -> Mask:
@@ -105,9 +150,8 @@ class ClusterSnapshot:
 
         With `in_turns`, the search starts after the last match, as upstream's does.
         """
-        if not self.cluster.present.count:
+        if not self.cluster.present.count or (evaluation := self.evaluate(pod)) is None:
             return False
-        evaluation = self.evaluate(pod)
         rows = np.flatnonzero(self.feasible_nodes(evaluation))
         rows = rows[rows != except_row]
         if len(rows):

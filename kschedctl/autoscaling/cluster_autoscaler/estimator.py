@@ -110,6 +110,8 @@ class _BinPacker:
     def _place_pod(self, pod: PodRecord, new_nodes: slice | None, *, advances_cursor: bool = True) -> bool:
         """Search some of the new nodes, or all nodes, circularly from the last match."""
         snapshot, evaluation = self._snapshot, self._snapshot.evaluate(pod)
+        if evaluation is None:
+            return False
         rows = snapshot.cluster.nodes.rows if new_nodes is None else self._node_rows[new_nodes]
         rows = rows[snapshot.feasible_nodes(evaluation)[rows]]
         if not len(rows):

@@ -1,13 +1,21 @@
-"""The cluster-wide limits on nodes, cores and memory."""
+"""The sizes and health of node groups, and the cluster-wide limits on nodes, cores and memory."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from kschedctl.autoscaling.cluster_autoscaler.node_groups import is_unready, node_capacity
+from kschedctl.autoscaling.cluster_autoscaler.node_groups import (
+    ClusterAutoscaler,
+    is_unready,
+    node_capacity,
+    node_zone,
+)
+from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.node import Node
 from kschedctl.scheduler.cache.start_times import parse_start_time
@@ -35,6 +43,33 @@ class ClusterLimit(Struct, frozen=True):
         return (
             min(node_count, max(self.maximum - self.used, 0) // amount_per_node) if amount_per_node > 0 else node_count
         )
+
+
+class NodeCensus:
+    """What a round needs to know about all nodes. Later rounds only add the nodes that were ordered.
+
+    Attributes:
+        limits: The cluster-wide limits.
+        nodes_per_zone: The number of nodes in each zone, by group.
+        unhealthy_groups: The groups with too many unready nodes.
+    """
+
+    def __init__(self, autoscaler: ClusterAutoscaler, nodes: Sequence[Node], now: int | None) -> None:
+        nodes_by_group = autoscaler.membership.nodes_by_group(nodes)
+        self.limits = cluster_limits(autoscaler.flags, nodes)
+        self.nodes_per_zone = {name: Counter(map(node_zone, members)) for name, members in nodes_by_group.items()}
+        self.unhealthy_groups = {
+            name for name, members in nodes_by_group.items() if too_many_unready(autoscaler.flags, members, now)
+        }
+
+    def add(self, new_nodes: Sequence[NewNode]) -> None:
+        """Count nodes that were ordered."""
+        for new_node in new_nodes:
+            self.nodes_per_zone[new_node.pool][new_node.zone] += 1
+        self.limits = [
+            replace(limit, used=limit.used + sum(limit.node_amount(new_node.node) for new_node in new_nodes))
+            for limit in self.limits
+        ]
 
 
 def cluster_limits(flags: AutoscalerFlags, nodes: Sequence[Node]) -> list[ClusterLimit]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from itertools import chain, combinations
+from itertools import chain, combinations, count
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -19,7 +20,7 @@ from kschedctl.autoscaling.cluster_autoscaler.candidates import (
 from kschedctl.autoscaling.cluster_autoscaler.cluster_snapshot import ClusterSnapshot
 from kschedctl.autoscaling.cluster_autoscaler.estimator import estimate_nodes
 from kschedctl.autoscaling.cluster_autoscaler.expanders import ExpansionOption, best_options
-from kschedctl.autoscaling.cluster_autoscaler.limits import cluster_limits, too_many_unready
+from kschedctl.autoscaling.cluster_autoscaler.limits import NodeCensus, too_many_unready
 from kschedctl.autoscaling.cluster_autoscaler.node_groups import ClusterAutoscaler
 from kschedctl.autoscaling.cluster_autoscaler.pending_pods import pack_on_upcoming_nodes, select_unschedulable_pods
 from kschedctl.autoscaling.results import NewNode, NoScaleUpCode, NoScaleUpReason, ScaleUp
@@ -27,6 +28,9 @@ from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.node_group_members import GKE_POOL
 from kschedctl.objects.phrases import join_with_or, plural
 from kschedctl.scheduler.cache.pod_table import PodRecord
+
+_ROUNDS_WITHOUT_SPARE_NODES: Final = 4
+"""Spare nodes pay off only over many rounds, such as those of a topology spread."""
 
 Rank = Callable[..., int]
 """Returns a sort key for some names. Of the things that upstream leaves to chance, the lowest comes first."""
@@ -47,26 +51,13 @@ def run_scale_up(
     """
     with snapshot.fork():
         pod_selection = select_unschedulable_pods(snapshot, pods, autoscaler.flags)
-        scale_up, pod_groups = ScaleUp(), pod_selection.equivalence_groups
+        scale_up = ScaleUp()
         if reason := _inactive_reason(autoscaler, snapshot):
             scale_up.reasons = {_pod_key(pod): (reason,) for pod in pods}
-        elif pod_groups:
-            scale_up = ScaleUpRound(autoscaler, settings, snapshot, pod_groups).run(rank)
-        upcoming_nodes = list(scale_up.nodes)
-        # Upstream sorts by priority only, so small pods can break up the capacity that was ordered for large ones.
-        waiting_pods = sorted(chain(*pod_groups), key=lambda pod: (-pod.priority, rank(pod.id)))
-        while upcoming_nodes and len(scale_up.nodes) < max_booting_nodes:
-            snapshot.add_nodes(upcoming_nodes)
-            if not (pod_groups := pack_on_upcoming_nodes(snapshot, waiting_pods)):
-                break
-            node_row_by_pod = snapshot.cluster.pods.node
-            waiting_pods = [pod for pod in waiting_pods if node_row_by_pod[pod.id] < 0]
-            next_round = ScaleUpRound(autoscaler, settings, snapshot, pod_groups).run(
-                partial(rank, len(scale_up.nodes))
+        elif pod_groups := pod_selection.equivalence_groups:
+            scale_up = ScaleUpRound(autoscaler, settings, snapshot, pod_groups).run_while_booting(
+                rank, max_booting_nodes
             )
-            upcoming_nodes = next_round.nodes
-            scale_up.nodes += upcoming_nodes
-            scale_up.add_assumptions(next_round.unmodeled, next_round.notes)
     for pod, message in pod_selection.ignored:
         scale_up.reasons[_pod_key(pod)] = (no_scale_up_reason("", NoScaleUpCode.IGNORED, message),)
     scale_up.unmodeled += autoscaler.unmodeled
@@ -101,16 +92,44 @@ class ScaleUpRound:
         settings: AutoscalingSettings,
         snapshot: ClusterSnapshot,
         pod_groups: Sequence[Sequence[PodRecord]],
+        census: NodeCensus | None = None,
     ) -> None:
+        cluster = snapshot.cluster
+        self._census = census or NodeCensus(autoscaler, cluster.nodes_by_addition(), cluster.looked_at)
+        self._next_round = partial(ScaleUpRound, autoscaler, settings, snapshot, census=self._census)
         self._flags, self._version_rules = autoscaler.flags, autoscaler.version_rules
         self._snapshot, self._equivalence_groups = snapshot, pod_groups
-        self._limits = cluster_limits(self._flags, snapshot.cluster.nodes_by_addition())
+        self._limits = self._census.limits
         self._candidates = group_candidates(
-            autoscaler, settings, snapshot, [pods[0] for pods in pod_groups], self._limits
+            autoscaler, settings, snapshot, [pods[0] for pods in pod_groups], self._census
         )
         self._usable_candidates = {
             c.group.name: c for c in self._candidates if c.skip_reason is None and c.best_fit.schedulable_classes
         }
+
+    def run_while_booting(self, rank: Rank, max_nodes: int) -> ScaleUp:
+        """Run this round, and further ones for the pods that do not fit the nodes that were ordered."""
+        scale_up, snapshot = self.run(rank), self._snapshot
+        upcoming_nodes = list(scale_up.nodes)
+        templates = [fit.template for candidate in self._candidates for fit in candidate.zone_fits]
+        # Upstream sorts by priority only, so small pods can break up the capacity that was ordered for large ones.
+        waiting_pods = sorted(chain(*self._equivalence_groups), key=lambda pod: (-pod.priority, rank(pod.id)))
+        for round_count in count(1):
+            if not upcoming_nodes or len(scale_up.nodes) >= max_nodes:
+                break
+            snapshot.add_nodes(upcoming_nodes)
+            self._census.add(upcoming_nodes)
+            if not (pod_groups := pack_on_upcoming_nodes(snapshot, waiting_pods)):
+                break
+            node_row_by_pod = snapshot.cluster.pods.node
+            waiting_pods = [pod for pod in waiting_pods if node_row_by_pod[pod.id] < 0]
+            if round_count > _ROUNDS_WITHOUT_SPARE_NODES:
+                snapshot.keep_spare_nodes(templates)
+            next_round = self._next_round(pod_groups).run(partial(rank, len(scale_up.nodes)))
+            upcoming_nodes = next_round.nodes
+            scale_up.nodes += upcoming_nodes
+            scale_up.add_assumptions(next_round.unmodeled, next_round.notes)
+        return scale_up
 
     def run(self, rank: Rank = lambda *names: 0) -> ScaleUp:
         """Choose a group and return its new nodes."""

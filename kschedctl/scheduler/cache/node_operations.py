@@ -48,10 +48,17 @@ class NodeOperations:
         Only `present` changes, so per-row caches stay valid. Plugins still evaluate the removed rows, but
         those results are ignored.
         """
-        old_present, old_start = self.present, self.next_start
         assert not any(self.usage.pods[row] for row in rows), "cannot remove a node that still has pods"
+        self._set_presence(rows, is_present=False)
+
+    def restore_nodes(self, rows: Sequence[int]) -> None:
+        """Bring back nodes that `lose_nodes` removed."""
+        self._set_presence(rows, is_present=True)
+
+    def _set_presence(self, rows: Sequence[int], *, is_present: bool) -> None:
+        old_present, old_start = self.present, self.next_start
         present_mask = old_present.mask.copy()
-        present_mask[list(rows)] = False
+        present_mask[list(rows)] = is_present
         self.present = PresentNodes.from_mask(present_mask, np.array(self.nodes.insertion_order), self.nodes.zones)
         self.next_start = old_start % max(self.present.count, 1)
 

@@ -25,7 +25,7 @@ def scale_up(api_state: ApiState, pending_pods: Sequence[TrackedPod]) -> ScaleUp
     pods = [tracked_pod.record for tracked_pod in pending_pods if tracked_pod.record is not None]
     rank = partial(api_state.order.rank, len(api_state.scale_up.nodes))  # each round draws again
     autoscaler, snapshot = discover_autoscaler(api_state), trial_cluster(api_state)
-    max_booting_nodes = 0 if boot_order(api_state.order) is BootOrder.INSTANT else MAX_NEW_NODES
+    max_booting_nodes = 0 if boot_order(api_state) is BootOrder.INSTANT else MAX_NEW_NODES
     return run_scale_up(autoscaler, api_state.autoscaling, snapshot, pods, rank, max_booting_nodes=max_booting_nodes)
 
 

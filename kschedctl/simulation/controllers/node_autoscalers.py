@@ -20,7 +20,6 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import outage_reason
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.nodes import launch_nodes
-from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.workloads.controllers import is_daemon_set_pod
@@ -34,8 +33,8 @@ _SAFE_VOLUME_COUNT: Final = 8
 """More volumes than this on one node make an unknown attachment limit worth a caveat."""
 _MAX_FUTILE_PASSES: Final = 3
 _MAX_PROVISION_MINUTES: Final = 15
-_MAX_BOOT_STEPS: Final = 24
-"""More nodes than this become ready in batches, since the scheduler retries every pending pod after each."""
+_MAX_RETRIES: Final = 2000
+"""How many retries of pending pods to spend on nodes that become ready at different times."""
 _REASON_ORDER: Final = (
     NoScaleUpCode.LIMIT,
     NoScaleUpCode.UNKNOWN,
@@ -56,9 +55,14 @@ class BootOrder(Enum):
     """All at once, once a round orders no more."""
 
 
-def boot_order(order: EventOrder) -> BootOrder:
-    """Return how nodes boot in an order of events."""
-    return BootOrder(order.seed % len(BootOrder))
+def boot_order(api_state: ApiState) -> BootOrder:
+    """Return how nodes boot in a world's order of events.
+
+    Each round with instant nodes makes the scheduler retry all pending pods. A scale-up that goes on for long
+    would outlast a real node's boot anyway, so its remaining nodes become ready together.
+    """
+    boot = BootOrder(api_state.order.seed % len(BootOrder))
+    return BootOrder.TOGETHER if boot is BootOrder.INSTANT and api_state.scale_up.waited_pods > _MAX_RETRIES else boot
 
 
 def detected_autoscalers(api_state: ApiState) -> dict[AutoscalerName, ScaleUpPass]:
@@ -141,7 +145,8 @@ class NodeAutoscalers(Controller):
                 total_scale_up.reasons[pending_pod_key] = total_scale_up.reasons.get(pending_pod_key, ()) + reasons
             if pass_result.nodes:
                 if nodes := pass_result.nodes[: MAX_NEW_NODES - len(total_scale_up.nodes)]:
-                    self._booting_batches = _boot_batches(nodes, api_state.order)
+                    self._booting_batches = _boot_batches(api_state, nodes, len(pending_pods))
+                    total_scale_up.waited_pods += len(pending_pods)
                     self._launch_next_batch(api_state)
                     return True
                 message = f"the simulation adds at most {MAX_NEW_NODES} nodes"
@@ -177,12 +182,12 @@ class NodeAutoscalers(Controller):
         self._abandoned_pod_reasons.update(dict.fromkeys(pods, (reason,)))
 
 
-def _boot_batches(nodes: list[NewNode], order: EventOrder) -> list[list[NewNode]]:
+def _boot_batches(api_state: ApiState, nodes: list[NewNode], pending_count: int) -> list[list[NewNode]]:
     """Split new nodes into those that become ready at the same time."""
-    if nodes[0].autoscaler is AutoscalerName.KARPENTER or boot_order(order) is not BootOrder.STAGGERED:
+    if nodes[0].autoscaler is AutoscalerName.KARPENTER or boot_order(api_state) is not BootOrder.STAGGERED:
         return [nodes]
-    indexes = order.shuffled(range(len(nodes)), name=lambda index: index)
-    step_count = min(len(nodes), _MAX_BOOT_STEPS)
+    indexes = api_state.order.shuffled(range(len(nodes)), name=lambda index: index)
+    step_count = min(len(nodes), 2 + _MAX_RETRIES // pending_count)
     return [[nodes[index] for index in indexes[step::step_count]] for step in range(step_count)]
 
 

@@ -3,10 +3,13 @@
 import json
 from collections import Counter
 from pathlib import Path
+from random import Random
 
 import pytest
 import yaml
 
+from kschedctl.autoscaling.cluster_autoscaler import scale_up
+from kschedctl.simulation.controllers import node_autoscalers
 from kschedctl.sources.snapshot import API_VERSION, KIND
 from tests.autoscaling.cluster_autoscaler.clusters import (
     EKS_POOL,
@@ -300,6 +303,22 @@ def test_nodes_with_a_startup_taint_count_as_unready_once_they_are_old(deploy, t
 def test_scale_up_satisfies_zone_and_hostname_spread_constraints(deploy):
     assert deploy(ZONAL, 24, **spread(ZONE)).zones == {"a": 1, "b": 1, "c": 1}
     assert deploy(ZONAL, 24, **spread(HOST)).fits
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_spare_nodes_do_not_change_what_many_rounds_order(ask, monkeypatch, seed):
+    random = Random(seed)
+    groups = [group(asg(zone), 1, random.randint(9, 30)) for zone in "abc"]
+    agent = workload("DaemonSet", "agent", None, cpu="500m")
+    cluster = [*(member(f"n{zone}", zone, zone) for zone in "abc"), status(*groups), agent]
+    release = [workload("Deployment", "web", random.randint(25, 35), cpu=random.choice(["1", "2"]), pod=spread(ZONE))]
+    monkeypatch.setattr(node_autoscalers, "_MAX_RETRIES", -1)  # nodes boot together from the first round
+    reports = []
+    for rounds in (0, 1000):
+        monkeypatch.setattr(scale_up, "_ROUNDS_WITHOUT_SPARE_NODES", rounds)
+        reports.append(ask("simulate -c c.json -f r.json --autoscale --orders 1", c=cluster, r=release)[1])
+    assert reports[0] == reports[1]
+    assert len(reports[0]["cluster"]["scaleUp"]["newNodes"]) == 3
 
 
 def test_losing_half_of_the_nodes_stops_the_autoscaler(deploy):
