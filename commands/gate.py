@@ -144,7 +144,7 @@ def gate(
     with progress_observer(report) as observer:
 
         def load(paths: tuple[str, ...]) -> Cluster:
-            cluster_options = ClusterOptions([Path(path) for path in paths]) if paths else cluster
+            cluster_options = cluster.with_files(paths) if paths else cluster
             loaded_cluster = load_cluster(cluster_options, scheduler, observer, allowed=report.allowed)
             _check_age(loaded_cluster, max_age, observer)
             return loaded_cluster

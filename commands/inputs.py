@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.settings import read_instance_types, read_node_groups
-from kschedctl.errors import ClusterError, UsageError
+from kschedctl.errors import ClusterError, UsageError, printable_path
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import Observer
@@ -33,7 +33,11 @@ from .messages import print_stderr
 from .options import CLUSTER_VARIABLE, ClusterOptions, SchedulerOptions
 
 if TYPE_CHECKING:
+    from kschedctl.live import Connection
     from kschedctl.scheduler.framework.timings import Timings
+
+    _LoadedCluster = tuple[LoadedObjects, Sequence[str], Connection | None]
+    """The objects, the names of their sources, and the connection for dry runs if they are requested."""
 
 _REFERENCE = re.compile(r"([A-Za-z0-9][A-Za-z0-9.-]*/){0,2}[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
 _FILE_SUFFIXES = (".yaml", ".yml", ".json", ".gz")
@@ -104,13 +108,15 @@ def load_clusters(
         item.check()  # reject a bad configuration before the slow cluster read
     options = replace(scheduling_options(scheduler, every_failure=every_failure), timings=timings)
     with_autoscaling = _autoscaling_setup(scheduler)
-    loaded_objects, cluster_sources = _load_objects(cluster, namespace, observer, base_config)
+    loaded_objects, cluster_sources, connection = _load_objects(cluster, namespace, observer, base_config)
     clusters = [
         with_autoscaling(Cluster.of(loaded_objects, cluster_sources, item, options)).with_allowed_caveats(*allowed)
         for item in config_per_version
     ]
     if len(cluster_sources) > len(cluster.cluster or ()) and (origin := loaded_objects.snapshots[-1].origin):
         clusters = [replace(item, live_context=origin.context or "") for item in clusters]
+    if connection is not None:
+        clusters = [item.with_server_dry_run(connection, cluster.timeout) for item in clusters]
     if cluster.pod_templates is not None:
         from kschedctl.sources.custom_workloads import load_pod_templates
 
@@ -124,17 +130,19 @@ def cluster_loader(
 ) -> Callable[[tuple[str, ...], WrittenScheduler], Cluster]:
     """Return a caching cluster loader for sweeps. Given no paths, it loads the cluster in the options."""
     options, with_autoscaling = scheduling_options(scheduler), _autoscaling_setup(scheduler)
-    loaded_by_paths: dict[tuple[str, ...], tuple[LoadedObjects, Sequence[str]]] = {}
+    loaded_by_paths: dict[tuple[str, ...], _LoadedCluster] = {}
     transport_cache: dict[bool, Transport | None] = {False: None}
 
     def load_for_paths(paths: tuple[str, ...], scheduler_config: WrittenScheduler) -> Cluster:
         scheduler_config.check()
         if paths not in loaded_by_paths:
-            cluster_options = ClusterOptions([Path(path) for path in paths]) if paths else cluster
+            cluster_options = cluster.with_files(paths) if paths else cluster
             loaded_by_paths[paths] = _load_objects(cluster_options, None, observer, scheduler_config)
-        loaded_cluster = with_autoscaling(
-            Cluster.of(*loaded_by_paths[paths], scheduler_config, options)
-        ).with_allowed_caveats(*allowed)
+        objects, sources, connection = loaded_by_paths[paths]
+        loaded_cluster = with_autoscaling(Cluster.of(objects, sources, scheduler_config, options))
+        loaded_cluster = loaded_cluster.with_allowed_caveats(*allowed)
+        if connection is not None:
+            loaded_cluster = loaded_cluster.with_server_dry_run(connection, cluster.timeout)
         has_extenders = bool(loaded_cluster.scheduler.extenders)
         if has_extenders not in transport_cache:
             transport_cache[has_extenders] = extender_transport(scheduler, loaded_cluster.scheduler)
@@ -154,13 +162,18 @@ def _autoscaling_setup(options: SchedulerOptions) -> Callable[[Cluster], Cluster
 
 def _load_objects(
     cluster: ClusterOptions, namespace: str | None, observer: Observer, scheduler: WrittenScheduler
-) -> tuple[LoadedObjects, Sequence[str]]:
+) -> _LoadedCluster:
     """Read the files, then any remaining kinds from the live cluster if one is selected."""
     paths = [str(path) for path in cluster.cluster or ()]
-    file_objects = load(paths, stdin=sys.stdin.buffer, observer=observer) if paths else None
     is_live = cluster.kubeconfig or cluster.kube_context or cluster.as_user or cluster.as_groups
+    if cluster.server_dry_run and paths and not is_live:
+        raise UsageError(
+            f"--server-dry-run requires a live cluster, but the cluster is read from {printable_path(paths[0])}",
+            hint=f"Remove --cluster, {CLUSTER_VARIABLE} and the scenario's cluster, or remove --server-dry-run.",
+        )
+    file_objects = load(paths, stdin=sys.stdin.buffer, observer=observer) if paths else None
     if file_objects is not None and not is_live:
-        return file_objects, paths
+        return file_objects, paths, None
     supplied_kinds = frozenset(map(type, file_objects.objects)) if file_objects is not None else frozenset()
     if Pod in supplied_kinds:
         raise UsageError(
@@ -184,10 +197,8 @@ def _load_objects(
         keep_annotations=scheduler.plugin_annotations(),
     )
     live_objects = read_cluster(connection, datetime.now(UTC), options, observer)
-    return concat_loaded(file_objects, live_objects) if file_objects is not None else live_objects, [
-        *paths,
-        str(connection),
-    ]
+    objects = live_objects if file_objects is None else concat_loaded(file_objects, live_objects)
+    return objects, [*paths, str(connection)], connection if cluster.server_dry_run else None
 
 
 def check_stdin(

@@ -166,6 +166,18 @@ class ClusterOptions(Struct, frozen=True):
             help="File that locates the pod templates of additional custom resources.",
         ),
     ] = None
+    server_dry_run: Annotated[
+        bool,
+        typer.Option(
+            "--server-dry-run",
+            help="Send the manifests and one pod of each to the live cluster as dry runs, to apply its webhooks and "
+            "policies. Needs write permission, but stores nothing.",
+        ),
+    ] = False
+
+    def with_files(self, paths: Iterable[str | Path]) -> ClusterOptions:
+        """Return the options for a cluster that a scenario names."""
+        return ClusterOptions([Path(path) for path in paths], server_dry_run=self.server_dry_run)
 
 
 def parse_namespace(argument_text: str) -> str | None:

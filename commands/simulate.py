@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
@@ -230,4 +229,4 @@ def _cluster_options(options: ClusterOptions, loaded_scenario: Scenario | None) 
     """Prefer the scenario's cluster, if it names one."""
     if loaded_scenario is None or not loaded_scenario.cluster:
         return options
-    return ClusterOptions([Path(path) for path in loaded_scenario.cluster])
+    return options.with_files(loaded_scenario.cluster)

@@ -13,6 +13,8 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from kschedctl.errors import Place
+from kschedctl.objects.kinds import object_key
+from kschedctl.objects.meta import TopLevel
 
 
 class ObjectName(NamedTuple):
@@ -35,14 +37,19 @@ class DryRunOutcome(Enum):
     FAILED = auto()
     """The server gave no answer."""
 
+    @property
+    def is_decisive(self) -> bool:
+        """Whether it replaces the offline checks."""
+        return self in (DryRunOutcome.ACCEPTED, DryRunOutcome.REJECTED)
+
 
 class DryRunAnswer(Struct, frozen=True):
     """The result for a manifest, or for one pod of it.
 
     Attributes:
         outcome: What happened.
-        message: The server's words, or why the request was skipped.
-        place: The manifest's location, unless it was accepted.
+        message: The server's words, why the request was skipped, or the unknown fields of an accepted manifest.
+        place: The manifest's location, if there is a message.
     """
 
     outcome: DryRunOutcome
@@ -55,6 +62,12 @@ class DryRunResults(Struct, frozen=True):
 
     manifests: Mapping[ObjectName, DryRunAnswer] = {}
     pods: Mapping[ObjectName, DryRunAnswer] = {}
+
+    def outcome(self, obj: TopLevel, *, of_pods: bool = False) -> DryRunOutcome:
+        """Return what the server said about a manifest, or about its pods."""
+        answers = self.pods if of_pods or obj.kind == "Pod" else self.manifests
+        answer = answers.get(ObjectName(obj.kind, *object_key(obj)))
+        return DryRunOutcome.SKIPPED if answer is None else answer.outcome
 
 
 _DEPENDENCIES: Final = (

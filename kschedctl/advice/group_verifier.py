@@ -10,6 +10,7 @@ import msgspec
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.json_patch import to_document
 from kschedctl.advice.verifier import FixVerifier, Verification
+from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.gangs.decision import GroupOutcome
@@ -82,7 +83,7 @@ class GroupVerifier(FixVerifier):
         if spec == self._original_spec:
             return [member for member, _ in self._members]
         return [
-            msgspec.convert({**member_document, "spec": spec}, Pod)
+            with_dry_run_of(member, msgspec.convert({**member_document, "spec": spec}, Pod))
             if member_document["spec"] == self._original_spec
             else member
             for member, member_document in self._members

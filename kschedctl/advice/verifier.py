@@ -24,6 +24,7 @@ from kschedctl.advice.json_patch import to_document
 from kschedctl.advice.patch_composition import compose_patches
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -228,7 +229,7 @@ class FixVerifier:
         )
         for patch_target, document in composed_patches.documents.items():
             if patch_target is None:
-                pod = msgspec.convert(document, Pod)
+                pod = with_dry_run_of(self.pod, msgspec.convert(document, Pod))
             else:
                 api_state.put(msgspec.convert(document, type(self._find_object(patch_target))))
         for edit in (edit for step in composed_patches.changes for edit in step.edits):

@@ -22,6 +22,7 @@ from kschedctl.advice.template_patches import template_document, translate_patch
 from kschedctl.advice.verifier import FixVerifier, Verification
 from kschedctl.errors import KschedError
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job
+from kschedctl.objects.manifest_spec import with_dry_run_of, with_pod_spec
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -304,8 +305,7 @@ class WorkloadVerifier:
         document = template_document(workload)
         if patches := translate_patches(pod_patches(steps), to_document(self._verifier.pod), document):
             pod = msgspec.convert(apply_patch(document, (op for patch in patches for op in patch)), Pod)
-            template = replace(workload.spec.template, spec=pod.spec)
-            workload = replace(workload, spec=replace(workload.spec, template=template))
+            workload = with_dry_run_of(workload, with_pod_spec(workload, pod.spec))
         return (
             with_changed_template(workload)
             if self._is_rolling_out and isinstance(workload, ROLLOUT_KINDS)

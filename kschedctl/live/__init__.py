@@ -1,4 +1,4 @@
-"""Read live clusters. This is the only package that contacts an API server, and it never writes."""
+"""Read live clusters and send them dry runs. No other package contacts an API server, and this one stores nothing."""
 
 from kschedctl.live.connection import Connection, connect
 from kschedctl.live.read import read_cluster

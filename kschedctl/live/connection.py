@@ -1,4 +1,4 @@
-"""A connection to an API server that can send only GET requests."""
+"""A connection to an API server that can send only GET requests and dry runs."""
 
 from __future__ import annotations
 
@@ -21,13 +21,14 @@ from kschedctl.live.kubeconfig import SelectedContext, default_environment, sele
 from kschedctl.live.kubeconfig_file import ClusterEntry, UserEntry
 from kschedctl.live.masking import SecretMask
 from kschedctl.live.transport import connection_pool, tls_context
+from kschedctl.live.write_guard import check_request
 
 _CONNECT_SECONDS = 10.0
 _CHUNK_BYTES = 2**18
 
 
 class Response(Struct, frozen=True):
-    """An HTTP response. Credentials are masked in the body unless the status is 200."""
+    """An HTTP response. Credentials are masked in the body unless the status is 200 or 201."""
 
     status: int
     headers: Mapping[str, str]
@@ -109,8 +110,19 @@ class Connection:
             LostAnswer: The response was incomplete or late; the request can be retried.
             ClusterError: The request failed in a way that retrying cannot fix.
         """
+        return self._request("GET", path, query, None, timeout)
+
+    def dry_run(self, method: str, path: str, body: bytes, timeout: float) -> Response:
+        """Send a JSON object or merge patch with `dryRun=All`. See `get` for the errors."""
+        return self._request(method, path, {"dryRun": "All", "fieldManager": "kschedctl"}, body, timeout)
+
+    def _request(
+        self, method: str, path: str, query: Mapping[str, str], body: bytes | None, timeout: float
+    ) -> Response:
+        """Send a request. All requests take this path, so that none escapes the check."""
+        check_request(method, path, query)
         try:
-            return self._get(self.server + path + ("?" + urlencode(query) if query else ""), timeout)
+            return self._send(method, self.server + path + ("?" + urlencode(query) if query else ""), body, timeout)
         except (ClusterError, IncompleteResponse):
             raise
         except Exception as error:
@@ -131,16 +143,19 @@ class Connection:
             return IncompleteResponse(reason)
         return ClusterError(f"request to {self} failed: {reason}")
 
-    def _get(self, url: str, timeout: float) -> Response:
+    def _send(self, method: str, url: str, request_body: bytes | None, timeout: float) -> Response:
         from urllib3 import HTTPHeaderDict, Timeout
 
         headers = HTTPHeaderDict(self._headers)
         if authorization := self._authorization() or self._url_auth:
             headers["Authorization"] = authorization
+        if request_body is not None:
+            headers["Content-Type"] = "application/merge-patch+json" if method == "PATCH" else "application/json"
         deadline = time.monotonic() + timeout
         response = self._connection_pool.request(
-            "GET",
+            method,
             url,
+            body=request_body,
             headers=headers,
             timeout=Timeout(connect=min(_CONNECT_SECONDS, timeout), read=timeout),
             retries=False,
@@ -158,7 +173,9 @@ class Connection:
             raise
         response.release_conn()
         content = bytes(body)
-        return Response(response.status, response.headers, content if response.status == 200 else self.masked(content))
+        return Response(
+            response.status, response.headers, content if response.status in (200, 201) else self.masked(content)
+        )
 
 
 class _KubeconfigConnection(Connection):

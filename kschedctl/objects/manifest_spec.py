@@ -7,15 +7,24 @@ pods, so only those keep their full document.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from functools import reduce
+from typing import Any, TypeVar, cast
 
+from msgspec import Struct
 from msgspec.structs import astuple, replace
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
+from kschedctl.objects.pod import Pod, PodSpec
 
 _T = TypeVar("_T", bound=TopLevel)
+
+
+class DryRunPod(Struct, frozen=True):
+    """One pod of a manifest, before and after a dry run on the cluster's API server."""
+
+    sent: Pod
+    returned: Pod
 
 
 class ManifestPodSpec(PodSpec, frozen=True):
@@ -23,40 +32,62 @@ class ManifestPodSpec(PodSpec, frozen=True):
 
     written: dict[str, Any] = {}
     """The pod or template as JSON-like data with `metadata` and `spec`. Do not modify it; parts are shared."""
+    dry_run: DryRunPod | None = None
 
 
 def without_manifest(spec: PodSpec) -> PodSpec:
     """Return the spec without the document: the fields that scheduling reads."""
     if not isinstance(spec, ManifestPodSpec):
         return spec
-    return PodSpec(*astuple(spec)[:-1])
+    return PodSpec(*astuple(spec)[: len(PodSpec.__struct_fields__)])
+
+
+def dry_run_of(spec: PodSpec) -> DryRunPod | None:
+    """Return the dry run of a spec's manifest, if the API server admitted its pod."""
+    return spec.dry_run if isinstance(spec, ManifestPodSpec) else None
+
+
+def with_dry_run_of(original: TopLevel, edited: _T) -> _T:
+    """Restore the dry run that a pod or workload lost when it was edited as JSON-like data."""
+    spec, edited_spec = _pod_spec(original), _pod_spec(edited)
+    if not isinstance(spec, ManifestPodSpec) or spec.dry_run is None or edited_spec is None:
+        return edited
+    return with_pod_spec(edited, replace(_spec_with_manifest(edited_spec, spec.written), dry_run=spec.dry_run))
+
+
+def _pod_spec(obj: Any) -> PodSpec | None:
+    path = _spec_path(obj)
+    return reduce(getattr, path, obj) if path else None
+
+
+def with_pod_spec(obj: _T, spec: PodSpec) -> _T:
+    """Replace the spec of a pod, or of a workload's pod template."""
+
+    def replace_at(parent: Any, name: str, *names: str) -> Any:
+        return replace(parent, **{name: replace_at(getattr(parent, name), *names) if names else spec})
+
+    return cast("_T", replace_at(obj, *_spec_path(obj)))
+
+
+def _spec_path(obj: TopLevel) -> tuple[str, ...]:
+    match obj:
+        case Pod():
+            return ("spec",)
+        case CronJob():
+            return ("spec", "job_template", "spec", "template", "spec")
+        case Deployment() | StatefulSet() | DaemonSet() | ReplicaSet() | ReplicationController() | Job():
+            return ("spec", "template", "spec")
+    return ()
 
 
 def with_manifest(obj: _T, raw_manifest: Mapping[str, Any]) -> _T:
     """Attach the source document to an object's pod spec or pod template, if it has one."""
-    match obj:
-        case Pod():
-            return replace(obj, spec=_spec_with_manifest(obj.spec, raw_manifest))
-        case Deployment() | StatefulSet() | DaemonSet() | ReplicaSet() | ReplicationController() | Job() if (
-            obj.spec.template is not None
-        ):
-            template = _template_with_manifest(obj.spec.template, (raw_manifest.get("spec") or {}).get("template"))
-            return replace(obj, spec=replace(obj.spec, template=template))
-        case CronJob():
-            job_template = obj.spec.job_template
-            spec = ((raw_manifest.get("spec") or {}).get("jobTemplate") or {}).get("spec") or {}
-            template = _template_with_manifest(job_template.spec.template, spec.get("template"))
-            job_template = replace(job_template, spec=replace(job_template.spec, template=template))
-            return replace(obj, spec=replace(obj.spec, job_template=job_template))
-    return obj
-
-
-def _template_with_manifest(template: PodTemplateSpec, raw_manifest: object) -> PodTemplateSpec:
-    return (
-        replace(template, spec=_spec_with_manifest(template.spec, raw_manifest))
-        if isinstance(raw_manifest, Mapping)
-        else template
-    )
+    if (spec := _pod_spec(obj)) is None:
+        return obj
+    template: Any = raw_manifest
+    for name in _spec_path(obj)[:-1]:
+        template = (template or {}).get("jobTemplate" if name == "job_template" else name)
+    return with_pod_spec(obj, _spec_with_manifest(spec, template)) if isinstance(template, Mapping) else obj
 
 
 def _spec_with_manifest(spec: PodSpec, raw_manifest: Mapping[str, Any]) -> ManifestPodSpec:

@@ -49,12 +49,14 @@ if TYPE_CHECKING:
 
     from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
     from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+    from kschedctl.live.connection import Connection
+    from kschedctl.live.dry_run import DryRunClient
     from kschedctl.sources.custom_workloads import PodTemplates
     from kschedctl.whatif.changes.changes import Prioritize
     from kschedctl.whatif.transaction.transaction import Transaction
 else:
     # help() evaluates field annotations, and importing the real classes would slow down every command.
-    PodTemplates = Prioritize = object
+    DryRunClient = PodTemplates = Prioritize = object
 
 EVERY_FAILURE = SchedulingOptions(every_failure=True)
 """Run every filter on every node instead of stopping at the first failure, as explanations require."""
@@ -86,6 +88,7 @@ class Cluster(Struct, frozen=True, dict=True):
         unstored: Kinds that the release which wrote the snapshot did not store.
         kubelet_version: The newest kubelet's version, if it is simulated because the input has no other.
         allowed_caveats: The ids of the findings that do not affect verdicts; see `with_allowed_caveats`.
+        dry_run_client: Sends manifests to the API server; see `with_server_dry_run`.
     """
 
     objects: Sequence[TopLevel]
@@ -110,6 +113,7 @@ class Cluster(Struct, frozen=True, dict=True):
     unstored: frozenset[type[TopLevel]] = frozenset()
     kubelet_version: str | None = None
     allowed_caveats: frozenset[str] = frozenset()
+    dry_run_client: DryRunClient | None = None
 
     @classmethod
     def load(
@@ -304,6 +308,17 @@ class Cluster(Struct, frozen=True, dict=True):
         cluster_copy = replace(self, options=options)
         cluster_copy.__dict__["session"] = self.session  # options are passed per decision
         return cluster_copy
+
+    def with_server_dry_run(self, connection: Connection, timeout: float = 120.0) -> Cluster:
+        """Return a copy that sends manifests to the API server as dry runs, as with `--server-dry-run`.
+
+        Args:
+            connection: The API server of this cluster, from `kschedctl.live.connect`.
+            timeout: The time limit for the dry runs of one release, in seconds.
+        """
+        from kschedctl.live.dry_run import DryRunClient
+
+        return replace(self, dry_run_client=DryRunClient(connection, timeout))
 
     def with_allowed_caveats(self, *ids: str) -> Cluster:
         """Return a copy whose reports accept these findings too, as with `--allow-caveat`.

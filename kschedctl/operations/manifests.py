@@ -57,6 +57,10 @@ def read_manifests(
         manifest_set = with_priority_overrides(manifest_set, cluster)
     if cluster.scheduler.gates.enabled("GenericWorkload"):
         raise_all(list(_invalid_pod_group_errors(manifest_set, cluster)))
+    if cluster.dry_run_client is not None:
+        from kschedctl.operations.server_dry_run import with_dry_run
+
+        manifest_set = with_dry_run(manifest_set, cluster.dry_run_client, cluster.objects, namespace, observer)
     return manifest_set
 
 

@@ -27,6 +27,7 @@ from kschedctl.workloads.generate_name import with_generated_names
 from kschedctl.workloads.workload import user_facing_key
 
 if TYPE_CHECKING:
+    from kschedctl.admission.dry_run import DryRunResults
     from kschedctl.sources.custom_workloads import PodTemplates
     from kschedctl.sources.unknown_fields import UnknownField
 
@@ -41,6 +42,7 @@ class ManifestSet(Struct, frozen=True):
         unknown_fields: Fields that the Kubernetes API does not define.
         skipped_objects: The ignored objects, with their locations.
         raw_input: The raw input, for locating fields. None if there are no manifests.
+        dry_run: The API server's answers, if it was asked.
     """
 
     objects: tuple[TopLevel, ...] = ()
@@ -49,6 +51,7 @@ class ManifestSet(Struct, frozen=True):
     unknown_fields: Sequence[UnknownField] = ()
     skipped_objects: Sequence[SkippedObject] = ()
     raw_input: LoadedObjects | None = None
+    dry_run: DryRunResults | None = None
 
     def locate_field(self, target_key: WorkloadKey, field_path: FieldPath = ()) -> Place | None:
         """Locate an object's field, or its nearest existing parent. Return None if the object is not here."""

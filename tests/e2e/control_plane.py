@@ -23,6 +23,16 @@ _CONTROLLERS = (
     "pod-garbage-collector", "replicaset", "resourcequota", "serviceaccount", "statefulset", "taint-eviction",
     "horizontal-pod-autoscaler", "resourceclaim",
 )  # fmt: skip
+_AUDIT_POLICY = {
+    "apiVersion": "audit.k8s.io/v1",
+    "kind": "Policy",
+    "rules": [
+        {"level": "Metadata", "resources": [{"group": "", "resources": ["secrets"]}]},
+        {"level": "None", "verbs": ["get", "list", "watch"]},
+        {"level": "Metadata", "omitStages": ["ResponseComplete"]},
+    ],
+}
+"""Log every write, and every access to a Secret, before it is handled."""
 _QUEUE_METRICS = {
     "kube-controller-manager": (
         r'^workqueue_depth\{name="(?:daemonset|deployment|disruption|job|replicaset|resourcequota_\w+|statefulset)"'
@@ -126,8 +136,11 @@ class ControlPlane:
             f"--initial-cluster=default={peer}",
             "--unsafe-no-fsync",
         )
+        (self.directory / "audit-policy.json").write_text(json.dumps(_AUDIT_POLICY))
         self._start_server(
             "kube-apiserver",
+            "--audit-policy-file=audit-policy.json",
+            "--audit-log-path=audit.log",
             f"--etcd-servers={etcd}",
             f"--advertise-address={HOST}",
             "--endpoint-reconciler-type=none",

@@ -10,6 +10,7 @@ from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.platforms import selector_labels
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
@@ -142,6 +143,7 @@ def namespace_selectors(created: CreatedPods) -> Iterator[Finding]:
             namespace is None
             or pod_record.namespace in reported_namespaces
             or pod_record.pod.metadata.creation_timestamp
+            or (pod_record.pod.source is not None and dry_run_of(pod_record.pod.source.spec))
         ):
             continue
         for annotation_key, condition in _SELECTORS.items():

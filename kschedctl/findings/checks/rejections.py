@@ -13,6 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.admission.dry_run import DryRunOutcome, DryRunResults
 from kschedctl.admission.limit_range import pvc_limit_range_problem
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, VERSION_LABEL, security_violations
@@ -145,7 +146,11 @@ def missing_namespaces(applied_workloads: AppliedWorkloads) -> Iterator[Finding]
     if not applied_workloads.workloads:
         return
     manifests, validation = (applied_workloads.manifests, applied_workloads.manifests.cached(_ManifestValidator))
-    owners = validation.without_ignored_hooks(applied_workloads.workloads)
+    owners = [
+        api_object
+        for api_object in validation.without_ignored_hooks(applied_workloads.workloads)
+        if validation.dry_run.outcome(api_object) is not DryRunOutcome.NO_NAMESPACE  # that has its own finding
+    ]
     for namespace_name in filter(validation.is_missing, sorted({api_object.namespace for api_object in owners})):
         workload_keys = [
             user_facing_key(api_object) for api_object in owners if api_object.namespace == namespace_name
@@ -178,6 +183,7 @@ def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
             not enforced_level
             or not isinstance(spec, ManifestPodSpec)
             or embedded_template_path(api_object) is not None
+            or validation.dry_run.outcome(api_object, of_pods=True).is_decisive
         ):
             continue
         has_pods = isinstance(api_object, Pod) or replica_count(api_object) != 0
@@ -233,6 +239,7 @@ class _ManifestValidator:
         manifests, objects = applied_objects.release.objects, applied_objects.cluster.objects
         generated_objects = applied_objects.candidates.generated_objects if applied_objects.candidates else ()
         self._gates = applied_objects.cluster.session.admission.context.gates
+        self.dry_run = applied_objects.release.dry_run or DryRunResults()
         self._documents = applied_objects.release.documents_by_id()
         self._is_old_snapshot = bool(applied_objects.cluster.unstored)
         self._release = Release(manifests, objects)
@@ -264,7 +271,8 @@ class _ManifestValidator:
         """Yield each rejected manifest with its problems. Call this once: it charges quotas."""
         checked_pod_specs = set()
         for api_object in self._manifests:
-            if embedded_template_path(api_object) is not None:
+            outcome = self.dry_run.outcome(api_object)
+            if embedded_template_path(api_object) is not None or outcome is DryRunOutcome.REJECTED:
                 continue
             document = self._documents.get(id(api_object), {})
             if isinstance(api_object, Pod):
@@ -273,9 +281,10 @@ class _ManifestValidator:
                 checked_pod_specs.add(id(document.get("spec")))
             is_recreated = isinstance(api_object, Pod) or self._release.may_recreate(api_object)
             live = None if is_recreated else self._live_store.all(type(api_object)).get(object_key(api_object))
-            problems = manifest_problems(api_object, document, live, self._gates) if document else []
-            if live is not None:
-                problems += self._update_problems(live, api_object)
+            problems: list[FieldProblem] = []
+            if not outcome.is_decisive:  # a dry run cannot add up the release's quota usage, but checks the rest
+                problems += manifest_problems(api_object, document, live, self._gates) if document else ()
+                problems += () if live is None else self._update_problems(live, api_object)
             if not (problems or is_recreated) and (reason := self._limit_reason(api_object, is_new=live is None)):
                 problems.append(FieldProblem("", reason))
             if problems:

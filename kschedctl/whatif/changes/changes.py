@@ -18,6 +18,7 @@ from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import PodDisruptionBudget, PriorityClass, ResourceQuota
+from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_selection import select_nodes
@@ -320,6 +321,7 @@ class Patch(Change):
             raise UsageError(
                 f"cannot patch {object_reference}: {path_text(validation_problem.path)}: {validation_problem.message}"
             )
+        patched_object = with_dry_run_of(original_object, patched_object)
         if isinstance(patched_object, ROLLOUT_KINDS) and ignored_fields(
             (self.patch.get("spec") or {}).get("template") or {}
         ):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 from msgspec.msgpack import encode
 from msgspec.structs import replace
@@ -12,7 +13,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.objects.manifest_spec import without_manifest
+from kschedctl.objects.manifest_spec import DryRunPod, dry_run_of, without_manifest
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
@@ -35,6 +36,9 @@ from kschedctl.scheduler.cache.mutation.workload_sample import applied_namespace
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.workloads import WorkloadKey
 
+if TYPE_CHECKING:
+    from kschedctl.scheduler.cache.mutation.dry_run_pods import DryRunChanges
+
 _MAX_UNCHANGED = 10_000
 _VpasByTarget = dict[WorkloadKey, VerticalPodAutoscaler]
 
@@ -55,6 +59,7 @@ class PodMutator:
         self._cached_vpas: tuple[ObjectStore | None, _VpasByTarget] = None, {}
         self._unmutated_pods: tuple[object, set[bytes]] = None, set()
         self._last_mutation: tuple[object, PodDraft | AdmissionRejection] | None = None
+        self._last_dry_run: DryRunChanges | None = None
 
     @property
     def has_fargate(self) -> bool:
@@ -75,6 +80,8 @@ class PodMutator:
         """
         if existing and not store.all(VerticalPodAutoscaler):
             return admission.admit_existing(pod)
+        if not existing and (dry_run := dry_run_of(pod.spec)) is not None:
+            return self._admit_as_in_dry_run(pod, dry_run, admission, store, profiles)
         bare_pod_key = None
         if not (pod.metadata.owner_references or store.all(VerticalPodAutoscaler)):
             # Notes name a pod without a controller, so equivalent pods share only a result that has none.
@@ -100,6 +107,25 @@ class PodMutator:
         admitted_pod = admit(replace(pod, spec=draft.spec))
         if isinstance(admitted_pod, AdmissionRejection):
             return admitted_pod
+        return replace(admitted_pod, source=pod, mutations=tuple(draft.notes))
+
+    def _admit_as_in_dry_run(
+        self, pod: Pod, dry_run: DryRunPod, admission: AdmissionChain, store: ObjectStore, profiles: Collection[str]
+    ) -> AdmittedPod | AdmissionRejection:
+        """Use the server's changes instead of predicted ones. A VPA's webhook skips a pod whose owner is new."""
+        from kschedctl.scheduler.cache.mutation.dry_run_pods import DryRunChanges
+
+        changes = self._last_dry_run
+        if changes is None or changes.dry_run is not dry_run or changes.admission is not admission:
+            changes = self._last_dry_run = DryRunChanges(dry_run, admission)
+        owners = owner_chain(pod, store)
+        if isinstance(draft := changes.draft(pod, str(owners[-1])), AdmissionRejection):
+            return draft
+        if self.platform == UNDETECTED and draft.spec.scheduler_name not in profiles:
+            _assume_platform(draft)
+        if vpa := _find_vpa(owners, self._current_vpas(store)):
+            apply_vpa(draft, vpa, admission.context.limit_ranges.get(pod.namespace, ()))
+        admitted_pod = admission.admit_existing(replace(draft.pod, spec=draft.spec))
         return replace(admitted_pod, source=pod, mutations=tuple(draft.notes))
 
     def find_vpa(self, pod: Pod, store: ObjectStore) -> VerticalPodAutoscaler | None:

@@ -1,0 +1,122 @@
+"""Checks for the API server's answers to `--server-dry-run`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+
+from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName
+from kschedctl.findings.checks.manifests import UNKNOWN_FIELDS
+from kschedctl.findings.checks.rejections import NAMESPACE_MISSING
+from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads
+from kschedctl.objects.phrases import format_names
+from kschedctl.simulation.stages import Stage
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.workload import user_facing_key
+
+DRY_RUN_REJECTED = register(
+    "dry-run-rejected",
+    Stage.APPLY,
+    Weight.BLOCKER,
+    "The API server rejected a manifest in a dry run.",
+    "the API server rejects {}",
+    "Correct the manifest. If your deploy tool deletes and recreates the object, accept this finding",
+)
+DRY_RUN_POD_REJECTED = register(
+    "dry-run-pod-rejected",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "The API server rejected a workload's pod in a dry run. An unknown if the release creates none of its pods, or "
+    "if an operator builds them.",
+    "the API server rejects the pods of {}",
+    "Change the pod template as the API server's message asks",
+)
+DRY_RUN_FAILED = register(
+    "dry-run-failed",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "The API server did not answer a dry run.",
+    "the dry run of {} failed",
+    "Run the command again, or increase --timeout",
+)
+DRY_RUN_SKIPPED = register(
+    "dry-run-skipped",
+    Stage.APPLY,
+    Weight.NOTE,
+    "A dry run was not possible, for a missing permission or an object that the release creates or changes.",
+)
+
+
+@runs_on(AppliedObjects)
+def manifest_answers(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report the manifests that the API server did not accept."""
+    if (results := manifests.release.dry_run) is None:
+        return
+    workload_keys = set(manifests.release.workload_locations)
+    for answer, keys in _grouped(results.manifests):
+        blocks = [key for key in keys if key in workload_keys]
+        if answer.outcome is DryRunOutcome.REJECTED:
+            message = f"the API server rejects {_names(keys)}: {answer.message}"
+            yield DRY_RUN_REJECTED.finding(message, keys, place=answer.place, blocks=blocks)
+        elif answer.outcome is DryRunOutcome.NO_NAMESPACE:
+            yield _missing_namespace(answer, keys, blocks)
+        else:
+            yield _unanswered(answer, keys, str)
+    for name, answer in () if manifests.release.unknown_fields else results.manifests.items():
+        if answer.outcome is DryRunOutcome.ACCEPTED and answer.message:
+            message = f"the API server reports unknown fields in {WorkloadKey(*name)}: {answer.message}"
+            yield UNKNOWN_FIELDS.finding(message, [WorkloadKey(*name)], place=answer.place)
+
+
+@runs_on(AppliedWorkloads)
+def pod_answers(applied: AppliedWorkloads) -> Iterator[Finding]:
+    """Report the workloads whose pod the API server did not accept."""
+    if (results := applied.manifests.release.dry_run) is None:
+        return
+    answers, proven_keys = {}, set()
+    for workload in applied.workloads:
+        if answer := results.pods.get(ObjectName(*workload_key(workload))):
+            answers[ObjectName(*(key := user_facing_key(workload)))] = answer
+            has_new_pods = applied.with_new_pods is None or key in applied.with_new_pods
+            proven_keys |= {key} if has_new_pods and embedded_template_path(workload) is None else set()
+    for answer, keys in _grouped(answers):
+        if answer.outcome is DryRunOutcome.REJECTED:
+            blocks = [key for key in keys if key in proven_keys]
+            yield DRY_RUN_POD_REJECTED.finding(
+                f"the API server rejects new pods of {_names(keys)}: {answer.message}",
+                blocks or keys,
+                weight=blocker_if(bool(blocks)),
+                place=answer.place,
+                blocks=blocks,
+            )
+        elif answer.outcome is DryRunOutcome.NO_NAMESPACE:
+            yield _missing_namespace(answer, keys, keys)
+        else:
+            yield _unanswered(answer, keys, "the pods of {}".format)
+
+
+def _grouped(answers: Mapping[ObjectName, DryRunAnswer]) -> Iterator[tuple[DryRunAnswer, list[WorkloadKey]]]:
+    """Yield each distinct answer other than acceptance, with the objects that got it."""
+    groups: dict[object, tuple[DryRunAnswer, list[WorkloadKey]]] = {}
+    for name, answer in answers.items():
+        if answer.outcome is not DryRunOutcome.ACCEPTED:
+            groups.setdefault((answer.outcome, answer.message), (answer, []))[1].append(WorkloadKey(*name))
+    yield from groups.values()
+
+
+def _missing_namespace(answer: DryRunAnswer, keys: list[WorkloadKey], blocks: list[WorkloadKey]) -> Finding:
+    message = f"{answer.message}: create the namespace, or the API server will reject {_names(keys)}"
+    namespace = WorkloadKey("Namespace", "", keys[0].namespace)
+    return NAMESPACE_MISSING.finding(message, [namespace], place=answer.place, blocks=blocks)
+
+
+def _unanswered(answer: DryRunAnswer, keys: list[WorkloadKey], describe: Callable[[str], str]) -> Finding:
+    check = DRY_RUN_SKIPPED if answer.outcome is DryRunOutcome.SKIPPED else DRY_RUN_FAILED
+    message = f"no dry run for {describe(_names(keys))}, so only the offline checks apply: {answer.message}"
+    return check.finding(message, keys, place=answer.place)
+
+
+def _names(keys: list[WorkloadKey]) -> str:
+    return format_names(list(map(str, keys)))

@@ -1,0 +1,257 @@
+"""Send a release to the API server as dry runs, and attach the answers to its manifests."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import reduce
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from kschedctl.admission.dry_run import (
+    DryRunAnswer,
+    DryRunOutcome,
+    DryRunResults,
+    ObjectName,
+    artifact_reason,
+    depends_on,
+)
+from kschedctl.admission.validation.field import Field
+from kschedctl.live.dry_run import Document, DryRunClient, Reply
+from kschedctl.objects.core import PriorityClass
+from kschedctl.objects.manifest_spec import DryRunPod, ManifestPodSpec, with_pod_spec, without_manifest
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod import Pod
+from kschedctl.observer import Observer
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.provenance import ManifestDocument
+from kschedctl.sources.reduction import reduce_object
+from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+from kschedctl.whatif.evaluation.candidates import template_pod
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.workloads import WORKLOAD_TYPES, workload_key
+from kschedctl.workloads.pod_template import template_path
+from kschedctl.workloads.release import Release
+from kschedctl.workloads.workload import pod_template
+
+_THREADS: Final = 8
+_NEVER_SENT: Final = ("Secret", "Eviction")
+_SERVER_METADATA: Final = ("resourceVersion", "uid", "managedFields", "creationTimestamp", "generation")
+_RELEASE_LABELS: Final = ("helm.sh/", "app.kubernetes.io/")
+"""Prefixes of Namespace labels that change with every release, and that admission is assumed to ignore."""
+_ACCEPTED: Final = DryRunAnswer(DryRunOutcome.ACCEPTED)
+
+
+def with_dry_run(
+    manifests: ManifestSet,
+    client: DryRunClient,
+    cluster_objects: Sequence[TopLevel],
+    namespace: str | None,
+    observer: Observer,
+) -> ManifestSet:
+    """Return the manifests with the server's answers, and with its pod attached to each template."""
+    if manifests.raw_input is None:
+        return manifests
+    client.restart_clock()
+    run = _DryRun(manifests, client, cluster_objects, namespace or "default")
+    with ThreadPoolExecutor(_THREADS) as pool:
+        try:
+            run.send_manifests(manifests.raw_input.documents, pool)
+            objects = tuple(pool.map(run.with_server_pod, range(len(manifests.objects))))
+        finally:
+            pool.shutdown(cancel_futures=True)
+    results = DryRunResults(run.manifest_answers, dict(sorted(run.pod_answers.items())))
+    answers = (*results.manifests.values(), *results.pods.values())
+    if skipped_count := sum(answer.outcome is DryRunOutcome.SKIPPED for answer in answers):
+        observer.warning(f"skipped {skipped_count} of {plural(len(answers), 'dry run')} (caveat dry-run-skipped)")
+    return replace(manifests, objects=objects, dry_run=results)
+
+
+class _DryRun:
+    """The dry runs of one release. Manifests go first, because they show what the release changes."""
+
+    def __init__(
+        self, manifests: ManifestSet, client: DryRunClient, cluster_objects: Sequence[TopLevel], namespace: str
+    ) -> None:
+        self._manifests, self._client, self._namespace = manifests, client, namespace
+        self._cluster_objects, self._release = cluster_objects, Release(manifests.objects, cluster_objects)
+        self._unapplied_ids = {id(obj) for obj in self._release.skipped}
+        self._changed: dict[ObjectName, None] = {}
+        self._replies: dict[int, tuple[DryRunAnswer, Reply]] = {}
+        """The result for the manifest of each decoded object, by its index."""
+        self.manifest_answers: dict[ObjectName, DryRunAnswer] = {}
+        self.pod_answers: dict[ObjectName, DryRunAnswer] = {}
+
+    def send_manifests(self, documents: Sequence[ManifestDocument], pool: ThreadPoolExecutor) -> None:
+        documents = [
+            document
+            for document in documents
+            if document.data["kind"] != "Pod" and self._unapplied_ids.isdisjoint(map(id, self._objects_of(document)))
+        ]
+        for api_version in dict.fromkeys(document.data["apiVersion"] for document in documents):
+            self._client.resource(api_version, "")  # so that the threads do not all ask for it
+        sent = list(zip(documents, pool.map(self._send_manifest, documents), strict=True))
+        for document, (name, reply) in sent:
+            if reply is None or _is_change(name, reply):
+                self._changed |= dict.fromkeys((name, *_provided_names(document.data)))
+        for document, (name, reply) in sent:
+            if reply is None:
+                continue
+            definition = ObjectName("the CRD of", "", f"{name.kind}.{document.data['apiVersion'].partition('/')[0]}")
+            if reply.stored is None and definition in self._changed:
+                answer = DryRunAnswer(DryRunOutcome.SKIPPED, depends_on(definition.kind, name.kind))
+            else:
+                answer = self._classify(reply, name.namespace, [other for other in self._changed if other != name])
+            answer = replace(answer, message=answer.message or format_names(reply.unknown_fields))
+            self.manifest_answers[name] = replace(answer, place=document.place) if answer.message else answer
+            self._replies |= dict.fromkeys(document.object_indexes, (answer, reply))
+
+    def _objects_of(self, document: ManifestDocument) -> list[TopLevel]:
+        return [self._manifests.objects[index] for index in document.object_indexes]
+
+    def _send_manifest(self, document: ManifestDocument) -> tuple[ObjectName, Reply | None]:
+        data, objects = document.data, self._objects_of(document)
+        kind, written = data["kind"], Field("", data)["metadata"]
+        typed = objects[0] if objects and objects[0].kind == kind and not embedded_template_path(objects[0]) else None
+        resource = self._client.resource(data["apiVersion"], kind)
+        is_namespaced = isinstance(resource, Reply) or resource.get("namespaced")
+        namespace = (written["namespace"].text or self._namespace) if is_namespaced else ""
+        name = ObjectName(
+            kind, namespace, typed.name if typed else written["name"].text or written["generateName"].text
+        )
+        if kind in _NEVER_SENT or isinstance(resource, Reply):
+            return name, resource if isinstance(resource, Reply) and kind not in _NEVER_SENT else None
+        if "/" in name.name or "%" in name.name or name.name in (".", ".."):
+            return name, Reply(422, "metadata.name may not be '.' or '..', or contain '/' or '%'")
+        metadata = {key: value.value for key, value in written.entries.items() if key not in _SERVER_METADATA}
+        metadata |= {"name": written["name"].text, "namespace": namespace}
+        body = {key: value for key, value in data.items() if key != "status"} | {"metadata": metadata}
+        if isinstance(typed, WORKLOAD_TYPES) and isinstance(spec := pod_template(typed).spec, ManifestPodSpec):
+            body = _with_value(body, template_path(kind), spec.written)  # it has the overrides of the command line
+        may_recreate = typed is not None and self._release.may_recreate(typed)
+        return name, self._client.apply(body, resource["name"], may_recreate=may_recreate)
+
+    def _classify(
+        self, reply: Reply, namespace: str, changed: Sequence[ObjectName], *, is_pod: bool = False
+    ) -> DryRunAnswer:
+        if reply.stored is not None:
+            return _ACCEPTED
+        if not reply.is_answer:
+            return DryRunAnswer(DryRunOutcome.FAILED, reply.message)
+        if reason := artifact_reason(reply.message, namespace, changed, is_pod=is_pod):
+            return DryRunAnswer(DryRunOutcome.SKIPPED, reason)
+        is_namespace_missing = reply.message == f'namespaces "{namespace}" not found'
+        return DryRunAnswer(
+            DryRunOutcome.NO_NAMESPACE if is_namespace_missing else DryRunOutcome.REJECTED, reply.message
+        )
+
+    def with_server_pod(self, index: int) -> TopLevel:
+        """Create one pod of an object, and return the object with the pod that the server returned."""
+        obj = self._manifests.objects[index]
+        manifest_answer, manifest_reply = self._replies.get(index, (_ACCEPTED, Reply(0)))
+        if (
+            not isinstance(obj, (Pod, *WORKLOAD_TYPES))
+            or id(obj) in self._unapplied_ids
+            or manifest_answer.outcome in (DryRunOutcome.REJECTED, DryRunOutcome.NO_NAMESPACE)
+        ):
+            return obj
+        spec = (obj if isinstance(obj, Pod) else pod_template(obj)).spec
+        expansion = None if isinstance(obj, Pod) else template_pod(obj, self._cluster_objects)
+        pod = obj if isinstance(obj, Pod) else next(iter(expansion.pods if expansion else ()), None)
+        if pod is None or not isinstance(spec, ManifestPodSpec):
+            return obj
+        reply, is_embedded = Reply(0), embedded_template_path(obj) is not None
+        if stale := next(self._changes_to_admission(pod), None):
+            answer = DryRunAnswer(DryRunOutcome.SKIPPED, depends_on(stale.kind, stale.name))
+        else:
+            # A webhook may have changed the workload's template already.
+            stored = reduce(Field.__getitem__, template_path(obj.kind), Field("", manifest_reply.stored))
+            reply = self._create_pod(_pod_body(pod, spec, stored.value if stored.is_set and not is_embedded else None))
+            owners = [ObjectName(*workload_key(other)) for other in (expansion.others if expansion else ())]
+            answer = self._classify(reply, pod.namespace, [*self._changed, *owners], is_pod=True)
+            if is_embedded and reply.status == 422 and " is invalid: " in reply.message:
+                answer = DryRunAnswer(DryRunOutcome.SKIPPED, "the operator completes the pod template")
+        try:
+            returned = reply.stored and reduce_object(decode(reply.stored, Pod))
+        except SchemaMismatchError:
+            returned, answer = None, DryRunAnswer(DryRunOutcome.FAILED, "the response is not a pod")
+        name = ObjectName(*workload_key(obj))
+        self.pod_answers[name] = answer if returned else replace(answer, place=self._manifests.source_locations[index])
+        if not returned:
+            return obj
+        return with_pod_spec(obj, replace(spec, dry_run=DryRunPod(pod, returned)))
+
+    def _changes_to_admission(self, pod: Pod) -> Iterator[ObjectName]:
+        """Yield the objects in the release with which the server would return another pod than it does now."""
+        for name in self._changed:
+            if name[:2] == ("LimitRange", pod.namespace) or name in (
+                ("Namespace", "", pod.namespace),
+                ("RuntimeClass", "", pod.spec.runtime_class_name),
+            ):
+                yield name
+        for obj in () if pod.spec.priority_class_name else self._manifests.objects:
+            if isinstance(obj, PriorityClass) and obj.global_default and (obj.kind, "", obj.name) in self._changed:
+                yield ObjectName(obj.kind, "", obj.name)
+
+    def _create_pod(self, body: Document) -> Reply:
+        reply = self._client.create(body, "pods")
+        if reply.status == 409:  # a running pod has the name
+            reply = self._client.create(
+                _with_value(body, ("metadata", "name"), f"{body['metadata']['name']}-x"), "pods"
+            )
+        return reply
+
+
+def _pod_body(pod: Pod, written_spec: ManifestPodSpec, stored_template: Document | None) -> Document:
+    """Build a pod from its template and from what its controller adds."""
+    template = Field("", stored_template or written_spec.written)
+    spec, own_metadata = dict(template["spec"].value or {}), msgspec.to_builtins(pod.metadata)
+    own_spec, template_spec = (msgspec.to_builtins(without_manifest(typed)) for typed in (pod.spec, written_spec))
+    for key, value in own_spec.items():
+        if key == "volumes":
+            claims = [volume for volume in value if volume not in template_spec.get(key, ())]
+            names = {claim["name"] for claim in claims}
+            spec[key] = claims + [v.value for v in template["spec"][key].items if v["name"].text not in names]
+        elif value != template_spec.get(key):
+            spec[key] = value
+    metadata = {key: value for key, value in own_metadata.items() if key not in _SERVER_METADATA}
+    for key in ("labels", "annotations"):
+        metadata[key] = {**own_metadata.get(key, {}), **(template["metadata"][key].value or {})}
+    if owner := pod.metadata.controller:
+        metadata["generateName"] = f"{owner.name}-"
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | {"namespace": pod.namespace}, "spec": spec}
+
+
+def _is_change(name: ObjectName, reply: Reply) -> bool:
+    """Return whether a manifest creates its object or changes its effect. If the server did not say, it may."""
+    if reply.stored is None or reply.live is None:
+        return True
+    if name.kind == "Namespace":
+        live, stored = (
+            {
+                key: value
+                for key, value in (obj["metadata"].get("labels") or {}).items()
+                if not key.startswith(_RELEASE_LABELS)
+            }
+            for obj in (reply.live, reply.stored)
+        )
+        return live != stored
+    return any(
+        reply.live.get(key) != value for key, value in reply.stored.items() if key not in ("metadata", "status")
+    )
+
+
+def _provided_names(manifest: Document) -> Iterator[ObjectName]:
+    """Yield the webhooks or the custom kind that a manifest defines."""
+    document = Field("", manifest)
+    for webhook in document["webhooks"].items:
+        yield ObjectName("webhook", "", webhook["name"].text)
+    if manifest["kind"] == "CustomResourceDefinition":
+        yield ObjectName("the CRD of", "", f"{document.at('spec.names.kind').text}.{document.at('spec.group').text}")
+
+
+def _with_value(document: Mapping[str, Any], path: Sequence[str], value: object) -> dict[str, Any]:
+    return {**document, path[0]: _with_value(document[path[0]], path[1:], value) if path[1:] else value}
