@@ -132,6 +132,9 @@ class Recorder:
             }
             if item["kind"] == "Job":
                 body["spec"]["manualSelector"] = True
+            elif item["kind"] == "Pod":
+                for constraint in body["spec"].get("topologySpreadConstraints", ()):
+                    constraint["labelSelector"].pop("matchExpressions", None)  # merged from matchLabelKeys
             elif item["kind"] == "PersistentVolume":
                 del body["spec"]["claimRef"]["uid"]
             path = _path(item["kind"], metadata.get("namespace"))
