@@ -64,15 +64,17 @@ class DeploymentRollout(WorkloadRollout):
             for pod in get_pods_to_delete(self._api_state, pods, size, related_pods)
         ]
         self._delete_pods(pods_to_delete)
-        added_old_pods = {
-            tracked_pod.pod.name: tracked_pod.key
+        added_old_pods = [
+            tracked_pod
             for pods, size in zip(replica_sets[:-1], sizes, strict=False)
             for tracked_pod in add_replicas(self._api_state, pods, size)
-        }
-        self._old_pod_keys |= added_old_pods
+        ]
+        self._old_pod_keys |= {tracked_pod.pod.name: tracked_pod.key for tracked_pod in added_old_pods}
         missing_count = max(sizes[-1] - len(replica_sets[-1]), 0)
         new_pods, self._pods_to_create = self._pods_to_create[:missing_count], self._pods_to_create[missing_count:]
         self._create_pods(new_pods)
+        for tracked_pod in added_old_pods:  # causes and fixes concern a workload's first pod, which must be a new one
+            self._api_state.tracked_pods[tracked_pod] = self._api_state.tracked_pods.pop(tracked_pod)
         return bool(pods_to_delete or added_old_pods or new_pods)
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
