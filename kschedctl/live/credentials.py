@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import base64
+import ssl
 import threading
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 from urllib.parse import quote
 
 import msgspec
@@ -14,6 +16,8 @@ from kschedctl.live.exec_plugin import ExecStatus
 from kschedctl.live.kubeconfig_file import AuthProviderEntry, ExecEntry, UserEntry
 from kschedctl.live.masking import SecretMask
 from kschedctl.live.transport import read_field
+
+_ISSUER_CA: Final = "idp-certificate-authority"
 
 
 class Credentials:
@@ -105,6 +109,8 @@ def _provider_token(provider: AuthProviderEntry, secret_mask: SecretMask) -> str
     for name, value in provider.config.items():
         secret_mask.add_named(name, value)
     configuration = kubernetes_library.client.Configuration()
+    if provider.name == "oidc":
+        provider = AuthProviderEntry(provider.name, provider.config | {f"{_ISSUER_CA}-data": _issuer_ca(provider)})
     try:
         configure_client(configuration, {}, {"auth-provider": msgspec.to_builtins(provider)})
     except Exception as error:  # providers let the exceptions of their HTTP and OAuth libraries escape
@@ -114,3 +120,13 @@ def _provider_token(provider: AuthProviderEntry, secret_mask: SecretMask) -> str
             return str(header).removeprefix("Bearer ")
         reason = "returned no token"
     raise ClusterError(f"auth-provider {provider.name!r} {reason}", hint="log in again")
+
+
+def _issuer_ca(provider: AuthProviderEntry) -> str:
+    """Return an OIDC issuer's CAs as base64, by default the system's. Without them, the client verifies nothing."""
+    path, data = provider.config.get(_ISSUER_CA, ""), provider.config.get(f"{_ISSUER_CA}-data", "")
+    if not (path or data):
+        from requests.utils import DEFAULT_CA_BUNDLE_PATH
+
+        path = ssl.get_default_verify_paths().cafile or DEFAULT_CA_BUNDLE_PATH
+    return base64.b64encode(read_field(_ISSUER_CA, path, data).decode("ascii", "ignore").encode()).decode()
