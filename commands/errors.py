@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import traceback
 from collections.abc import Callable, Sequence
 from enum import IntEnum
@@ -10,6 +11,7 @@ from typing import Any, Final
 import typer
 
 from kschedctl.errors import InputErrors, KschedError, PluginError
+from kschedctl.sources.atomic_write import replace_together
 
 from .messages import print_stderr
 
@@ -36,10 +38,12 @@ _OPTIONAL_LIBRARIES: Final = {
 def run_guarded(command: Callable[[], Any], arguments: Sequence[str]) -> int:
     """Run a command and return its exit code, reporting any exception on stderr.
 
+    Its output files appear together, and only if it raises nothing.
     Tracebacks are printed only if `arguments` contains `--debug`.
     """
     try:
-        return int(command() or 0)
+        with replace_together():
+            return int(command() or 0)
     except KschedError as error:
         if isinstance(error, PluginError) and "--debug" in arguments:
             traceback.print_exc()
@@ -54,7 +58,8 @@ def run_guarded(command: Callable[[], Any], arguments: Sequence[str]) -> int:
         if not _report_missing_library(error):
             _report_internal_error(error, debug="--debug" in arguments)
     except Exception as error:
-        _report_internal_error(error, debug="--debug" in arguments)
+        if not _report_exhausted_resource(error):
+            _report_internal_error(error, debug="--debug" in arguments)
     return ExitCode.FAILED
 
 
@@ -89,6 +94,22 @@ def _report_missing_library(error: ModuleNotFoundError) -> bool:
     )
     print_stderr(f"pip install {library_name}", "hint")
     return True
+
+
+def _report_exhausted_resource(error: Exception) -> bool:
+    """Report a lack of memory or disk space. Return False for any other error."""
+    if isinstance(error, MemoryError):
+        print_stderr("out of memory", "error")
+        print_stderr("raise the memory limit of the process, or use fewer --jobs", "hint")
+        return True
+    # tempfile probes each candidate directory with a write, and has no errno for all of them being full.
+    if isinstance(error, OSError) and (
+        error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG) or "No usable temporary directory" in str(error)
+    ):
+        print_stderr(f"cannot write {error.filename or 'a temporary file'}: {error.strerror}", "error")
+        print_stderr("free some disk space, or set TMPDIR to another directory", "hint")
+        return True
+    return False
 
 
 def _report_internal_error(error: Exception, *, debug: bool) -> None:

@@ -148,6 +148,7 @@ def take(
     from .progress import progress_observer
 
     check_redaction(redaction, output, keep_annotations or ())
+    _check_file_name(output)
     connection = connect_to_cluster(live, quiet=quiet)
     options = TakeOptions(
         chunk_size=live.chunk_size, timeout=live.timeout, keep_annotations=tuple(keep_annotations or ())
@@ -234,6 +235,8 @@ def convert(
     from kschedctl.sources.snapshot_conversion import to_snapshot
 
     check_redaction(redaction, output, keep_annotations or ())
+    if to is not ConversionTarget.DIRECTORY:
+        _check_file_name(output)
     loaded_objects = load_paths(inputs)
     if to is None:
         to = (
@@ -271,6 +274,15 @@ def load_paths(paths: Sequence[str]) -> LoadedObjects:
     from kschedctl.sources.load import load
 
     return load(paths, stdin=sys.stdin.buffer)
+
+
+def _check_file_name(output: str) -> None:
+    """Reject a format, which `-o` means in kubectl and in the other commands."""
+    if output in list(Format):
+        raise UsageError(
+            f"-o expects a file name here, got the format {output!r}",
+            hint=f"Use -o - to print JSON, or -o ./{output} for a file of that name.",
+        )
 
 
 def check_redaction(options: RedactOptions, output: str, keep_annotations: Sequence[str] = ()) -> None:

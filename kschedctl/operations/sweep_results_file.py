@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 from typing import BinaryIO, Final
@@ -60,6 +61,7 @@ class SweepResultsFile:
             if not complete_length:
                 self._write_line(msgspec.json.encode(_HEADER))
         except OSError as error:
+            self._close()
             raise _file_error(path, error) from error
 
     def __enter__(self) -> SweepResultsFile:
@@ -68,8 +70,13 @@ class SweepResultsFile:
     def __exit__(
         self, error_type: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        if self._file is not None:
-            self._file.close()
+        self._close()
+
+    def _close(self) -> None:
+        # Every line is flushed, so closing can only repeat a failed write that has been reported.
+        with suppress(OSError):
+            if self._file is not None:
+                self._file.close()
 
     def save(self, trial_result: TrialResult) -> None:
         """Save a result, unless it has no key or is an error, which the next run should retry.
@@ -106,7 +113,7 @@ def _parse_results(file_bytes: bytes, path: str) -> tuple[dict[str, SweepTrial],
             location = Place(path, line=line_number)
             raise InputError(f"invalid sweep result: {error}", place=location, hint=_HINT) from error
         trials_by_key[result_line.key] = result_line.trial
-    if file_bytes and not complete_length:
+    if not complete_length and not msgspec.json.encode(_HEADER).startswith(file_bytes):
         raise InputError("not a sweep results file", place=Place(path), hint=_HINT)
     return trials_by_key, complete_length
 

@@ -1,15 +1,15 @@
-"""Write files atomically."""
+"""Write files atomically, alone or as a group."""
 
 from __future__ import annotations
 
-import gzip
 import os
-import secrets
+import signal
 import stat
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from pathlib import Path
-from typing import BinaryIO, Protocol
+from typing import BinaryIO, NamedTuple, Protocol
 
 from kschedctl.errors import InputError, Place
 
@@ -22,6 +22,111 @@ class BinaryWriter(Protocol):
 
     def write(self, data: bytes, /) -> int:
         """Write the bytes."""
+
+
+class _Replacement(NamedTuple):
+    """A complete temporary file and its destination. Without one, the destination is removed."""
+
+    name: str
+    target: Path
+    temporary: Path | None
+
+
+_pending: ContextVar[list[_Replacement] | None] = ContextVar("pending replacements", default=None)
+
+
+@contextmanager
+def replace_together() -> Iterator[list[_Replacement]]:
+    """Defer the block's `open_atomic` and `remove_atomic` calls to its end, so that all or none take effect.
+
+    A nested block joins the outer one.
+
+    Raises:
+        InputError: A file cannot be replaced.
+    """
+    outer_replacements = _pending.get()
+    replacements: list[_Replacement] = []
+    token = _pending.set(replacements)
+    try:
+        yield replacements
+        if outer_replacements is not None:
+            outer_replacements += replacements
+            replacements = []
+        elif replacements:
+            with _signals_deferred():
+                _commit(replacements)
+    finally:
+        _pending.reset(token)
+        _discard(replacement.temporary for replacement in replacements)
+
+
+def _commit(replacements: list[_Replacement]) -> None:
+    backups: list[tuple[Path, Path | None]] = []
+    try:
+        for name, target, temporary in replacements:
+            try:
+                if len(replacements) > 1:
+                    backups.append((target, _back_up(target)))
+                if temporary is None:
+                    target.unlink(missing_ok=True)
+                else:
+                    temporary.replace(target)
+            except OSError as error:
+                raise _write_error(name, error) from None
+    except BaseException:
+        for target, backup in reversed(backups):
+            with suppress(OSError):
+                if backup is None:
+                    target.unlink()
+                else:
+                    backup.replace(target)
+                    _discard([backup])  # renaming a link to the same file does nothing
+        raise
+    _discard(backup for _, backup in backups)
+
+
+def _back_up(target: Path) -> Path | None:
+    if not os.path.lexists(target):
+        return None
+    backup = _temporary_path(target)
+    try:
+        os.link(target, backup, follow_symlinks=False)
+    except (OSError, NotImplementedError):  # the file system has no hard links
+        target.replace(backup)
+    return backup
+
+
+@contextmanager
+def _signals_deferred() -> Iterator[None]:
+    """Keep a canceled CI job from ending between two renames."""
+    if not hasattr(signal, "pthread_sigmask"):
+        yield
+        return
+    previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
+
+
+def _discard(paths: Iterable[Path | None]) -> None:
+    for path in filter(None, paths):
+        with suppress(OSError):
+            path.unlink()
+
+
+def _temporary_path(target: Path) -> Path:
+    return target.with_name(f".{target.name[:50]}.{os.urandom(4).hex()}.tmp")
+
+
+def _write_error(path: str, error: OSError) -> InputError:
+    return InputError(f"cannot be written: {error.strerror or error}", place=Place(path))
+
+
+def remove_atomic(path: str) -> None:
+    """Remove a file, together with the replacements of an enclosing `replace_together`."""
+    with replace_together() as replacements:
+        replacements.append(_Replacement(path, Path(path), None))
 
 
 @contextmanager
@@ -42,18 +147,16 @@ def open_atomic(path: str, *, private: bool = False) -> Iterator[BinaryWriter]:
             with open(path, "wb") as special_file, _gzip_if_needed(special_file, path) as output_stream:
                 yield output_stream
             return
-        temporary_path = target_path.with_name(f".{target_path.name}.{secrets.token_hex(4)}.tmp")
-        try:
+        temporary_path = _temporary_path(target_path)
+        with replace_together() as replacements:
+            replacements.append(_Replacement(path, target_path, temporary_path))
             with _new_file(temporary_path, target_path, private=private) as file:
                 with _gzip_if_needed(file, path) as output_stream:
                     yield output_stream
                 file.flush()
                 os.fsync(file.fileno())
-            temporary_path.replace(target_path)
-        finally:
-            temporary_path.unlink(missing_ok=True)
     except OSError as error:
-        raise InputError(f"cannot be written: {error.strerror or error}", place=Place(path)) from None
+        raise _write_error(path, error) from None
 
 
 def _new_file(path: Path, target_path: Path, *, private: bool) -> BinaryIO:
@@ -81,6 +184,8 @@ def _gzip_if_needed(file: BinaryIO, path: str) -> Iterator[BinaryWriter]:
     if not path.endswith(".gz"):
         yield file
         return
+    import gzip
+
     with gzip.GzipFile("", "wb", _GZIP_LEVEL, file, mtime=0) as gzip_file:
         yield gzip_file
 

@@ -55,15 +55,15 @@ def decode_auxiliary(raw_object: Any, kind: Kind) -> TopLevel:
 
 
 def malformed_note(raw_object: Any, kind: Kind, error: SchemaMismatchError) -> Note:
-    """Return the note for a cluster object that is ignored."""
+    """Return the note for a cluster object that is ignored. Snapshots store it, so it never quotes a value."""
     metadata = raw_object.get("metadata") if isinstance(raw_object, Mapping) else None
     name_parts = [metadata.get(key) for key in ("namespace", "name")] if isinstance(metadata, Mapping) else []
     name = "/".join(name_part for name_part in name_parts if isinstance(name_part, str)) or "without a name"
     first_mismatch = error.mismatches[0]
-    return Note(
-        code=OBJECT_MALFORMED,
-        text=f"ignored {kind.kind} {name}: {path_text(first_mismatch.path)}: {first_mismatch.message}",
-    )
+    rule = first_mismatch.message.partition(", got ")[0]
+    if not rule.startswith(("expected ", "must ", "missing;", "unsupported value;")):
+        rule = "invalid value; pass the object with -f to see why"
+    return Note(code=OBJECT_MALFORMED, text=f"ignored {kind.kind} {name}: {path_text(first_mismatch.path)}: {rule}")
 
 
 def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:

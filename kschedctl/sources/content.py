@@ -130,13 +130,15 @@ class Input:
             raise self.error(os_error_text(error), hint=hint if "://" in self.name else None) from None
 
     def _read_stream(self, stream: BinaryIO) -> bytes:
-        content = stream.read(MAX_UNPACKED_BYTES + 1)
-        if len(content) > MAX_UNPACKED_BYTES:
-            raise self.error(
-                f"the stream exceeds {MAX_UNPACKED_BYTES // 2**20} MiB",
-                hint="Save it to a file; plain files have no limit.",
-            )
-        return content
+        content = io.BytesIO()
+        while chunk := stream.read(_CHUNK_BYTES):  # a read allocates its whole size in advance
+            content.write(chunk)
+            if content.tell() > MAX_UNPACKED_BYTES:
+                raise self.error(
+                    f"the stream exceeds {MAX_UNPACKED_BYTES // 2**20} MiB",
+                    hint="Save it to a file; plain files have no limit.",
+                )
+        return content.getvalue()
 
     def _gunzip(self, compressed_bytes: Buffer, max_bytes: int) -> bytearray:
         import gzip

@@ -13,16 +13,18 @@ from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
-from kschedctl.sources.atomic_write import BinaryWriter, open_atomic, write_lines
+from kschedctl.sources.atomic_write import BinaryWriter, open_atomic, remove_atomic, replace_together, write_lines
 from kschedctl.sources.snapshot import LIST_HEADER_KEY, Header, RecordedOrigin
 from kschedctl.sources.stored_kinds import unstored_kinds, with_unstored_kinds
 
 _encode = msgspec.json.Encoder(order="deterministic").encode
+_LIST_START = b'{\n  "apiVersion": "v1",\n  "kind": "List",\n'
+_OWN_STARTS = (_LIST_START + b'  "metadata": {"%s"' % LIST_HEADER_KEY.encode(), _LIST_START + b'  "items": [\n{')
 
 
 def write_list(objects: Iterable[TopLevel], stream: BinaryWriter, header: Header | None = None) -> None:
     """Write a List with one object per line. The header goes in its metadata, so caveats are not lost."""
-    stream.write(b'{\n  "apiVersion": "v1",\n  "kind": "List",\n')
+    stream.write(_LIST_START)
     if header is not None:
         shortened_header = replace(header, origin=RecordedOrigin(), resource_versions={})
         header = with_unstored_kinds(shortened_header, unstored_kinds(header))
@@ -43,7 +45,9 @@ def save_list(objects: Iterable[TopLevel], path: str, header: Header | None = No
 
 
 def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None = None) -> None:
-    """Write one List per kind to a directory, creating it if needed. Other files are left alone.
+    """Write one List per kind to a directory, creating it if needed. A failure leaves its files as they were.
+
+    The Lists that an earlier call wrote for kinds that now have no objects are removed. Other files are left alone.
 
     Raises:
         InputError: The directory or a file cannot be written.
@@ -52,7 +56,22 @@ def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None
         Path(path).mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise InputError(f"cannot create the directory: {error.strerror or error}", place=Place(path)) from None
-    for kind in STORED_KINDS:
-        if objects_of_kind := [obj for obj in objects if type(obj) is kind.type]:
+    with replace_together():
+        for kind in STORED_KINDS:
             file_stem = kind.plural if find_kind(kind.plural) is kind else kind.resource
-            save_list(objects_of_kind, str(Path(path) / f"{file_stem}.json"), header)
+            file_path = Path(path, f"{file_stem}.json")
+            if objects_of_kind := [obj for obj in objects if type(obj) is kind.type]:
+                save_list(objects_of_kind, str(file_path), header)
+            elif _is_own_list(file_path):
+                remove_atomic(str(file_path))
+
+
+def _is_own_list(path: Path) -> bool:
+    """Return whether `write_list` wrote a file. No other tool uses its layout."""
+    try:
+        if not path.is_file():
+            return False
+        with path.open("rb") as file:
+            return file.read(256).startswith(_OWN_STARTS)
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror or error}", place=Place(str(path))) from None
