@@ -201,6 +201,17 @@ def test_node_name_keeps_a_new_delayed_pvc_pending(ask, placement, code):
     assert (result, "pvc-never-bound" in caveats(report)) == (code, bool(code))
 
 
+@pytest.mark.parametrize(
+    ("annotations", "expected"), [({}, "data"), ({"volume.kubernetes.io/selected-node": "a1"}, None)]
+)
+def test_explain_names_the_pvc_that_node_name_keeps_pending(ask, annotations, expected):
+    claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
+    claim["metadata"]["annotations"] = annotations
+    spec = m.pod_spec(100, nodeName="a1", volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}])
+    cluster = [*nodes(a1=2000), m.storage_class(), claim, m.pod("mail", spec) | {"status": {"phase": "Pending"}}]
+    assert ask("explain pod/mail -n shop -c c.json", c=cluster)[1]["notStarted"]["unboundPvc"] == expected
+
+
 # DaemonSet, Job and CronJob
 
 

@@ -21,8 +21,13 @@ from kschedctl.reports.verdicts import caveat_facts, with_findings
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
+from kschedctl.scheduler.volumes.unscheduled_claims import claim_awaiting_scheduler
 
 _INITIALIZING: Final = "PodInitializing"
+_UNBOUND_PVC: Final = (
+    "PVC {} waits for the scheduler to select a node (WaitForFirstConsumer), but nodeName bypasses the scheduler. "
+    "Replace nodeName with a nodeSelector on kubernetes.io/hostname."
+)
 _IMAGE_HINT: Final = "check the image name, registry access and imagePullSecrets"
 _HINTS: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -60,6 +65,7 @@ def not_started_report(pod_record: PodRecord, cluster: ClusterState, claim_users
         or waiting_containers[:1],
         pvc=attach_conflict[0] if attach_conflict else None,
         pvc_user=attach_conflict[1].full_name if attach_conflict else None,
+        unbound_pvc=claim_awaiting_scheduler(cluster, pod_record) or None,
     )
 
 
@@ -75,6 +81,8 @@ def not_started_document(reports: Sequence[Explanation], context: DocumentContex
     tables = []
     if len(pods) == 1:
         verdict = f"{pod.full_name} is bound to {not_started_state.node} but has not started"
+        if claim := not_started_state.unbound_pvc:
+            fact_rows = [("cause", _UNBOUND_PVC.format(claim))]
         fact_rows += _waiting_detail_rows(not_started_state)
         fact_rows += record_rows([record for record in reports[0].records if record.message])
     else:
