@@ -15,6 +15,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.bulk.pod_limit import has_hooked_workload, max_pods_to_create
+from kschedctl.simulation.controllers.gate_owners import GateOwners
 from kschedctl.simulation.controllers.release import install_release
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.controllers.workloads import WorkloadController
@@ -214,6 +215,8 @@ def start_simulator(
         simulator.measure_slack()
     if spec.replay is not None:
         simulator.make_loop = partial(ReplayLoop, spec.replay)
+        # A replay has its own events for removing gates.
+        simulator.controllers = [c for c in simulator.controllers if not isinstance(c, GateOwners)]
         if base_session.autoscaling.enabled:
             api_state.scale_up.add_assumptions(["In a queue replay, autoscalers act only after the last arrival"])
     elif spec.model is EffectsModel.IMMEDIATE:

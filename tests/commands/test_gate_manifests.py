@@ -168,7 +168,7 @@ def test_stdin_cannot_be_used_for_two_inputs(run, scenario):
 
 CAVEAT = (
     "pods created by these custom resources are not counted: 1 ThanosRuler "
-    "(monitoring.coreos.com/v1) (describe them with --pod-templates)"
+    "(monitoring.coreos.com/v1) (describe them with --pod-templates, or declare pods: [] there)"
 )
 
 

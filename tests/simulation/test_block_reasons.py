@@ -39,7 +39,7 @@ LIMITS = [
         ([web(), *LIMITS], ("create", "invalid", "LimitRange", "b-strict")),
         ([web(priorityClassName="gone")], ("create", "invalid", "PriorityClass", "gone")),
         (
-            [web("StatefulSet", schedulingGates=[{"name": "wait"}])],
+            [web("StatefulSet", schedulingGates=[{"name": "kueue.x-k8s.io/topology"}])],
             ("hold", "scheduling-gate", "Pod", "web-0"),
         ),
         ([web("StatefulSet", cpu="9")], ("schedule", "unschedulable", None, None)),

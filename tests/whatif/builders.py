@@ -13,6 +13,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.configuration import load_configuration
 from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from kschedctl.simulation.controllers.gate_owners import GateOwners
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from kschedctl.simulation.scheduler.loop import DecisionInspector
@@ -102,9 +103,10 @@ def fatal_losses(unit, session, at_once, *more, **options):
 
 
 def without_controllers(session, loop):
-    """A simulator on a session in which no preempted pod is replaced."""
+    """A simulator on a session in which no preempted pod is replaced, and no gate is removed."""
     simulator = Simulator.attach(session)
     simulator.make_loop = loop
+    simulator.controllers = [c for c in simulator.controllers if not isinstance(c, GateOwners)]
     simulator.api_state.outdated_pods = {(record.namespace, record.name) for record in session.cluster.pods.records}
     return simulator
 

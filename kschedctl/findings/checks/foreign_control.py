@@ -68,6 +68,8 @@ _MAX_GROUP_TRIAL: Final = 200
 @runs_on(SettledCluster)
 def scheduling_gates(settled: SettledCluster) -> Iterator[Finding]:
     """Name the gates that new pods start with. A replacement is a copy without them, so its template counts."""
+    if settled.result.spec.replay is not None:
+        return
     workloads_by_gates: dict[tuple[str, ...], list[WorkloadKey]] = {}
     api_state = settled.result.api_state
     tasks = {(task.workload, bool(task.running_on)): task for task in settled.result.tasks if not task.was_pending}
@@ -76,7 +78,8 @@ def scheduling_gates(settled: SettledCluster) -> Iterator[Finding]:
         if gates := tuple(foreign_gates(spec)):
             workloads_by_gates.setdefault(gates, []).append(task.workload)
     for gates, workloads in workloads_by_gates.items():
-        yield _gate_finding(gates, list(dict.fromkeys(workloads)))
+        place = settled.release and settled.release.locate_field(workloads[0])
+        yield replace(_gate_finding(gates, list(dict.fromkeys(workloads))), source_location=place)
 
 
 @runs_on(CreatedPods)

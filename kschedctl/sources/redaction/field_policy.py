@@ -144,6 +144,8 @@ KEPT: Final = MappingProxyType(
         dra.DeviceTaintSelector: ("driver", "device"),
         workload_autoscalers.AutoscalerTarget: ("kind",),
         workload_autoscalers.KedaFallback: ("behavior",),
+        workload_autoscalers.KedaTriggerMetadata: ("desired_replicas",),  # reduced to a number
+        core.ServicePort: ("protocol",),
         workload_autoscalers.VpaUpdatePolicy: ("update_mode",),
         workload_autoscalers.VpaContainerPolicy: ("mode", "controlled_resources", "controlled_values"),
         platforms.OpenShiftSchedulerSpec: ("profile",),
@@ -234,7 +236,8 @@ REPLACED_FIELDS: Final = MappingProxyType(
         pod_volumes.PortworxVolume: ("volume_id",),
         pod_volumes.Iscsi: ("iqn",),
         pod_volumes.Rbd: ("pool",),
-        core.ServiceSpec: ("selector",),
+        core.ServiceSpec: ("selector", "type", "load_balancer_class"),
+        apps.JobSpec: ("managed_by",),
         core.RuntimeClassScheduling: ("node_selector",),
         core.PodDisruptionBudgetStatus: ("disrupted_pods",),
         apps.ReplicationControllerSpec: ("selector",),

@@ -229,7 +229,9 @@ def findings(tmp_path, monkeypatch):
             deployment(TOLERANT, CONTAINER, "priorityClassName: none  # here"),
             id="what the API server refuses",
         ),
-        pytest.param(deployment(TOLERANT, CONTAINER, "schedulingGates: [{name: wait}]  # here"), id="gates"),
+        pytest.param(
+            deployment(TOLERANT, CONTAINER, "schedulingGates: [{name: kueue.x-k8s.io/topology}]  # here"), id="gates"
+        ),
         pytest.param(deployment(CONTAINER, "nodeName: n9  # here"), id="a node by name"),
         pytest.param(
             deployment(TOLERANT, CONTAINER, "volumes: [{name: d, persistentVolumeClaim: {claimName: data}}]") + CLAIM,
@@ -270,8 +272,8 @@ def test_finding_points_to_manifest_line_that_blocks_scheduling(findings, releas
             id="a class that is not there",
         ),
         pytest.param(
-            deployment(TOLERANT, CONTAINER, "schedulingGates: [{name: wait}]"),
-            "1 pod of Deployment/web stays pending: waiting for scheduling gates: [wait]",
+            deployment(TOLERANT, CONTAINER, "schedulingGates: [{name: kueue.x-k8s.io/topology}]"),
+            "1 pod of Deployment/web stays pending: waiting for scheduling gates: [kueue.x-k8s.io/topology]",
             id="nothing to add",
         ),
     ],
