@@ -33,8 +33,10 @@ _MAX_NODES_FOR_RANDOM_TIES: Final = 100
 """Random ties need every node's score for every pod. Among many nodes, another arrival order varies them enough."""
 
 # Costs are estimated in scheduling cycles and not timed, so that the number of orders is the same on every machine.
-_PODS_PER_CYCLE_AT_START: Final = 20
-_CYCLES_PER_COMMAND: Final = 1500
+_PODS_STARTED_PER_CYCLE: Final = 300
+_PODS_LOADED_PER_CYCLE: Final = 80
+_CYCLES_PER_COMMAND: Final = 500
+_MIN_RUNS_FOR_FIX: Final = 6
 
 
 class Question(Struct, frozen=True):
@@ -156,7 +158,7 @@ def compare_orders(
     if success is None or failure is None:
         return None
     # Only a question that has turned out to depend on the order pays for more than the repeats.
-    spare_runs = 4 * count if options.orders or affordable_runs >= DEFAULT_ORDERS else 0
+    spare_runs = 4 * count if options.orders or affordable_runs >= _MIN_RUNS_FOR_FIX else 0
     return OrderComparison(question, orders, failed_orders, success, failure, spare_runs)
 
 
@@ -183,8 +185,7 @@ def attempts(
 
 
 def _affordable_runs(first: SimulationResult, session: Session) -> int:
-    """Return how many repeats cost about twice as much as the command without them."""
-    meter = first.simulator.informer.meter
-    start_cycles = len(session.loaded_pods) // _PODS_PER_CYCLE_AT_START
-    run_cycles = 1 + start_cycles + (meter.cycles if meter else 0)
-    return 2 * (_CYCLES_PER_COMMAND + start_cycles + run_cycles) // run_cycles
+    """Return how many repeats cost a little less than twice as much as the command without them."""
+    meter, pod_total = first.simulator.informer.meter, len(session.loaded_pods)
+    run_cycles = 1 + pod_total // _PODS_STARTED_PER_CYCLE + (meter.cycles if meter else 0)
+    return int(1.7 * (_CYCLES_PER_COMMAND + pod_total // _PODS_LOADED_PER_CYCLE + run_cycles) / run_cycles)
