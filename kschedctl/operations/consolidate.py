@@ -23,6 +23,7 @@ from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.consolidation.build import consolidation_report
 from kschedctl.reports.consolidation.model import Consolidation
+from kschedctl.reports.drain.scale_down import scale_down_reports
 from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
@@ -123,5 +124,5 @@ def consolidate(
         catalog_path=None if instance_types_file is None else instance_types_file.path,
         has_prices=catalog is not None and catalog.priced,
         changes=prepared_simulation.change_texts,
-        scale_down=check_all_nodes(session, prepared_simulation.scheduling, spec),
+        scale_down=scale_down_reports(check_all_nodes(session, prepared_simulation.scheduling, spec), cluster.records),
     )

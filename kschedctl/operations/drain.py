@@ -26,7 +26,7 @@ from kschedctl.operations.pod_group_fixes import with_group_fixes
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
-from kschedctl.reports.drain.scale_down import scale_down_report
+from kschedctl.reports.drain.scale_down import scale_down_reports
 from kschedctl.reports.upgrade.build import with_upgrade
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
@@ -146,7 +146,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         report = with_upgrade(report, drain_result, smallest_surge)
     else:
         scale_down_results = check_scale_down(cluster.session, options, question.changes, drain_result.nodes)
-        report = replace(report, scale_down=list(map(scale_down_report, scale_down_results)))
+        report = replace(report, scale_down=scale_down_reports(scale_down_results, cluster.records))
     if drain_result.pdb_blocked_pods:
         from kschedctl.advice.pdb_fixes import pdb_fixes
         from kschedctl.reports.suggest.pdb_fixes import pdb_fix_reports

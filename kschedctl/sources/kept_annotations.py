@@ -25,6 +25,7 @@ KEPT_ANNOTATIONS = frozenset(
         *(NODE_GROUP_ANNOTATION, *MACHINE_ANNOTATIONS),
         "controller.kubernetes.io/pod-deletion-cost",
         "deprecated.daemonset.template.generation",
+        "karpenter.sh/disruption-cost",
         "karpenter.sh/do-not-disrupt",
         "kubernetes.io/config.mirror",
         "meta.helm.sh/release-name",

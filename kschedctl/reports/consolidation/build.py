@@ -9,7 +9,7 @@ from itertools import accumulate
 from kschedctl.admission.defaults import default_node
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode, StayingNodes
-from kschedctl.reports.drain.scale_down import scale_down_report
+from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.rejection_reasons import natural_key
@@ -19,7 +19,6 @@ from kschedctl.reports.lower_bound import round_lower_bound
 from kschedctl.reports.simulate.build import not_created_groups, pending_groups
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.whatif.changes.utilization import PODS, POOL_KEYS, ZONE_KEYS
-from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult, NodeRemoval
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason
 
@@ -32,7 +31,7 @@ def consolidation_report(
     catalog_path: str | None,
     has_prices: bool,
     changes: Sequence[str],
-    scale_down: Sequence[NodeScaleDown] = (),
+    scale_down: Sequence[ScaleDownReport] = (),
 ) -> Consolidation:
     """Build the report. `catalog_path` is the catalog file, if any, and `has_prices` says whether it has prices."""
     simulation, final_utilization = consolidation.simulation, consolidation.utilization_after
@@ -59,7 +58,7 @@ def consolidation_report(
             for entry, running_total in zip(consolidation.removals, cumulative_savings, strict=True)
         ],
         stays=_kept_node_groups(consolidation),
-        scale_down=list(map(scale_down_report, scale_down)),
+        scale_down=list(scale_down),
         given_back=_freed_resources(consolidation),
         rounds=len(consolidation.drains),
         moved=len(set(moved_pod_names)),

@@ -11,6 +11,7 @@ from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVI
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.document import Block, FactList, ReasonsTable
 from kschedctl.reports.model import ReportObject, doc
+from kschedctl.simulation.records import Records
 from kschedctl.whatif.disruption.scale_down.blockers import NOT_SIMULATED, NodeScaleDown
 
 BlockerName = Literal[
@@ -48,6 +49,7 @@ _SHARED_MESSAGES: Final = {
     "low-savings": "{subject} has the policy Balanced, and the savings are too low",
 }
 """Messages without the figures of a single node."""
+_EVENT_REASONS: Final = ("Unconsolidatable", "DisruptionBlocked", "ScaleDownFailed")
 _MAX_NAMES: Final = 3
 
 
@@ -75,9 +77,19 @@ class ScaleDownReport(ReportObject, frozen=True):
     replacement: Annotated[str, doc("The cheaper instance type that Karpenter would launch in its place, if any.")] = (
         ""
     )
+    recorded: Annotated[str, doc("The autoscaler's latest Event on why it keeps the node, if the input has one.")] = ""
 
 
-def scale_down_report(scale_down: NodeScaleDown) -> ScaleDownReport:
+def scale_down_reports(results: Sequence[NodeScaleDown], records: Records) -> list[ScaleDownReport]:
+    """Return the report for each node, with what its autoscaler last recorded about it."""
+    text_by_node: dict[str, str] = {}
+    for record in records.events(*_EVENT_REASONS) if results else ():
+        if record.subject.kind == "Node":
+            text_by_node.setdefault(record.subject.name, record.text)
+    return [scale_down_report(result, text_by_node.get(result.node, "")) for result in results]
+
+
+def scale_down_report(scale_down: NodeScaleDown, recorded: str = "") -> ScaleDownReport:
     """Return the report for one node."""
     return ScaleDownReport(
         node=scale_down.node,
@@ -98,6 +110,7 @@ def scale_down_report(scale_down: NodeScaleDown) -> ScaleDownReport:
         ],
         assumptions=list(scale_down.assumptions),
         replacement=scale_down.replacement,
+        recorded=recorded,
     )
 
 
@@ -109,7 +122,7 @@ def scale_down_facts(reports: Sequence[ScaleDownReport], drained_count: int) -> 
 def _scale_down_rows(reports: Sequence[ScaleDownReport], drained_count: int) -> Iterator[tuple[str, str]]:
     nodes_by_result: dict[tuple[str, ...], list[str]] = {}
     for report in reports:
-        result = report.autoscaler, report.replacement, *map(_blocker_line, report.blockers)
+        result = report.autoscaler, report.replacement, *map(_blocker_line, report.blockers), *_recorded_lines(report)
         nodes_by_result.setdefault(result, []).append(report.node)
     for (autoscaler, replacement, *blocker_lines), node_names in nodes_by_result.items():
         nodes_text = format_names(node_names, _MAX_NAMES)
@@ -139,7 +152,9 @@ def scale_down_by_reason(reports: Sequence[ScaleDownReport]) -> Iterator[Block]:
         if reason_rows := _reason_rows(own_reports):
             yield ReasonsTable.single_group(f"why {autoscaler} keeps nodes", reason_rows)
         unblocked = [
-            report for report in own_reports if not report.blockers and NOT_SIMULATED not in report.assumptions
+            report
+            for report in own_reports
+            if not (report.blockers or report.recorded) and NOT_SIMULATED not in report.assumptions
         ]
         for verb, replaces in (("remove", False), ("replace", True)):
             if node_names := [report.node for report in unblocked if bool(report.replacement) == replaces]:
@@ -152,6 +167,8 @@ def _reason_rows(reports: Sequence[ScaleDownReport]) -> list[_ReasonRow]:
     nodes_by_text: dict[str, dict[str, None]] = {}
     pods_by_text: dict[str, dict[str, None]] = {}
     for report in reports:
+        if report.recorded and not report.blockers:
+            nodes_by_text.setdefault(f"Its Event says {report.recorded}", {})[report.node] = None
         for blocker in report.blockers:
             text = blocker.message
             if blocker.code in _SHARED_MESSAGES:
@@ -161,7 +178,9 @@ def _reason_rows(reports: Sequence[ScaleDownReport]) -> list[_ReasonRow]:
             nodes_by_text.setdefault(text, {})[report.node] = None
             pods_by_text.setdefault(text, {}).update(dict.fromkeys(blocker.pods))
     rows = [
-        _ReasonRow(f"{text}; see {format_names(list(pods), 2)}" if (pods := pods_by_text[text]) else text, list(nodes))
+        _ReasonRow(
+            f"{text}; see {format_names(list(pods), 2)}" if (pods := pods_by_text.get(text)) else text, list(nodes)
+        )
         for text, nodes in nodes_by_text.items()
     ]
     return sorted(rows, key=lambda row: -len(row.nodes))
@@ -173,6 +192,11 @@ def _hint_rows(reports: Sequence[ScaleDownReport]) -> Iterator[tuple[str, str]]:
     yield from (("hint", hint) for code, hint in _HINTS.items() if code in blocker_codes)
     for assumption in dict.fromkeys(assumption for report in reports for assumption in report.assumptions):
         yield "note", assumption[0].upper() + assumption[1:]
+
+
+def _recorded_lines(report: ScaleDownReport) -> list[str]:
+    remark = "" if report.blockers else ", although the simulation shows no blocker"
+    return [f"- Its Event says {report.recorded}{remark}"] if report.recorded else []
 
 
 def _blocker_line(blocker: ScaleDownReason) -> str:

@@ -65,6 +65,15 @@ def test_pods_without_constraints_do_not_pin_a_node(scale_down):
     assert scale_down(*web())["blockers"] == []
 
 
+def test_karpenters_own_event_is_quoted_even_without_a_blocker(scale_down):
+    event = {"apiVersion": "v1", "kind": "Event", "metadata": {"name": "a.1", "namespace": "default"}}
+    event |= {"involvedObject": {"kind": "Node", "name": "a"}, "reason": "Unconsolidatable", "message": "Too costly"}
+    result = scale_down(*web(), event)
+    assert (result["blockers"], result["recorded"]) == ([], "Unconsolidatable: Too costly")
+    output = cli.run("drain", "a", "-c", "c.json", "-o", "markdown").stdout
+    assert ("Too costly" in output, "Nothing in the input" in output) == (True, False)
+
+
 def test_pods_that_prefer_separate_nodes_need_several_new_ones(scale_down):
     (blocker,) = scale_down(*web("aab", **PREFERS_APART))["blockers"]
     assert (blocker["code"], blocker["value"], blocker["condition"]) == ("several-new-nodes", "2", "")
