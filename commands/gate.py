@@ -70,9 +70,11 @@ def gate(
     recursive: Recursive = False,
     namespace: Namespace = None,
     base: Annotated[
-        list[str] | None,
+        list[Path] | None,
         typer.Option(
             "--base",
+            allow_dash=True,
+            readable=False,
             metavar="PATH",
             help="Manifests of the base revision; repeatable. Objects that only it has are deleted, and a failure "
             "that it has too counts only if it gets worse.",

@@ -41,7 +41,13 @@ from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.summaries import scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.sources.content import STDIN
-from kschedctl.whatif.base_revision import check_base_exists, load_base, pruned_objects
+from kschedctl.whatif.base_revision import (
+    check_base_exists,
+    is_empty_directory,
+    load_base,
+    pruned_objects,
+    without_unchanged_resources,
+)
 from kschedctl.whatif.manifests import ManifestSet, with_referenced_templates
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.impact import Impact
@@ -192,13 +198,15 @@ def _run_scenario(
 ) -> ScenarioResult:
     manifest_set = read_manifests(
         cluster,
-        scenario.manifests,
+        # A change may delete the last manifest. An empty file stays an error, as a failed render leaves one.
+        [path for path in scenario.manifests if not (scenario.base and is_empty_directory(path))],
         namespace=scenario.namespace,
         stdin=stdin_stream.reopen() if STDIN in scenario.manifests else None,
         observer=observer,
     )
     base, base_error = _read_base(scenario, cluster, stdin_stream)
     if base is not None:
+        manifest_set = without_unchanged_resources(base, manifest_set)
         question = replace(question, pruned=pruned_objects(base, manifest_set))
     expectations = scenario.expectations
     baseline = Baseline(cluster, question, expectations, manifest_set, base, observer, workers)

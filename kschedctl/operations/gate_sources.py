@@ -9,8 +9,8 @@ from functools import cache
 from typing import BinaryIO
 
 from kschedctl.errors import KschedError, Place
-from kschedctl.reports.gate.model import RepositorySource, ScenarioResult
-from kschedctl.reports.model import SourcePlace
+from kschedctl.reports.gate.model import GateFinding, Margin, RepositorySource, ScenarioResult
+from kschedctl.reports.model import Caveat, SourcePlace
 from kschedctl.sources.content import STDIN, Input, RenderedManifests
 from kschedctl.sources.repository import Repository
 from kschedctl.whatif.manifests import ManifestSet
@@ -23,7 +23,8 @@ def repository_sources(
 ) -> Iterator[RepositorySource]:
     """Yield the line to edit for each finding in a Helm template's or a kustomization's output."""
     margins = result.impact.lost_margins if result.impact else []
-    places = {item.source: None for item in (*result.findings, *result.blockers, *margins) if item.source}
+    items: list[GateFinding | Caveat | Margin] = [*result.findings, *result.blockers, *margins]
+    places = {item.source: None for item in items if item.source}
     if not (places or result.blockers):
         return
     repository = Repository()

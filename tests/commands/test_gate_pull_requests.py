@@ -186,6 +186,13 @@ def test_blocker_of_the_base_is_excused_but_not_a_new_one(gate):
     assert gate([], [homeless], "--strict-caveats", running=[], nodes=nodes)[0].code != 0
 
 
+def test_invalid_template_fails_unless_the_base_has_it(gate):
+    invalid = app("api", restartPolicy="Sometimes")
+
+    assert gate([], [invalid], running=[])[0].code == 1
+    assert gate([invalid], [invalid, app("web")], running=[])[0].code == 0
+
+
 def test_base_may_be_empty_or_invalid_but_not_missing(run, in_tmp_path):
     deploy([])
     Path("empty").mkdir()
@@ -204,6 +211,28 @@ def test_base_may_be_empty_or_invalid_but_not_missing(run, in_tmp_path):
     assert [run(*arguments, path).code for path in ("empty", write("empty.yaml", []), "missing")] == [0, 0, 2]
     assert run(*arguments, "broken.yaml").code == 2
     assert run(*arguments, "broken.yaml", "--allow-caveat", "base-unreadable").code == 0
+
+
+def test_change_may_delete_the_last_manifest(run, in_tmp_path):
+    deploy([app("web")])
+    Path("empty").mkdir()
+    arguments = ["gate", "-c", "cluster.json", "-o", "json", "-f"]
+    (result,) = json.loads(run(*arguments, "empty", "--base", write("base.yaml", [app("web")])).out)["scenarios"]
+
+    assert (result["passed"], [row["after"] for row in result["impact"]["workloads"]]) == (True, [None])
+    assert run(*arguments, "empty").code == run(*arguments, write("empty.yaml", []), "--base", "base.yaml").code == 2
+
+
+def custom(size):
+    return m.manifest("example.com/v1", "Cache", "one", m.NAMESPACE, spec={"size": size, "from": {"name": "settings"}})
+
+
+@pytest.mark.parametrize(
+    ("head", "code"),
+    [([custom(1), CONFIG_MAP], 0), ([custom(2), CONFIG_MAP], 2), ([custom(1), CONFIG_MAP | {"data": {}}], 2)],
+)
+def test_custom_resource_is_unknown_only_if_it_or_what_it_names_changes(gate, head, code):
+    assert gate([custom(1), CONFIG_MAP], [*head, app("web")], "--strict-caveats")[0].code == code
 
 
 def test_scenario_names_its_base(run, in_tmp_path):
@@ -259,6 +288,13 @@ def test_comment_for_a_change_without_effect_is_one_line(gate):
     done, _ = gate([app("web")], [app("web"), CONFIG_MAP], "-o", "markdown")
 
     assert (done.code, done.out.count("\n")) == (0, 1)
+
+
+def test_changed_quota_is_an_effect(gate):
+    done, result = gate([m.quota({"pods": "9"})], [m.quota({"pods": "5"})], "-o", "markdown")
+
+    assert result["impact"]["otherObjects"] == [f"{m.NAMESPACE}/ResourceQuota/team"]
+    assert "ResourceQuota/team" in done.out
 
 
 def test_comment_and_screen_stay_within_their_limits(gate, run):

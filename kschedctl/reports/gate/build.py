@@ -97,6 +97,7 @@ def change_impact(impact: Impact, margins: Iterable[LostMargin], manifest_set: M
             for margin in margins
             for place in [manifest_set.locate_field(margin.about)]
         ],
+        other_objects=list(map(str, impact.other_objects)),
         skips_failures=is_too_large(impact.after) and impact.may_need_more,
     )
 

@@ -70,11 +70,12 @@ def _blocks(report: Gate) -> Iterator[Block]:
             if other_workloads := impact.workloads[_MAX_VISIBLE:]:
                 table = workload_table(other_workloads, _limit(_MAX_FOLDED))
                 blocks.append(Section(plural(len(other_workloads), "more workload"), [table], is_folded=True))
+        blocks += _facts(sentences.scope_rows(scenario), shown_rows, _MAX_VISIBLE)
         if other_causes := all_causes[_MAX_VISIBLE:]:
             folded_causes = _cause_list(other_causes[:_MAX_FOLDED])
             blocks.append(Section(plural(len(other_causes), "more cause"), folded_causes, is_folded=True))
         yield from _titled(title, blocks)
-        other_rows = [*rows, *caveat_facts(scenario.caveats), *sentences.scope_rows(scenario)]
+        other_rows = [*rows, *caveat_facts(scenario.caveats)]
         details += _titled(title, [*_expectation_table(scenario), *_facts(other_rows, shown_rows, _MAX_FOLDED)])
     if details:
         excused_count = sum(len(scenario.excused) for scenario in report.scenarios)

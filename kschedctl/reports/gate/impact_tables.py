@@ -13,7 +13,9 @@ from kschedctl.reports.table import CellKind, Column, Row, Table
 _MAX_OTHER_RESOURCES: Final = 3
 
 
-def workload_table(workloads: Sequence[ChangedWorkload], limits: RowLimits = UNLIMITED) -> Table:
+def workload_table(
+    workloads: Sequence[ChangedWorkload], limits: RowLimits = UNLIMITED, *, with_action: bool = True
+) -> Table:
     """List each workload's pods and total requests, before and after."""
     requests = [[side.requests if side else {} for side in (change.before, change.after)] for change in workloads]
     resources = _resources(requests)
@@ -21,14 +23,14 @@ def workload_table(workloads: Sequence[ChangedWorkload], limits: RowLimits = UNL
         Row(
             [
                 change.workload,
-                _action(change),
+                *[_action(change)] * with_action,
                 _arrow(*(str(side.pods if side else 0) for side in (change.before, change.after))),
                 *(_amounts(name, before.get(name, 0), after.get(name, 0)) for name in resources),
             ]
         )
         for change, (before, after) in zip(workloads, requests, strict=True)
     ]
-    columns = [Column("workload", CellKind.NAME), Column("change"), Column("pods", CellKind.NUMBER)]
+    columns = [Column("workload", CellKind.NAME), *[Column("change")] * with_action, Column("pods", CellKind.NUMBER)]
     return Table([*columns, *_columns(resources, " requests")], rows, "workload", limits)
 
 

@@ -6,6 +6,8 @@ from collections.abc import Iterable, Sequence
 from functools import cached_property
 from typing import Annotated, Literal
 
+from msgspec.structs import replace
+
 from kschedctl.reports.model import (
     API_VERSION,
     Caveat,
@@ -100,6 +102,9 @@ class ChangeImpact(ReportObject, frozen=True):
     pools: Annotated[list[ChangedPool], doc("The changed node pools.")]
     lost_margins: Annotated[list[Margin], doc("The margins that are lost and that no expectation checks.")]
     skips_failures: Annotated[bool, doc("Whether the cluster is too large to try node and zone failures unasked.")]
+    other_objects: Annotated[
+        list[str], doc("Other changed objects that scheduling reads, such as PDBs or quotas.")
+    ] = []
 
 
 class RepositorySource(ReportObject, frozen=True):
@@ -138,9 +143,11 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
 
     @property
     def has_no_effect(self) -> bool:
-        """Whether the change is known to leave all workloads, pools and margins as they are."""
+        """Whether the change is known to leave everything that scheduling reads as it is."""
         impact = self.impact
-        return impact is not None and not (impact.workloads or impact.pools or impact.lost_margins)
+        return impact is not None and not (
+            impact.workloads or impact.pools or impact.lost_margins or impact.other_objects
+        )
 
     @property
     def excused(self) -> list[GateFinding | Caveat]:
@@ -176,7 +183,12 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     def simulated_answer(self) -> SimulatedAnswer:
         """Return the answer of the expectations. A pod that is invalid or was not evaluated leaves no answer."""
         is_met = all(expectation.passed for expectation in self.expectations)
-        if self.simulation is None or self.simulation.failed or (self.simulation.not_judged and not is_met):
+        if self.simulation is None:
+            return "error"
+        # The blocker that rejects an invalid template decides, even if the base revision excuses it.
+        cluster = self.simulation.cluster
+        is_rejected = replace(cluster, caveats=[*cluster.caveats, *self.excused_caveats]).rejects_manifests
+        if (self.simulation.failed and not is_rejected) or (self.simulation.not_judged and not is_met):
             return "error"
         return "yes" if is_met else "no"
 

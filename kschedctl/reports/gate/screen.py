@@ -43,6 +43,11 @@ def _fact_height(rows: Sequence[_Row]) -> int:
     return sum(_height(text, indent) for _, text in rows) + bool(rows)
 
 
+def _is_too_wide(table: Table) -> bool:
+    lines = [[column.heading for column in table.columns], *(row.cells for row in table.rows[:_MAX_ROWS])]
+    return sum(max(len(str(cell)) for cell in column) + 2 for column in zip(*lines, strict=True)) > _WIDTH
+
+
 def _rest_text(omitted_failures: Sequence[str]) -> str:
     return "".join(f"{failure}. " for failure in omitted_failures[:_MAX_ROWS]) + "For the rest, use -o wide."
 
@@ -155,14 +160,11 @@ class _Screen:
     def _tables(self, scenario: ScenarioResult | None) -> Iterator[Table]:
         if scenario is None or scenario.impact is None:
             return
-        pools = pool_table(scenario)
-        for table, reserved_lines in ((workload_table(scenario.impact.workloads), 3 * bool(pools.rows)), (pools, 0)):
-            # A row that is too wide for the terminal takes several lines.
-            widths = [
-                max(len(str(cell)) for cell in column)
-                for column in zip(*(row.cells for row in table.rows), strict=True)
-            ]
-            row_height = 1 if sum(max(width, 6) + 2 for width in widths) <= _WIDTH else 3
+        workloads, pools = workload_table(scenario.impact.workloads), pool_table(scenario)
+        if _is_too_wide(workloads):
+            workloads = workload_table(scenario.impact.workloads, with_action=False)
+        for table, reserved_lines in ((workloads, 3 * bool(pools.rows)), (pools, 0)):
+            row_height = 3 if _is_too_wide(table) else 1  # the terminal then prints each row as a list
             for row_count in range(min(len(table.rows), _MAX_ROWS), 0, -1):
                 height = 2 + row_count * row_height + (row_count < len(table.rows)) + len(table.notes)
                 if self._take(height, self._max_lines - reserved_lines):

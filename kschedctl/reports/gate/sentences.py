@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.document import Headline
 from kschedctl.reports.drain.document import drain_fixes
 from kschedctl.reports.drain.model import Drain
@@ -55,7 +55,7 @@ def _release_verdict(scenario: ScenarioResult) -> str:
     if scenario.error is not None:
         return "The release could not be checked"
     if scenario.passed:
-        if scenario.has_no_effect:
+        if scenario.has_no_effect and not any(caveat.is_open for caveat in scenario.caveats):
             return NO_EFFECT
         return "This change adds no failure" if scenario.excused else "The release fits"
     failures = [blocker.summary for blocker in scenario.blockers]
@@ -141,10 +141,13 @@ def margin_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
 
 
 def scope_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
-    """Say which margins were not checked."""
-    if scenario.impact is None or not scenario.impact.skips_failures:
+    """Name the other changes, and the margins that were not checked."""
+    if (impact := scenario.impact) is None:
         return []
-    return [("note", "On a cluster of this size, node and zone failures are checked only if a scenario has survives")]
+    rows = [("other changes", format_names(impact.other_objects))] if impact.other_objects else []
+    if impact.skips_failures:
+        rows.append(("not checked", "Node and zone failures. On a cluster of this size, add survives to a scenario"))
+    return rows
 
 
 def _ignored_pods_text(pods: str, cluster: ClusterSummary) -> str:

@@ -5,15 +5,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
+from typing import cast
 
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.apps import Job
-from kschedctl.objects.core import Namespace
+from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.kinds import object_key
-from kschedctl.objects.meta import ObjectMeta, TopLevel
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import host_ports, pod_requests, to_saturated_units
@@ -23,6 +24,8 @@ from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, expand, workload_key
 from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.workload import pod_template, user_facing_key
+
+_NOT_SETTINGS = ("api_version", "kind", "metadata", "status")
 
 
 class Demand(Struct, frozen=True):
@@ -91,10 +94,18 @@ class Impact:
                 or list(map(_constraints, old_objects)) != list(map(_constraints, new_objects))
             ):
                 return True
-        return any(
-            _without_metadata(self.before.api_state, obj) != _without_metadata(self.after.api_state, obj)
-            for obj in (*self._applied_objects, *self.before.api_state.nodes, *self.after.api_state.nodes)
-            if not isinstance(obj, (Pod, *WORKLOAD_TYPES))
+        return bool(self.other_objects) or self.before.api_state.nodes != self.after.api_state.nodes
+
+    @cached_property
+    def other_objects(self) -> list[WorkloadKey]:
+        """The changed manifests, other than workloads, that scheduling or eviction reads."""
+        return sorted(
+            {
+                workload_key(obj)
+                for obj in self._applied_objects
+                if not isinstance(obj, (Pod, Service, *WORKLOAD_TYPES))
+                and _settings(self.before.api_state, obj) != _settings(self.after.api_state, obj)
+            }
         )
 
     @property
@@ -117,7 +128,8 @@ def _workloads_by_key(api_state: ApiState, pods: Iterable[Pod]) -> dict[Workload
     objects: dict[WorkloadKey, Pod | Workload | None] = {
         workload_key(pod): api_state.find(Pod, pod.name, pod.namespace) for pod in pods
     }
-    objects |= {workload_key(obj): obj for kind in WORKLOAD_TYPES for obj in api_state.all(kind)}
+    workloads = cast("list[Workload]", [obj for kind in WORKLOAD_TYPES for obj in api_state.all(kind)])
+    objects |= {workload_key(obj): obj for obj in workloads}
     objects_by_key: dict[WorkloadKey, list[Pod | Workload]] = {}
     for key, obj in objects.items():
         if obj is not None and (obj.metadata.controller is None or user_facing_key(obj) != key):
@@ -176,12 +188,14 @@ def _constraints(obj: Pod | Workload) -> object:
     )
 
 
-def _without_metadata(api_state: ApiState, obj: TopLevel) -> object:
+def _settings(api_state: ApiState, obj: TopLevel) -> object:
+    """Return what a manifest sets in the stored object. Labels count only where scheduling selects by them."""
     namespace, name = object_key(obj)
     stored_object = api_state.find(type(obj), name, namespace)
-    if isinstance(stored_object, Node | Namespace):  # their labels are selected
-        return stored_object
-    return stored_object and replace(stored_object, metadata=ObjectMeta())
+    if stored_object is None:
+        return None
+    settings = {key: value for key, value in asdict(stored_object).items() if key not in _NOT_SETTINGS}
+    return settings, isinstance(obj, Node | Namespace) and stored_object.metadata.labels
 
 
 def _pool_usage(result: SimulationResult) -> dict[str, PoolUsage]:

@@ -25,7 +25,7 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
     if isinstance(expectation, str):
         title = "all pods are scheduled" if expectation == ALL else "all pods from the manifests are scheduled"
         selected_workloads = set(context.manifests) if expectation == MANIFEST_PODS else None
-        if expectation == MANIFEST_PODS and context.release.raw_input is None:
+        if expectation == MANIFEST_PODS and context.release.raw_input is None and not context.result.spec.pruned:
             violations.append(Violation("the scenario has no manifests; pass them with -f"))
     else:
         selected_workloads = {context.workload_key(reference) for reference in expectation}
