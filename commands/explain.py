@@ -175,7 +175,7 @@ def explain(
             with_node_capacities=report.includes_node_details and not selected_pods.pending,
         )
         explanations: Iterable[Explanation]
-        if any(request.workload and request.is_from_cluster for request in selected_pods.requests):
+        if any(request.base_cluster is not None for request in selected_pods.requests):
             from kschedctl.operations.shortfalls import explain_missing_first
 
             explanations = list(explain_missing_first(selected_pods.requests, explain_one))

@@ -317,7 +317,8 @@ def print_pod_results(
     leading_documents: list[ReportDocument] = []
     stuck, shows_reports = selection.stuck, selection.shows_reports(report, has_details=has_details)
     if selection.pending and not (selection.requests or (stuck and stuck.reports) or selection.resizes):
-        leading_documents = [ReportDocument(Headline(Tone.YES, "No pending pods in the cluster"))]
+        scope = f"namespace {stuck.namespace}" if stuck and stuck.namespace else "the cluster"
+        leading_documents = [ReportDocument(Headline(Tone.YES, f"No pending pods in {scope}"))]
     elif stuck is not None and stuck.has_several_causes:
         leading_documents = [stuck.overview_document(headline, has_details=shows_reports)]
     elif selection.pending and selection.requests[1:]:

@@ -63,6 +63,7 @@ class PodEvaluationRequest(Struct, frozen=True):
         embedded_template: The stand-in workload for a pod template inside a custom resource.
         manifest_files: The files that define the requested objects.
         is_update: Whether its manifest updates a workload that is in the cluster.
+        base_cluster: For a workload in the cluster, `cluster` without the objects that the pod needs.
     """
 
     cluster: Cluster
@@ -75,6 +76,7 @@ class PodEvaluationRequest(Struct, frozen=True):
     embedded_template: TopLevel | None = None
     manifest_files: ManifestFiles = ManifestFiles()
     is_update: bool = False
+    base_cluster: Cluster | None = None
 
     @property
     def cluster_summary(self) -> ClusterSummary:
@@ -295,7 +297,9 @@ def request_for_existing(
     if not pod_candidates.candidates:
         raise UsageError(f"{workload_key(pod_or_workload)} would not create a pod on any node")
     workload = workload_summary(pod_or_workload, from_cluster=True)
-    return PodEvaluationRequest(updated_cluster, pod_candidates.candidates[0].pod, cluster.place, workload)
+    return PodEvaluationRequest(
+        updated_cluster, pod_candidates.candidates[0].pod, cluster.place, workload, base_cluster=cluster
+    )
 
 
 def _recorded_message(pod_record: PodRecord) -> str | None:

@@ -50,9 +50,9 @@ def explain_missing_first(
 ) -> Iterator[Explanation]:
     """Explain each request. For a workload in the cluster, first explain the pods that it already lacks."""
     for request in requests:
-        if (workload := request.workload) is not None and workload.from_cluster:
+        if (workload := request.workload) is not None and request.base_cluster is not None:
             stuck = StuckWorkloads(
-                request.cluster, None, WorkloadKey(workload.kind, workload.namespace, workload.name)
+                request.base_cluster, None, WorkloadKey(workload.kind, workload.namespace, workload.name)
             )
             yield from map(explain, stuck.pending)
             yield from (report for report in stuck.reports if report.shortfall is not None)
@@ -65,23 +65,23 @@ class StuckWorkloads:
     """The pods that a cluster lacks, optionally only in one namespace or of one workload."""
 
     def __init__(self, cluster: Cluster, namespace: str | None = None, workload: WorkloadKey | None = None) -> None:
-        self.cluster, self._namespace, self._workload = cluster, namespace, workload
+        self.cluster, self.namespace, self._workload = cluster, namespace, workload
         self._records: Records = cluster.records
 
     @cached_property
     def pending(self) -> list[PodEvaluationRequest]:
         """One request for each set of equivalent unscheduled pods."""
-        return requests_for_pending_pods(self.cluster, self._namespace, self._is_selected)
+        return requests_for_pending_pods(self.cluster, self.namespace, self._is_selected)
 
     def _is_selected(self, pod_record: PodRecord) -> bool:
         pod = pod_record.pod.source
         if self._workload is None or pod is None:
-            return self._workload is None and self._namespace in (None, pod_record.namespace)
+            return self._workload is None and self.namespace in (None, pod_record.namespace)
         return self._workload in self._records.store.ownership.owner_chain(pod)
 
     @cached_property
     def _shortfalls(self) -> list[Shortfall]:
-        return find_shortfalls(self._records, self.cluster.session, self._namespace, self._workload)
+        return find_shortfalls(self._records, self.cluster.session, self.namespace, self._workload)
 
     @cached_property
     def reports(self) -> list[Explanation]:
@@ -121,7 +121,7 @@ class StuckWorkloads:
             return []
         from kschedctl.operations.queue_decisions import waiting_workloads  # most clusters have no Kueue
 
-        return list(waiting_workloads(self.cluster, self._namespace, self._workload))
+        return list(waiting_workloads(self.cluster, self.namespace, self._workload))
 
     def _queued_explanation(self, workload: WaitingWorkload) -> Explanation:
         shortfall = Shortfall(workload.key, workload.reason, workload.pods, is_certain=workload.is_certain)

@@ -23,6 +23,7 @@ from kschedctl.simulation.store import Store
 from kschedctl.sources.evidence import bounded, latest_time
 from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
+from kschedctl.workloads.readiness import is_ready
 
 MAX_AGE: Final = 3_600
 """The default lifetime of an Event in seconds. A failure that persists is recorded again sooner."""
@@ -37,6 +38,11 @@ STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing")
 _SCALE_UPS: Final = ("TriggeredScaleUp", "Nominated")
 _PVC_FAILURES: Final = ("FailedBinding", "ExternalProvisioning")
 """Normal Events that explain a PVC which stays Pending."""
+_KUBELET_REJECTIONS: Final = (
+    *("OutOf", "UnexpectedAdmissionError", "TopologyAffinityError", "SMTAlignmentError", "SysctlForbidden"),
+    *("NodeAffinity", "NodePorts", "PodOSNotSupported", "AppArmor"),
+)
+"""How `status.reason` begins if the kubelet did not admit a pod."""
 _CREATE_PREFIX: Final = re.compile(
     r"^(?:\(combined from similar events\): )?(?:Error creating(?: job)?: |[Cc]reate .*? failed error: )?"
     r'(?:(?:pods|Pod) "[^"]*" is forbidden: )?'
@@ -185,6 +191,32 @@ class Records:
             condition = self.condition(owner, "ReplicaFailure") if not controller.status.observed_generation else None
         return condition if condition is not None and condition.reason != "FailedDelete" else None
 
+    def kubelet_rejection(self, controller: Workload) -> Record | None:
+        """Return why kubelets keep rejecting a controller's pods, if none has become ready since."""
+        pods = self._rejected_pods.get(key_of(controller), [])
+        if len(pods) < 2:  # one rejection is a race with another pod
+            return None
+        pod = max(pods, key=lambda pod: epoch_seconds(pod.metadata.creation_timestamp) or 0)
+        ready_pods = filter(is_ready, self.store.descendant_pods(key_of(controller)))
+        if created_after(ready_pods, epoch_seconds(pod.metadata.creation_timestamp)):
+            return None
+        event = next((event for event in self.events_of(pod) if event.reason == pod.status.reason), None)
+        return event or _record(key_of(pod), pod.status.reason, "", "kubelet")
+
+    @cached_property
+    def _rejected_pods(self) -> dict[WorkloadKey, list[Pod]]:
+        pods_by_controller: dict[WorkloadKey, list[Pod]] = {}
+        for pod in self.objects:
+            if (
+                type(pod) is Pod
+                and pod.status.phase == "Failed"
+                and pod.status.reason.startswith(_KUBELET_REJECTIONS)
+                and (owner := pod.metadata.controller) is not None
+                and not self.is_older(SILENT_GRACE, pod.metadata.creation_timestamp)
+            ):
+                pods_by_controller.setdefault(WorkloadKey(owner.kind, pod.namespace, owner.name), []).append(pod)
+        return pods_by_controller
+
     def owner(self, obj: TopLevel) -> Workload | None:
         """Return the workload that controls an object, if it is in the input."""
         reference = obj.metadata.controller
@@ -238,6 +270,15 @@ class Records:
             details = [event for event in warnings if event.reason in ("Failed", "InspectFailed")]
             return _record(key_of(pod), failed_reason, details[0].message if details else "", "kubelet")
         age = self.age(status.start_time or pod.metadata.creation_timestamp)
+        if any(container.is_running for container in status.init_container_statuses):
+            warnings = []  # its volumes and its sandbox are ready by now
+        elif age is not None and age <= SILENT_GRACE:
+            # One early failure says nothing about a slow image pull after it. Multi-Attach is reported only once.
+            warnings = [
+                event
+                for event in warnings
+                if event.reason == "FailedAttachVolume" or not self.is_older(age - RETRY_GRACE / 2, event.time)
+            ]
         if warnings and (age is None or age > RETRY_GRACE):
             # A failed attachment also makes the mount time out.
             return next((event for event in warnings if event.reason == "FailedAttachVolume"), warnings[0])

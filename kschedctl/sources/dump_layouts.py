@@ -69,7 +69,7 @@ SUPPORT_BUNDLE: Final = DumpLayout(
     "support bundle",
     markers=(r"cluster-resources/(?:nodes|pods/[^/]+)\.json",),
     objects=(
-        r"cluster-resources/custom-resources/(?P<custom>[^/]+)(?:/[^/]+)?\.json"
+        r"cluster-resources/custom-resources/(?P<custom>[^/]+)(?:/[^/]+)?\.(?:json|yaml)"
         r"|cluster-resources/(?P<resource>[^/]+)(?:/[^/]+)?\.json"
     ),
     pod_list=r"cluster-resources/pods/([^/]+)\.json",

@@ -47,6 +47,9 @@ class Dump(Struct):
                 # The top level mixes the tool's own metadata with files that users add.
                 if "/" not in path and _OBJECT.match((source := self.open_file(path)).read()):
                     yield path, source
+            elif self.layout is SUPPORT_BUNDLE and path.endswith(".yaml"):
+                if f"{path.removesuffix('.yaml')}.json" not in known_paths:  # otherwise it is a copy
+                    yield path, support_bundle.yaml_with_kind(self.open_file(path))
             elif self.layout is SUPPORT_BUNDLE:
                 yield from self._bundle_inputs(path)
             elif self.layout is not VELERO or not _is_versioned_copy(path, known_paths):

@@ -174,7 +174,9 @@ def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
         status = replace(
             status,
             container_statuses=_container_statuses(status.container_statuses, spec.containers),
-            init_container_statuses=_container_statuses(status.init_container_statuses, spec.init_containers),
+            init_container_statuses=_container_statuses(
+                status.init_container_statuses, spec.init_containers, status.phase == "Pending"
+            ),
         )
     if not status.conditions:
         return status
@@ -200,13 +202,13 @@ def _is_unready(condition: Condition) -> bool:
 
 
 def _container_statuses(
-    statuses: tuple[ContainerStatus, ...], containers: tuple[Container, ...]
+    statuses: tuple[ContainerStatus, ...], containers: tuple[Container, ...], is_initializing: bool = False
 ) -> tuple[ContainerStatus, ...]:
-    """Keep actual resources, waiting reasons, and the state of a container being resized."""
+    """Keep actual resources, waiting reasons, and the state of a container that initializes or is resized."""
     kept_statuses = []
     requests = {container.name: container.resources.requests for container in containers}
     for status in statuses:
-        if status.waiting_reason:
+        if status.waiting_reason or (status.is_running and is_initializing):
             kept_statuses.append(status)
         elif status.resources is not None or status.allocated_resources:
             # The state matters if the container was removed from the spec, or is getting its first requests.

@@ -32,6 +32,14 @@ def reports_errors(source: Input) -> bool:
     return bytes(source.read()).strip() not in (b"", b"null", b"[]", b"{}")
 
 
+def yaml_with_kind(source: Input) -> Input:
+    """Wrap a bare YAML sequence of custom resources in a List. Line numbers increase by one."""
+    content = bytes(source.read())
+    is_bare = content.startswith((b"- ", b"[]"))
+    items = b"items:" + (b" " if content.startswith(b"[") else b"\n") + content
+    return Input.from_bytes(source.name, items + b"\napiVersion: v1\nkind: List\n") if is_bare else source
+
+
 def with_kind(source: Input, kind: Kind) -> Input:
     """Wrap a bare array, or an object or list without `kind`, in a typed list. Line numbers are unchanged."""
     content = bytes(source.read())

@@ -17,6 +17,7 @@ from kschedctl.objects.apps import Deployment
 from kschedctl.objects.containers import Container
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -28,7 +29,6 @@ from kschedctl.simulation.records import (
     SILENT_GRACE,
     Record,
     Records,
-    created_after,
     is_from_scheduler,
     key_of,
     pvc_names,
@@ -44,6 +44,7 @@ from kschedctl.workloads.workload import pod_template
 Scope = WorkloadKey
 """An object, or one of the pseudo-kinds `Image` and `Pool`. A class with a namespace covers only that namespace."""
 
+_ANY_POOL: Final = Scope("Pool", "", "")
 _IMAGE_FAILURES: Final = ("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
 _NODE_FAILURES: Final = ("FailedCreatePodSandBox", "NetworkNotReady", "ContainerCreating", "Pending")
 _APPLICATION_FAILURES: Final = ("CrashLoopBackOff", "PodInitializing")
@@ -94,12 +95,17 @@ class Contradictions:
         ]
         self._pending_pods = [obj for obj in pending_objects if isinstance(obj, Pod)]
         pending_pvcs = (obj for obj in pending_objects if isinstance(obj, PersistentVolumeClaim))
+        self._latest_successes: dict[Scope, float] = {}
+        self._unscheduled_owners = set[WorkloadKey]()
         for contradiction in (
             *(contradiction for workload in records.workloads for contradiction in self._refusals(workload)),
             *(contradiction for pod in self._pending_pods for contradiction in self._pod_failures(pod)),
             *(contradiction for pvc in pending_pvcs for contradiction in self._pvc_failures(pvc)),
         ):
-            self._by_scope.setdefault(contradiction.scope, []).append(contradiction)
+            known = self._by_scope.setdefault(contradiction.scope, [])
+            # No start failure is simulated, so the first one is enough.
+            if contradiction.stage is not Stage.START or all(each.stage is not Stage.START for each in known):
+                known.append(contradiction)
 
     def __bool__(self) -> bool:
         """Whether the cluster shows any failure of pods or PVCs."""
@@ -144,6 +150,9 @@ class Contradictions:
 
     def _refusals(self, controller: Workload) -> Iterator[Contradiction]:
         records = self.records
+        rejection = records.kubelet_rejection(controller)
+        if rejection is not None and not pod_template(controller).spec.node_name:  # the simulation asks that kubelet
+            yield Contradiction(Stage.START, root_key(records, controller), rejection)
         has_sign = records.events_of(controller) or records.condition(controller, "ReplicaFailure")
         refusal = records.refusal(controller) if has_sign else None
         if refusal is None or controller.metadata.deletion_timestamp or not missing_count(records, controller):
@@ -160,8 +169,8 @@ class Contradictions:
 
         scopes = [root_key(records, controller)]
         if "failed calling webhook" in refusal.message:
-            if not created_after(records.store.pods_in(controller.namespace), refusal.seconds):
-                scopes.append(Scope("Namespace", "", controller.namespace))
+            scope = Scope("Namespace", "", controller.namespace)
+            scopes += [] if self._has_recovered(scope, refusal.time) else [scope]
         elif "insufficient quota to match these scopes" in refusal.message:
             class_name = pod_template(controller).spec.priority_class_name
             scopes += [Scope("PriorityClass", controller.namespace, class_name)] if class_name else []
@@ -169,29 +178,49 @@ class Contradictions:
 
     def _pod_failures(self, pod: Pod) -> Iterator[Contradiction]:
         if not pod.spec.node_name:
-            if (record := self._scheduling_failure(pod)) is not None:
-                workload = self.records.store.workload_of(pod)
-                yield Contradiction(Stage.SCHEDULE, workload, record, lambda: not self._fits_now(pod))
+            owners = self.records.store.ownership.owner_chain(pod)
+            if owners[0] not in self._unscheduled_owners and (record := self._scheduling_failure(pod)) is not None:
+                self._unscheduled_owners.add(owners[0])
+                yield Contradiction(Stage.SCHEDULE, owners[-1], record, lambda: not self._fits_now(pod))
         elif (record := self.records.start_failure(pod)) is not None and record.reason not in _APPLICATION_FAILURES:
             yield from (Contradiction(Stage.START, scope, record) for scope in self._start_scopes(pod, record))
 
-    def _start_scopes(self, pod: Pod, record: Record) -> Iterator[Scope]:
-        store = self.records.store
-        if record.reason in _NODE_FAILURES:
-            # A pod on the host's network starts without the CNI plugin, and so proves nothing.
-            neighbors = (other for other in store.pods_on([pod.spec.node_name]) if not other.spec.host_network)
-            if not _started_after(neighbors, pod):
-                yield Scope("Node", "", pod.spec.node_name)
-                return
+    def _start_scopes(self, pod: Pod, record: Record) -> list[Scope]:
+        created, node = pod.metadata.creation_timestamp, Scope("Node", "", pod.spec.node_name)
+        scopes = [self.records.store.workload_of(pod)]
+        if record.reason in _NODE_FAILURES and not self._has_recovered(node, created):
+            return [node]
         if record.reason in _IMAGE_FAILURES:
             statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
             names = {status.name for status in statuses if status.waiting_reason in _IMAGE_FAILURES}
-            for image in {container.image: None for container in _containers(pod) if container.name in names}:
-                users = (other for other in store.pods_in(pod.namespace) if image in _images(other))
-                if not _started_after(users, pod):
-                    yield Scope("Image", pod.namespace, image)
-        elif not _started_after(store.descendant_pods(workload := store.workload_of(pod)), pod):
-            yield workload
+            scopes = [Scope("Image", pod.namespace, each.image) for each in _containers(pod) if each.name in names]
+        return [scope for scope in scopes if not self._has_recovered(scope, created)]
+
+    def _has_recovered(self, scope: Scope, failure_time: str | None) -> bool:
+        """Return whether something in a scope that was created after a failure has succeeded."""
+        if (seconds := epoch_seconds(failure_time)) is None:
+            return False
+        if scope not in self._latest_successes:
+            times = (epoch_seconds(obj.metadata.creation_timestamp) or 0 for obj in self._successes(scope))
+            self._latest_successes[scope] = max(times, default=0)
+        return self._latest_successes[scope] > seconds
+
+    def _successes(self, scope: Scope) -> Iterable[TopLevel]:
+        store, name = self.records.store, scope.name
+        match scope.kind:
+            case "Namespace":
+                return store.pods_in(name)
+            case "Node":  # a pod on the host's network starts without the CNI plugin, and so proves nothing
+                return (pod for pod in store.pods_on([name]) if is_ready(pod) and not pod.spec.host_network)
+            case "Image":
+                return (pod for pod in store.pods_in(scope.namespace) if is_ready(pod) and name in _images(pod))
+            case "StorageClass":
+                pvcs = store.all(PersistentVolumeClaim)
+                return (pvc for pvc in pvcs if pvc.spec.volume_name and claim_class_name(pvc) == name)
+            case "Pool":
+                return (node for node in store.all(Node) if name in ("", node.metadata.labels.get(NODE_POOL)))
+            case _:
+                return filter(is_ready, store.descendant_pods(scope))
 
     def _scheduling_failure(self, pod: Pod) -> Record | None:
         """Return evidence that the scheduler does not place a pod, although it has had time to."""
@@ -201,7 +230,7 @@ class Contradictions:
         event = next((event for event in records.events_of(pod) if is_from_scheduler(event, pod)), None)
         if event is not None:
             is_recent = event.time is not None and not records.is_older(_SCHEDULER_RETRY, event.time)
-            return event if is_recent and not created_after(records.store.all(Node), event.seconds) else None
+            return event if is_recent and not self._has_recovered(_ANY_POOL, event.time) else None
         if records.taken_at is not None and not pod.status.conditions and records.is_older(SILENT_GRACE, created):
             minutes = (records.age(created) or 0) // 60
             return Record(key_of(pod), "Pending", f"no scheduling attempt in {minutes:,.0f} min")
@@ -219,14 +248,9 @@ class Contradictions:
         if record is None or record.reason == "FailedBinding":  # the simulation finds no volume either
             return
         yield Contradiction(Stage.START, key_of(pvc), record)
-        class_name = claim_class_name(pvc)
-        bound_pvcs = (
-            other
-            for other in self.records.store.all(PersistentVolumeClaim)
-            if other.spec.volume_name and claim_class_name(other) == class_name
-        )
-        if class_name and not created_after(bound_pvcs, epoch_seconds(pvc.metadata.creation_timestamp)):
-            yield Contradiction(Stage.START, Scope("StorageClass", "", class_name), record)
+        scope = Scope("StorageClass", "", claim_class_name(pvc))
+        if scope.name and not self._has_recovered(scope, pvc.metadata.creation_timestamp):
+            yield Contradiction(Stage.START, scope, record)
 
     def of_pools(self, pools: Iterable[str] | None) -> Iterator[Contradiction]:
         """Yield one recorded failure to add a node for each of some NodePools or node groups, or of all."""
@@ -266,8 +290,7 @@ class Contradictions:
             claim = records.store.find(NodeClaim, name)
             pool = name if kind == "NodePool" else name.rpartition("-")[0]
             pool = claim.metadata.labels.get(NODE_POOL, pool) if kind == "NodeClaim" and claim else pool
-            nodes = (node for node in records.store.all(Node) if node.metadata.labels.get(NODE_POOL) == pool)
-            if records.store.find(NodePool, pool) and not created_after(nodes, record.seconds):
+            if records.store.find(NodePool, pool) and not self._has_recovered(Scope("Pool", "", pool), record.time):
                 records_by_pool[pool] = replace(record, subject=WorkloadKey(kind, "", name))
         return records_by_pool
 
@@ -278,7 +301,7 @@ class Contradictions:
             if (
                 group in record.message.replace(":", " ").replace("/", " ").split()
                 and not records.is_older(_POOL_BACKOFF, record.time)
-                and not created_after(records.store.all(Node), record.seconds)
+                and not self._has_recovered(_ANY_POOL, record.time)
             ):
                 return record
         return None
@@ -290,8 +313,3 @@ def _containers(pod: Pod) -> Iterator[Container]:
 
 def _images(pod: Pod) -> list[str]:
     return [container.image for container in _containers(pod)]
-
-
-def _started_after(pods: Iterable[Pod], stuck_pod: Pod) -> bool:
-    """Return whether a pod that is newer than the stuck one is ready."""
-    return created_after(filter(is_ready, pods), epoch_seconds(stuck_pod.metadata.creation_timestamp))

@@ -223,6 +223,12 @@ def _controller_shortfalls(
     elif isinstance(controller, Job) and (failure := _job_failure(records, controller)) is not None:
         if is_named or not (records.is_older(MAX_AGE, failure.time) or _has_later_run(records, controller)):
             yield _recorded(root_key(records, controller), Stage.START, "job-failed", failure)
+    elif (rejection := records.kubelet_rejection(controller)) is not None:
+        # The latest replacement exists for a moment, so count what is not ready.
+        if (count := desired_count(controller) - sum(map(is_ready, records.store.pods_of(controller)))) > 0:
+            yield replace(
+                _recorded(root_key(records, controller), Stage.START, BlockCode.KUBELET, rejection), count=count
+            )
     elif count := missing_count(records, controller):
         shortfall = _missing_pods(records, session, controller, stuck_pods)
         yield from [replace(shortfall, count=count)] if shortfall else ()
@@ -251,7 +257,8 @@ def _missing_pods(records: Records, session: Session, controller: Workload, stuc
         changed_at = controller.status.start_time
     else:
         return None
-    creation_times = (obj.metadata.creation_timestamp for obj in (controller, *pods))
+    nodes = records.store.all(Node) if isinstance(controller, DaemonSet) else ()
+    creation_times = (obj.metadata.creation_timestamp for obj in (controller, *pods, *nodes))
     if not records.is_older(SILENT_GRACE, changed_at, *creation_times):
         return None
     text = "the input does not record why; a webhook or a policy may refuse the pods"

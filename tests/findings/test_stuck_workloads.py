@@ -7,6 +7,7 @@ import pytest
 
 from commands import main
 from kschedctl import Cluster, explain_stuck
+from tests.call_limit import max_calls
 from tests.consistency import manifests as m
 from tests.findings import recorded_states as s
 
@@ -35,7 +36,19 @@ def changed(workload, age):
     return workload | {"metadata": workload["metadata"] | {"managedFields": [entry]}}
 
 
+def rejected(name, age):
+    pod = s.pod(name, WEB_RS, age=age)
+    return pod | {"status": {"phase": "Failed", "reason": "UnexpectedAdmissionError"}}
+
+
+INITIALIZING = CREATING | {
+    "status": CREATING["status"] | {"initContainerStatuses": [{"name": "init", "state": {"running": {}}}]}
+}
 STUCK = {
+    "kubelet": (
+        [WEB, WEB_RS, rejected("a", 2), rejected("b", 1), s.pod("c", WEB_RS, age=0, phase="Pending")],
+        [("web", "start", "kubelet-rejected", 1)],
+    ),
     "ReplicaFailure": (s.deployment("web", 2, failure=s.DENIED), [("web", "create", "failed-create", 2)]),
     "StatefulSet refused": ([DB, refused(DB)], [("db", "create", "failed-create", 3)]),
     "DaemonSet refused": ([AGENT, refused(AGENT)], [("agent", "create", "failed-create", 1)]),
@@ -81,6 +94,10 @@ UNCERTAIN = {
     "custom controller": [refused(FLOCK)],
 }
 HEALTHY = {
+    "one rejection": [WEB, WEB_RS, rejected("a", 1), s.pod("c", WEB_RS, age=0, ready=False)],
+    "admitted since": [WEB, WEB_RS, rejected("a", 3), rejected("b", 2), s.pod("c", WEB_RS, age=1)],
+    "slow pull after a retry": [WEB, WEB_RS, CREATING, s.event(CREATING, "FailedMount", age=4.9)],
+    "init container runs": [WEB, WEB_RS, INITIALIZING, s.event(CREATING, "FailedAttachVolume")],
     "recovered": [*s.deployment("web", failure=s.DENIED), s.pod("web-1", WEB_RS), refused(WEB_RS)],
     "scaled to zero": s.deployment("web", 0, failure=s.DENIED),
     "spec is newer": [
@@ -151,6 +168,15 @@ def test_state_that_may_be_intended_is_an_unknown(cli, name):
 def test_stale_records_and_transient_states_stay_green(cli, name):
     code, out = cli("explain", "-c", cluster_file(HEALTHY[name]), "--strict-caveats")
     assert (code, out[0]) == (0, "✓")
+
+
+def test_work_grows_with_the_number_of_stuck_pods_and_not_with_its_square(cli):
+    deployment, replica_set = s.deployment("web", 600)
+    pods = [s.pod(f"web-{i}", replica_set, waiting="ImagePullBackOff" if i % 2 else None) for i in range(600)]
+    path = cluster_file([deployment, replica_set, *pods])
+    cli("explain", "deploy/web", "-n", "shop", "-c", path, "-q")
+    with max_calls(400_000):
+        assert cli("explain", "deploy/web", "-n", "shop", "-c", path, "-q")[0] == 1
 
 
 def incident():

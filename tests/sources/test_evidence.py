@@ -108,7 +108,8 @@ def test_scale_subresources_are_read_from_every_dump_that_has_them(files):
     assert [crd.has_scale for crd in of_type(CustomResourceDefinition, load([written(files)]).objects)] == [True]
 
 
-def test_custom_resources_of_a_support_bundle_are_read_once():
+@pytest.mark.parametrize("suffixes", [("json", "yaml"), ("yaml",)])
+def test_custom_resources_of_a_support_bundle_are_read_once(suffixes):
     vpa = {
         "apiVersion": "autoscaling.k8s.io/v1",
         "kind": "VerticalPodAutoscaler",
@@ -116,7 +117,7 @@ def test_custom_resources_of_a_support_bundle_are_read_once():
         "spec": {"targetRef": {"kind": "Deployment", "name": "db"}},
     }
     folder = "cluster-resources/custom-resources"
-    files = {f"{folder}/verticalpodautoscalers.autoscaling.k8s.io/shop.{suffix}": [vpa] for suffix in ("json", "yaml")}
+    files = {f"{folder}/verticalpodautoscalers.autoscaling.k8s.io/shop.{suffix}": [vpa] for suffix in suffixes}
     files[f"{folder}/nodes.longhorn.io/shop.json"] = "not parsed"
     assert len(of_type(VerticalPodAutoscaler, load([written(BUNDLE | files)]).objects)) == 1
 

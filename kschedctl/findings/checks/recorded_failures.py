@@ -18,6 +18,7 @@ from kschedctl.findings.subjects import (
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.events import Event
+from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
@@ -104,7 +105,7 @@ def _may_have_failures(session: Session) -> bool:
 
 def _is_sign_of_failure(obj: TopLevel) -> bool:
     if type(obj) is Pod:
-        return obj.status.phase == "Pending"
+        return obj.status.phase in ("Pending", "Failed")
     conditions = getattr(getattr(obj, "status", None), "conditions", ())
     return type(obj) is Event or any(condition.type == "ReplicaFailure" for condition in conditions)
 
@@ -208,7 +209,7 @@ def _pod_findings(
             workload = root_key(contradictions.records, job)  # a CronJob's next Job is not in the store
         scopes = [*contradictions.scopes_of(pod, workload, session), *(WorkloadKey("Node", "", n) for n in nodes)]
         for contradiction in contradictions.within(scopes):
-            if contradiction.stage is Stage.CREATE and pod.metadata.creation_timestamp:
+            if contradiction.stage is Stage.CREATE and (pod.metadata.creation_timestamp or dry_run_of(pod.spec)):
                 continue  # the API server has accepted this pod
             is_updated = contradiction.scope == workload and (is_update or workload in updated_workloads)
             if is_updated and _is_about_old_template(contradiction, cluster):
