@@ -126,7 +126,7 @@ def _issuer_ca(provider: AuthProviderEntry) -> str:
     """Return an OIDC issuer's CAs as base64, by default the system's. Without them, the client verifies nothing."""
     path, data = provider.config.get(_ISSUER_CA, ""), provider.config.get(f"{_ISSUER_CA}-data", "")
     if not (path or data):
-        from requests.utils import DEFAULT_CA_BUNDLE_PATH
+        import certifi  # the Kubernetes client requires it
 
-        path = ssl.get_default_verify_paths().cafile or DEFAULT_CA_BUNDLE_PATH
+        path = ssl.get_default_verify_paths().cafile or certifi.where()
     return base64.b64encode(read_field(_ISSUER_CA, path, data).decode("ascii", "ignore").encode()).decode()

@@ -56,6 +56,8 @@ BUNDLE_KINDS: Final = (
         group="kustomize.toolkit.fluxcd.io",
         kind="Kustomization",
         commands=(
+            "flux build kustomization {release} -n {metadata[namespace]} --path {spec[path]} "
+            "--kustomization-file FILE --dry-run",
             "flux build kustomization {release} --path {spec[path]} --kustomization-file FILE --dry-run",
             "flux build kustomization {release} --path . --kustomization-file FILE --dry-run",
         ),

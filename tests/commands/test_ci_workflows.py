@@ -1,59 +1,199 @@
-"""The example CI workflows work once kschedctl is installed."""
+"""The Action and the GitLab template run a strict gate and keep one comment, against a mock API on loopback."""
 
-import glob
-import shlex
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
-from xml.etree import ElementTree
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 import yaml
 
+from commands import ci
+from tests.builders import node, pod
+
 ROOT = Path(__file__).parents[2]
+ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
+GITLAB = yaml.safe_load((ROOT / "fixtures/ci/gitlab.yml").read_text())
+TOKEN = "s3cret-token"
+ROUTES = {
+    "github": ("/repos/acme/shop/issues/7/comments", "PATCH", "/repos/acme/shop/issues/comments", "user"),
+    "gitlab": ("/projects/5/merge_requests/7/notes", "PUT", "/projects/5/merge_requests/7/notes", "author"),
+}
 
 
-def commands_in(name: str) -> list[str]:
-    """Return the shell commands of a workflow."""
-    workflow = yaml.safe_load((ROOT / "fixtures/ci" / name).read_text())
-    if "jobs" in workflow:
-        return [step["run"] for step in workflow["jobs"]["gate"]["steps"] if "run" in step]
-    return list(workflow["scheduling"]["script"])
+class Handler(BaseHTTPRequestHandler):
+    def answer(self):
+        api, url = self.server, urlsplit(self.path)
+        comments_path, edit_method, edit_path, author_key = ROUTES[api.system]
+        body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
+        api.seen.append(self.command)
+        status, reply = 404, {}
+        if self.headers["Authorization"] != f"Bearer {TOKEN}":
+            status = 401
+        elif self.command != "GET" and api.write_status:
+            status = api.write_status
+        elif url.path == "/user":
+            status, reply = (403, {}) if api.system == "github" else (200, {"id": 1})
+        elif (self.command, url.path) == ("GET", comments_path):
+            page, size = (int(parse_qs(url.query)[name][0]) for name in ("page", "per_page"))
+            status, reply = 200, api.comments[(page - 1) * size : page * size]
+        elif (self.command, url.path) == ("POST", comments_path):
+            status = 201
+            api.comments.append({"id": len(api.comments), author_key: {"id": 1, "type": "Bot"}} | body)
+        elif (self.command, url.path.rpartition("/")[0]) == (edit_method, edit_path):
+            status = 200
+            api.comments[int(url.path.rpartition("/")[2])] |= body
+        self.send_response(status)
+        self.send_header("Location", "/elsewhere")
+        self.end_headers()
+        self.wfile.write(json.dumps(reply).encode())
+
+    do_GET = do_POST = do_PATCH = do_PUT = answer  # noqa: N815
+
+    def log_message(self, *arguments):
+        pass
 
 
-@pytest.mark.parametrize(
-    ("name", "files"),
-    [
-        pytest.param("github.yml", ["gate.sarif", "gate.md"], id="GitHub"),
-        pytest.param("gitlab.yml", ["gate.xml"], id="GitLab"),
-    ],
-)
-def test_example_workflow_runs_gate_and_writes_report_files(run, tmp_path, monkeypatch, name, files):
-    (tmp_path / "scenarios").mkdir()
-    scenario = (ROOT / "fixtures/gate-release/room.yaml").read_text()
-    scenario = scenario.replace("cluster: [../release-shop/cluster.yaml, csi-nodes.yaml]\n", "")
-    (tmp_path / "scenarios/room.yaml").write_text(scenario.replace("manifests:\n  - ../release-shop/manifests\n", ""))
-    release = "\n---\n".join(path.read_text() for path in sorted(ROOT.glob("fixtures/release-shop/manifests/*")))
-    (tmp_path / "rendered.yaml").write_text(release)
-    monkeypatch.chdir(tmp_path)
-    cluster = [str(ROOT / "fixtures" / path) for path in ("release-shop/cluster.yaml", "gate-release/csi-nodes.yaml")]
-    assert run("snapshot", "convert", *cluster, "-o", "prod.json.gz").code == 0
+@pytest.fixture(params=ROUTES)
+def api(request, in_tmp_path, monkeypatch):
+    """The mock, with the whole environment of a job. Nothing is inherited that could name a real server."""
+    monkeypatch.setenv("no_proxy", "*")
+    server = HTTPServer(("127.0.0.1", 0), Handler)
+    server.system, server.comments, server.seen, server.write_status = request.param, [], [], 0
+    url = f"http://127.0.0.1:{server.server_port}"
+    Path("event.json").write_text('{"pull_request": {"number": 7}}')
+    github = {"GITHUB_ACTIONS": "true", "GITHUB_API_URL": url, "GITHUB_REPOSITORY": "acme/shop"}
+    github |= {"GITHUB_EVENT_PATH": "event.json", "GITHUB_STEP_SUMMARY": "gate.md", "GITHUB_OUTPUT": "outputs"}
+    gitlab = {"CI_API_V4_URL": url, "CI_MERGE_REQUEST_PROJECT_ID": "5", "CI_MERGE_REQUEST_IID": "7"}
+    server.environment = {"GATE_TOKEN": TOKEN} | (github if request.param == "github" else gitlab)
+    server.environment |= {"GATE_SUMMARY": "gate.md", "no_proxy": "*"}
+    threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+    yield server
+    server.shutdown()
+    server.server_close()
 
-    (command,) = (text for text in commands_in(name) if text.startswith("kschedctl "))
-    arguments = [path for part in shlex.split(command)[1:] for path in glob.glob(part) or [part]]
 
-    assert run(*arguments).code == 0
-    assert all((tmp_path / file).stat().st_size for file in files)
+@pytest.fixture
+def publish(api, monkeypatch):
+    """Publish a given report instead of running the gate."""
 
-    Path("rendered.yaml").write_text(
-        release + "\n---\n{apiVersion: example.com/v1, kind: Database, metadata: {name: db}}"
+    def run(markdown, code=0, **environment):
+        monkeypatch.setattr(ci, "_run_gate", lambda *_: (code, markdown))
+        return ci.main(api.environment | environment)
+
+    return run
+
+
+def texts(api):
+    return [comment["body"].rpartition("\n")[2] for comment in api.comments]
+
+
+def test_each_named_gate_keeps_one_comment(api, publish):
+    assert [publish("first"), publish("second", 1), publish("other", GATE_NAME="eu --> @all")] == [0, 1, 0]
+    assert texts(api) == ["second", "other"]
+    assert "@" not in api.comments[1]["body"]
+    api.seen.clear()
+    publish("second")
+    assert set(api.seen) == {"GET"}
+
+
+def test_comment_is_found_on_a_later_page_behind_copies_by_others(api, publish):
+    publish("old")
+    own, author_key = api.comments.pop(), ROUTES[api.system][3]
+    api.comments += [own | {"id": index, author_key: {"id": 2, "type": "User"}} for index in range(200)]
+    api.comments.append(own | {"id": 200})
+    publish("new")
+    assert texts(api) == ["old"] * 200 + ["new"]
+
+
+@pytest.mark.parametrize(("status", "token"), [(403, TOKEN), (500, TOKEN), (302, TOKEN), (0, f"{TOKEN}\nx"), (0, "")])
+def test_summary_and_verdict_do_not_depend_on_the_comment(api, publish, capsys, status, token):
+    api.write_status = status
+    assert publish("report", 1, GATE_TOKEN=token) == 1
+    assert (Path("gate.md").read_text(), api.comments, api.seen.count("POST")) == ("report\n", [], bool(status))
+    output = capsys.readouterr().out
+    assert ("no comment" in output, TOKEN in output) == (bool(token), False)
+
+
+def test_no_request_is_sent_without_an_api_address_or_a_pull_request(api, publish, monkeypatch):
+    monkeypatch.setattr(ci, "build_opener", lambda *_, **__: pytest.fail("sent a request"))
+    assert publish("report", GITHUB_API_URL="", CI_API_V4_URL="") == 0
+    Path("event.json").write_text("{}")
+    assert publish("report", CI_MERGE_REQUEST_IID="") == 0
+
+
+@pytest.mark.parametrize("inputs", [{}, {"GATE_SNAPSHOT": "x", "GATE_ARGS": "'"}])
+def test_invalid_inputs_replace_an_earlier_pass(api, inputs):
+    api.comments.append(
+        {"id": 0, ROUTES[api.system][3]: {"id": 1, "type": "Bot"}, "body": "<!-- kschedctl gate:  -->"}
     )
-    assert run(*arguments).code != 0, "a release with workloads that were not read must not pass"
-    assert all("Database" in Path(file).read_text() for file in files)
-    if "gate.xml" in files:
-        (error,) = ElementTree.parse("gate.xml").findall("testsuite/testcase/error")
-        assert "Database" in error.text
+    assert ci.main(api.environment | inputs) == 2
+    assert ["No verdict" in comment["body"] for comment in api.comments] == [True]
 
 
-@pytest.mark.parametrize("name", ["github.yml", "gitlab.yml"])
-def test_example_workflow_installs_kschedctl_from_git(name):
-    assert commands_in(name)[0] == 'pip install "$KSCHEDCTL"'
-    assert "KSCHEDCTL: git+https://" in (ROOT / "fixtures/ci" / name).read_text()
+def test_input_values_are_never_options_or_shell_code():
+    inputs = {"GATE_SNAPSHOT": "--debug", "GATE_MANIFESTS": "a b\n\n$(id)\n", "GATE_SCENARIOS": "--debug"}
+    arguments = ci.gate_arguments(inputs | {"GATE_ARGS": "--scale '$X y'"})
+    assert arguments[2:] == [
+        "--filename=a b",
+        "--filename=$(id)",
+        "--cluster=--debug",
+        "--scale",
+        "$X y",
+        "--",
+        "--debug",
+    ]
+
+
+def test_action_passes_every_input_through_the_environment():
+    steps = ACTION["runs"]["steps"]
+    assert not any("${{" in step.get("run", "") for step in steps)
+    assert steps[-1]["env"] == {
+        f"GATE_{n.upper().replace('-', '_')}": f"${{{{ inputs.{n} }}}}" for n in ACTION["inputs"]
+    }
+    assert all(f'"{name}"' in Path(ci.__file__).read_text() for name in steps[-1]["env"])
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="runs bash")
+def test_last_step_runs_a_strict_gate_and_comments(api):
+    Path("manifests").mkdir()
+    Path("prod.json").write_text(json.dumps(node("n1")))
+    Path("manifests/web.json").write_text(json.dumps(pod("web")))
+    Path("manifests/db.yaml").write_text("{apiVersion: example.com/v1, kind: Database, metadata: {name: db}}")
+    Path("json.py").write_text("raise SystemExit('a file of the pull request was imported')")
+    python = Path("temp/kschedctl/bin/python").absolute()
+    python.parent.mkdir(parents=True)
+    python.write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
+    python.chmod(0o755)
+    script = ACTION["runs"]["steps"][-1]["run"] if api.system == "github" else GITLAB["scheduling"]["script"][-1]
+    environment = {"PATH": f"{python.parent}:{os.defpath}", "RUNNER_TEMP": str(Path("temp").absolute())}
+    environment |= {"GATE_SNAPSHOT": "prod.json", "GATE_MANIFESTS": "manifests"}
+    assert subprocess.run(["bash", "-ec", script], env=api.environment | environment, check=False).returncode == 2
+    (comment,) = api.comments
+    assert "Database" in comment["body"]
+    assert comment["body"].partition("\n")[2] in Path("gate.md").read_text()
+    if api.system == "github":
+        assert Path("outputs").read_text() == "exit-code=2\n"
+    else:
+        assert "Database" in Path("gate.xml").read_text()
+
+
+@pytest.mark.skipif(not shutil.which("actionlint"), reason="actionlint is not on PATH")
+def test_workflows_and_action_steps_pass_actionlint(in_tmp_path):
+    (workflows := Path(".github/workflows")).mkdir(parents=True)
+    Path(".git").mkdir()
+    shutil.copy(ROOT / "action.yml", ".")
+    for path in ROOT.glob("fixtures/ci/github*.yml"):
+        (workflows / path.name).write_text(re.sub(r"OWNER/kschedctl@\w+", "./", path.read_text()))
+    # actionlint checks steps only in workflows.
+    call = {"workflow_call": {"inputs": {name: {"type": "string"} for name in ACTION["inputs"]}}}
+    job = {"runs-on": "ubuntu-latest", "steps": ACTION["runs"]["steps"]}
+    (workflows / "steps.yml").write_text(yaml.safe_dump({"on": call, "jobs": {"gate": job}}))
+    result = subprocess.run(["actionlint"], capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stdout + result.stderr) == (0, "")

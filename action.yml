@@ -1,0 +1,66 @@
+name: kschedctl gate
+description: Fail a pull request whose manifests would not fit a Kubernetes cluster, and comment on what it changes.
+branding: {icon: check-circle, color: blue}
+inputs:
+  snapshot:
+    description: The file from `kschedctl snapshot take`.
+    required: true
+  manifests:
+    description: Rendered files or directories, one per line. Directories are read recursively.
+  base:
+    description: The same for the base revision.
+  kustomize:
+    description: Kustomization directories, one per line.
+  base-kustomize:
+    description: The same for the base revision.
+  namespace:
+    description: The namespace of objects that have none.
+  scenarios:
+    description: Scenario files or patterns, one per line. Without any, the release must fit without preemption.
+  max-age:
+    description: The oldest snapshot to accept. Empty accepts any.
+    default: 7d
+  allow-caveats:
+    description: Caveat ids that do not fail the gate, one per line.
+  args:
+    description: Further options of `kschedctl gate`. They are split like shell words, but never expanded.
+  name:
+    description: A name that gives this gate its own comment, if a workflow has several.
+  token:
+    description: The token that writes the comment. Empty writes none.
+    default: ${{ github.token }}
+outputs:
+  exit-code:
+    description: 0 if the gate passes, 1 if it fails, and 2 if there is no verdict.
+    value: ${{ steps.gate.outputs.exit-code }}
+runs:
+  using: composite
+  steps:
+    - id: python
+      uses: actions/setup-python@v6
+      with: {python-version: "3.12", update-environment: false}
+    - name: Install kschedctl
+      shell: bash
+      env:
+        PYTHON: ${{ steps.python.outputs.python-path }}
+      run: |
+        "$PYTHON" -I -m venv "$RUNNER_TEMP/kschedctl"
+        "$RUNNER_TEMP/kschedctl/bin/python" -I -m pip install --quiet --disable-pip-version-check "$GITHUB_ACTION_PATH"
+    - id: gate
+      name: Run the gate
+      shell: bash
+      env:
+        GATE_SNAPSHOT: ${{ inputs.snapshot }}
+        GATE_MANIFESTS: ${{ inputs.manifests }}
+        GATE_BASE: ${{ inputs.base }}
+        GATE_KUSTOMIZE: ${{ inputs.kustomize }}
+        GATE_BASE_KUSTOMIZE: ${{ inputs.base-kustomize }}
+        GATE_NAMESPACE: ${{ inputs.namespace }}
+        GATE_SCENARIOS: ${{ inputs.scenarios }}
+        GATE_MAX_AGE: ${{ inputs.max-age }}
+        GATE_ALLOW_CAVEATS: ${{ inputs.allow-caveats }}
+        GATE_ARGS: ${{ inputs.args }}
+        GATE_NAME: ${{ inputs.name }}
+        GATE_TOKEN: ${{ inputs.token }}
+      run: |
+        "$RUNNER_TEMP/kschedctl/bin/python" -P -m kschedctl.commands.ci
