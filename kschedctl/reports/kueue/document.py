@@ -32,6 +32,12 @@ _NEXT_STEPS: Final = {
 }
 
 
+def kueue_next_step(code: str) -> str:
+    """Return the advice for the code of a hold, or an empty string if it is not one of Kueue's."""
+    fallback = "Check the Workload and its queues with kubectl describe" if code.startswith("kueue-") else ""
+    return _NEXT_STEPS.get(code, fallback)
+
+
 def with_kueue(document: ReportDocument, decision: KueueDecision | None, caveats: Sequence[Caveat]) -> ReportDocument:
     """Put Kueue's decision before the scheduler's. If the workload is held, the scheduler has nothing to add."""
     if decision is None:
@@ -94,8 +100,7 @@ def _waiting_blocks(decision: KueueDecision, queue: str) -> Iterator[Block]:
         facts.append(("" if index else "in use", f"{resource} in {flavor}: {', '.join(names[:3])}{others}"))
     if decision.pods_that_fit:
         facts.append(("fits now", f"{decision.pods_that_fit} of its {plural(decision.pod_sets[0].requested, 'pod')}"))
-    if next_step := _NEXT_STEPS.get(decision.code or ""):
-        facts.append(("next step", next_step))
+    facts.append(("next step", kueue_next_step(decision.code or "")))
     if decision.recorded and decision.recorded not in decision.cause:
         facts.append((RECORDED_LABEL, decision.recorded))
     yield FactList.from_pairs(facts)

@@ -260,6 +260,7 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
             suggestions=_first_suggestions(group_pods),
             other_scheduler=_other_scheduler(group_pods[0]),
             already_pending=group_pods[0].was_pending,
+            held_by=blocked_by(group_pods[0].blocked) if group_pods[0].outcome is Outcome.GATED else None,
         )
         for reasons, group_pods in merged_groups
     ]

@@ -10,6 +10,7 @@ from kschedctl.objects.phrases import plural
 from kschedctl.reports.document import Block, FactList, MediaSpecificBlock, ReasonsForPods, ReasonsTable
 from kschedctl.reports.explain.cause_summary import cause_text
 from kschedctl.reports.explain.rejection_reasons import eligible_first
+from kschedctl.reports.kueue.document import kueue_next_step
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.output_media import DEFAULT_MEDIA, NON_DEFAULT_MEDIA
 from kschedctl.reports.quota_increases import QuotaIncrease, quota_advice
@@ -143,7 +144,9 @@ def pending_fixes(pending_groups: Sequence[PendingGroup]) -> Iterator[tuple[str,
     """Yield next steps for the groups that lack a good fix, then the fixes for the first groups."""
     workloads_by_step: dict[str, dict[str, None]] = {}
     for group in (group for group in pending_groups if not group.already_pending):
-        outcome_advice = ADVICE_BY_OUTCOME.get(group.outcome)
+        outcome_advice = (group.held_by and kueue_next_step(group.held_by.code)) or ADVICE_BY_OUTCOME.get(
+            group.outcome
+        )
         for step_text in [outcome_advice] if outcome_advice else next_steps(group.reasons, group.suggestions):
             workloads_by_step.setdefault(step_text, {})[group.workload] = None
     advised_workloads: set[str] = set()

@@ -117,6 +117,7 @@ class PendingGroup(CountedPods, frozen=True, kw_only=True):
     ] = []
     other_scheduler: Annotated[str | None, doc("For outcome NoProfile: the pods' schedulerName.")] = None
     already_pending: Annotated[bool, doc("Whether the pods were pending before any change.")] = False
+    held_by: Annotated[BlockedBy | None, doc("For outcome Gated: the controller's reason, if one holds them.")] = None
 
 
 class NotCreatedGroup(CountedPods, frozen=True, kw_only=True):
