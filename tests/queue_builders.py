@@ -54,7 +54,11 @@ def workload(owner, spec, count=1, queue="main", *, admitted_by=None, flavor_nam
         assignment = {"count": count, "flavors": dict.fromkeys(usage, flavor_name), "resourceUsage": usage}
         status["admission"] = {"clusterQueue": admitted_by, "podSetAssignments": [assignment]}
     name = f"{owner['kind'].lower()}-{owner['metadata']['name']}-1a2b3"
-    fields = {"queueName": queue, "podSets": [{"count": count, "template": {"spec": spec}}]}
+    fields = {
+        "queueName": queue,
+        "priority": spec.get("priority", 0),
+        "podSets": [{"count": count, "template": {"spec": spec}}],
+    }
     return _owned(m.manifest(API, "Workload", name, m.NAMESPACE, spec=fields, status=status), owner)
 
 

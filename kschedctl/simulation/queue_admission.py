@@ -51,7 +51,7 @@ from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.job import idle_reason
+from kschedctl.workloads.job import expand_job, idle_reason
 from kschedctl.workloads.queued_jobs import QueuedJob, queued_job
 
 _GROUP_LABEL: Final = "kschedctl.dev/group"
@@ -389,7 +389,23 @@ class QueueAdmission:
             world.evict_pod(pod, ShutdownMode.IMMEDIATE, PodOrigin.PREEMPTED)
         is_changed |= bool(stopped_pods or self.manager.evicted)
         self._evict_victims()
-        return (self._max_copies is None and self._apply_partial_admissions()) or is_changed
+        if self._max_copies is None:
+            is_changed |= self._apply_partial_admissions() or self._resume_waiting_jobs()
+        return is_changed
+
+    def _resume_waiting_jobs(self) -> bool:
+        """Request the pods of Jobs that waited in the input and are admitted now. They count as already pending."""
+        world, has_resumed = self._world, False
+        for workload in self.manager.workloads.values():
+            if workload.assigned is None or workload.source.status.admission or workload in self.decided:
+                continue
+            job = world.ownership.workload(owner_key(workload.source))
+            if isinstance(job, Job) and not self.hold_reason(workload) and not world.pods_of(job):
+                self.decided[workload], has_resumed = None, True
+                job = replace(job, spec=replace(job.spec, suspend=False))
+                for pod in expand_job(job, world.pod_names_in(job.namespace)).pods[: workload.assigned[0].count]:
+                    world.create_pod(pod, PodOrigin.PENDING)
+        return has_resumed
 
     def _evict_victims(self) -> None:
         world, victims, self.manager.evicted = self._world, self.manager.evicted, {}

@@ -6,7 +6,7 @@ from itertools import count, islice
 from pathlib import Path
 
 from .campaign import Campaign
-from .clusters import autoscaler_of
+from .clusters import autoscaler_of, has_queue
 from .pairings import PAIRINGS
 
 
@@ -19,6 +19,7 @@ def main() -> int:
     parser.add_argument("--only", default="", metavar="PAIRING", help="Run the pairings whose name contains this.")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="Keep the files of failing seeds in DIR/SEED.")
     parser.add_argument("--autoscaled", action="store_true", help="Skip the seeds without a node autoscaler.")
+    parser.add_argument("--queued", action="store_true", help="Skip the seeds without Kueue.")
     options = parser.parse_args()
     pairings = [name for name in PAIRINGS if options.only in name]
     if not pairings:
@@ -29,6 +30,7 @@ def main() -> int:
     gc.set_threshold(200_000)
     campaign, failed = Campaign(pairings, options.keep), 0
     seeds = (seed for seed in count(options.start) if autoscaler_of(seed) or not options.autoscaled)
+    seeds = (seed for seed in seeds if has_queue(seed) or not options.queued)
     for seed in islice(seeds, options.count):
         if failures := campaign.check(seed):
             failed += 1

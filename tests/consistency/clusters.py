@@ -7,6 +7,8 @@ The cluster is idle: every controller has created its replicas, and no pending p
 import random
 from collections import Counter
 
+from tests import queue_builders as q
+
 from . import manifests as m
 from .autoscalers import AUTOSCALERS
 
@@ -44,6 +46,11 @@ def autoscaler_of(seed: int) -> str | None:
     return {4: "karpenter", 6: "cluster-autoscaler"}.get(seed % 8 - seed // 8 % 2)
 
 
+def has_queue(seed: int) -> bool:
+    """Return whether a seed's cluster runs Kueue."""
+    return random.Random(f"{seed} kueue").random() < 0.25
+
+
 class GeneratedCluster:
     def __init__(self, seed: int) -> None:
         self._rng = rng = random.Random(seed)
@@ -77,6 +84,9 @@ class GeneratedCluster:
             self._add_quota()
         if "pending" in self.features:
             self._add_pending_pod()
+        if has_queue(seed):
+            self.features.add("queue")
+            self._add_queue(random.Random(f"{seed} queue"))
         if self.autoscaler:
             self.features.add(self.autoscaler)
             nodes = [item for item in self.objects if item["kind"] == "Node"]
@@ -276,6 +286,19 @@ class GeneratedCluster:
         # The disruption controller leaves a status of zeros when it fails to sync.
         statuses = [{"status": status}, {}, {"status": dict.fromkeys(status, 0)}]
         self._add(pdb | self._rng.choices(statuses, weights=[7, 2, 1])[0])
+
+    def _add_queue(self, rng):
+        """Put the Deployment `web` in a queue. Each of its pods is a Workload."""
+        labeled = [o for o in self.objects if o["metadata"]["name"].partition("-")[0] == "web"]
+        pods = [o for o in labeled if o["kind"] == "Pod"]
+        for item in labeled:
+            item["metadata"]["labels"] = item["metadata"].get("labels", {}) | {q.QUEUE: "main"}
+        cpu = sum(m.cpu_request(pod["spec"]) for pod in pods) + rng.choice([0, 500, 1000, 3000])
+        policy = {"withinClusterQueue": rng.choice(["Never", "LowerPriority"])}
+        queue = q.cluster_queue(cpu=f"{cpu}m", preemption=policy)
+        workloads = [q.workload(pod, pod["spec"], admitted_by="team") for pod in pods]
+        for item in (q.flavor(), queue, q.local_queue(), q.priority_class(), *workloads):
+            self._add(item)
 
     def _add_quota(self):
         pods = [o for o in self.objects if o["kind"] == "Pod" and o["metadata"]["namespace"] == m.NAMESPACE]

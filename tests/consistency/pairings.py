@@ -13,6 +13,7 @@ from .case import (
     with_caveats,
     with_caveats_if_simulated,
 )
+from .queues import queued_job_in_any_command
 from .suggestions import suggestion_and_edit
 
 
@@ -271,6 +272,7 @@ PAIRINGS = {
     "sweep/survives:unreachable": partial(sweep_and_survives, mode="unreachable"),
     "survives/plan:gone": partial(survives_and_plan, mode="gone"),
     "survives/plan:unreachable": partial(survives_and_plan, mode="unreachable"),
+    "queued-job/any-command": queued_job_in_any_command,
     "capacity/scale": capacity_and_scale,
     "preempt/simulate": preempt_and_simulate,
     "preempt-victims/simulate": victims_and_simulate,

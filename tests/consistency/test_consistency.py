@@ -48,6 +48,7 @@ def test_sample_seeds_cover_every_cluster_feature():
         *FEATURES,
         *FINDING_FEATURES,
         *AUTOSCALERS,
+        "queue",
     }
 
 

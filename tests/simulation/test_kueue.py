@@ -190,6 +190,16 @@ def test_running_job_keeps_its_quota_until_it_changes(ask, change, code):
     assert ask(f"simulate -c cluster.json {change}", **files)[0] == code
 
 
+@pytest.mark.parametrize(("change", "scheduled"), [("", 0), ("--delete shop/job/old", 3), ("-f release.json", 3)])
+def test_waiting_job_starts_once_it_has_quota(ask, change, scheduled):
+    files = {
+        "cluster": cluster(*q.running_job("old", "aa"), *q.waiting_job("next", 3)),
+        "release": q.cluster_queue(cpu=5),
+    }
+    code, report = ask(f"simulate -c cluster.json {change}", **files)
+    assert (code, nodes(report).total()) == (0, scheduled)
+
+
 def test_applying_a_running_job_again_needs_no_more_quota(ask):
     code, report = ask(SIMULATE, cluster=cluster(*q.running_job("old", "aaaa")), release=q.job("old", 4))
     assert (code, report["pods"]) == (0, [])

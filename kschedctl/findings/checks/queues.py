@@ -50,9 +50,7 @@ QUEUE_DIFFERS = register(
     "Kueue has not admitted {}",
     "Check Kueue's version and configuration",
 )
-QUEUE_PREEMPTS = register(
-    "queue-preempts", Stage.HOLD, Weight.NOTE, "Kueue preempts admitted Workloads.", "Kueue preempts {}"
-)
+QUEUE_PREEMPTS = register("queue-preempts", Stage.HOLD, Weight.NOTE, "Kueue preempts admitted Workloads.")
 
 
 @runs_on(CreatedPods)
@@ -81,7 +79,8 @@ def queued_workloads(created: CreatedPods) -> Iterator[Finding]:
     new_workloads = [workload for workload in workloads if workload.source.status.admission is None]
     if new_workloads and (gap := _unknown_usage(created.cluster, new_workloads)):
         yield QUEUE_NOT_EVALUATED.finding(gap, [owner_key(workload.source) for workload in new_workloads])
-    if victims := [owner_key(w.source) for w in admission.manager.workloads.values() if w.preemptions]:
+    victims = [owner_key(w.source) for w in admission.manager.workloads.values() if w.preemptions]
+    if victims and created.simulator is not None:  # a report on one pod lists them itself
         yield QUEUE_PREEMPTS.finding(f"Kueue preempts {format_names(list(map(str, victims)))}", victims)
 
 

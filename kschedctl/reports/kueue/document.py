@@ -60,8 +60,11 @@ def with_kueue(document: ReportDocument, decision: KueueDecision | None, caveats
     blocks.append(FactList.from_pairs([("queue", queue), *_admitted_rows(decision)]))
     if decision.victims:
         text = f"Kueue preempts {plural(len(decision.victims), 'workload')} to admit {title}"
-        tone = Tone.MIXED if verdict.tone is Tone.YES else verdict.tone
-        verdict = replace(verdict, tone=tone, text=f"{text}. {verdict.text}", short_text="")
+        if verdict.tone is Tone.YES:
+            lead_lines = [f"Then: {verdict.text.removesuffix(' without preemption')}", *document.lead_lines]
+            document, verdict = replace(document, lead_lines=lead_lines), Headline(Tone.MIXED, text)
+        else:
+            verdict = replace(verdict, text=f"{text}. {verdict.text}", short_text="")
     elif verdict.tone is Tone.NO:
         verdict = replace(verdict, text=f"{verdict.text}, although Kueue admits it")
     return replace(document, verdict=verdict, blocks=[*blocks, *document.blocks])

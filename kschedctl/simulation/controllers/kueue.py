@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from kschedctl.objects.kueue import ClusterQueue, LocalQueue, ResourceFlavor
+from kschedctl.objects.apps import Job
+from kschedctl.objects.kueue import ClusterQueue, Cohort, LocalQueue, ResourceFlavor
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -55,10 +56,8 @@ class KueueController(Controller):
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Evict the pods of preempted Workloads, and admit others to the quota that deleted jobs have freed."""
-        if self.admission is None and self.is_needed(api_state):
-            for kind in (ClusterQueue, LocalQueue):
-                if any(queue.spec.stop_policy == "HoldAndDrain" for queue in api_state.all(kind)):
-                    self.start(api_state)
+        if self.admission is None and self.is_needed(api_state) and _may_change_admissions(api_state):
+            self.start(api_state)
         return self.admission is not None and self.admission.on_idle()
 
     def start(self, api_state: ApiState) -> QueueAdmission:
@@ -68,6 +67,12 @@ class KueueController(Controller):
 
             self.admission = QueueAdmission(api_state, self._max_copies)
         return self.admission
+
+
+def _may_change_admissions(api_state: ApiState) -> bool:
+    """Return whether a changed queue or Job could stop or admit a Workload, although no new pod is in a queue."""
+    kinds = (ClusterQueue, LocalQueue, Cohort, Job)
+    return any(api_state.all(kind) != api_state.loaded.all(kind) for kind in kinds)
 
 
 def admission_of(controllers: Iterable[Controller]) -> QueueAdmission | None:
