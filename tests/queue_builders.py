@@ -41,7 +41,7 @@ def job(name="train", pods=1, cpu=1000, queue="main", priority=None, suspend=Tru
     return queued(result, queue, priority) if queue else result
 
 
-def _owned(obj, owner):
+def owned(obj, owner):
     reference = {key: owner[key] for key in ("apiVersion", "kind")} | {"controller": True}
     reference |= {key: value for key, value in owner["metadata"].items() if key in ("name", "uid")}
     return obj | {"metadata": obj["metadata"] | {"ownerReferences": [reference]}}
@@ -59,7 +59,7 @@ def workload(owner, spec, count=1, queue="main", *, admitted_by=None, flavor_nam
         "priority": spec.get("priority", 0),
         "podSets": [{"count": count, "template": {"spec": spec}}],
     }
-    return _owned(m.manifest(API, "Workload", name, m.NAMESPACE, spec=fields, status=status), owner)
+    return owned(m.manifest(API, "Workload", name, m.NAMESPACE, spec=fields, status=status), owner)
 
 
 def running_job(name, nodes, cpu=1000, queue="main", admitted_by="team", flavor_name="default", **fields):
@@ -67,7 +67,7 @@ def running_job(name, nodes, cpu=1000, queue="main", admitted_by="team", flavor_
     owner = job(name, len(nodes), cpu, queue, suspend=False, **fields)
     owner["metadata"]["uid"] = f"uid-{name}"
     spec = owner["spec"]["template"]["spec"]
-    pods = [_owned(m.pod(f"{name}-{i}", spec | {"nodeName": node}), owner) for i, node in enumerate(nodes)]
+    pods = [owned(m.pod(f"{name}-{i}", spec | {"nodeName": node}), owner) for i, node in enumerate(nodes)]
     admitted = workload(owner, spec, len(nodes), queue, admitted_by=admitted_by, flavor_name=flavor_name)
     return [owner, admitted, *(pod | {"status": {"phase": "Running"}} for pod in pods)]
 

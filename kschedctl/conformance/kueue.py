@@ -66,7 +66,8 @@ def replay_kueue(scenario: KueueScenario) -> dict[str, Any]:
             keys[manager.add(source)] = key
     manager.settle()
     results |= {key: _recorded_form(workload, manager, keys) for workload, key in keys.items()}
-    return {"workloads": results, **({"endless": [keys[w] for w in manager.endless]} if manager.endless else {})}
+    endless = [keys[workload] for workload in manager.endless or manager.endless_with_other_timing()]
+    return {"workloads": results, **({"endless": endless} if endless else {})}
 
 
 def _recorded_form(workload: WorkloadInfo, manager: QueueManager, keys: Mapping[WorkloadInfo, str]) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from enum import Enum, auto
 from msgspec import Struct
 
 from kschedctl.kueue.flavor_assigner import Assignment
-from kschedctl.kueue.preemption import Target
+from kschedctl.kueue.preemption import PreemptionTarget
 from kschedctl.kueue.quota_tree import QueueNode
 from kschedctl.kueue.workload_info import Usage, WorkloadInfo
 
@@ -41,7 +41,7 @@ def process_entries(entries: Sequence[Entry]) -> None:
         return
     entries.sort(key=lambda entry: (entry.assignment.borrowing, -entry.workload.priority, entry.workload.queued_at))
     saved_usage = [(node, node.usage.copy()) for node in entries[0].queue.root.subtree()]
-    preempted: dict[WorkloadInfo, Target] = {}
+    preempted: dict[WorkloadInfo, PreemptionTarget] = {}
     for entry in entries:
         queue, assignment = entry.queue, entry.assignment
         if assignment.contested and not assignment.targets:
@@ -60,7 +60,7 @@ def process_entries(entries: Sequence[Entry]) -> None:
         node.usage = usage
 
 
-def _fits(queue: QueueNode, usage: Usage, targets: Sequence[Target]) -> bool:
+def _fits(queue: QueueNode, usage: Usage, targets: Sequence[PreemptionTarget]) -> bool:
     for target in targets:
         target.queue.remove_usage(target.workload.usage)
     fits = all(amount <= max(0, queue.available(key)) for key, amount in usage.items())

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from kschedctl.kueue.pod_resources import Amounts
-from kschedctl.kueue.preemption import Target, classical_preemptions
+from kschedctl.kueue.preemption import PreemptionTarget, classical_preemptions
 from kschedctl.kueue.quota_tree import QueueNode
 from kschedctl.kueue.waiting import FlavorMismatch, FlavorProblem, Shortage, WaitCode, Waiting, waiting_for_flavor
 from kschedctl.kueue.workload_info import AssignedPodSet, FlavorResource, PodSetInfo, Usage, WorkloadInfo
@@ -47,7 +47,7 @@ class Assignment(Struct):
     has_flavors: bool = True
     waiting: Waiting | None = None
     last_tried: dict[tuple[int, str], int] = field(default_factory=dict)
-    targets: list[Target] = field(default_factory=list)
+    targets: list[PreemptionTarget] = field(default_factory=list)
 
 
 class FlavorAssigner:
@@ -88,7 +88,7 @@ class FlavorAssigner:
             assignment.targets = self._targets(requests, assignment.contested)
         return assignment
 
-    def _targets(self, requests: Usage, contested: list[FlavorResource]) -> list[Target]:
+    def _targets(self, requests: Usage, contested: list[FlavorResource]) -> list[PreemptionTarget]:
         return classical_preemptions(self._workload, self._queue, requests, contested) if self._may_preempt else []
 
     def _assign_pod_set(self, assignment: Assignment, index: int, pod_set: PodSetInfo, count: int) -> bool:

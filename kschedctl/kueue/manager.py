@@ -16,9 +16,17 @@ from kschedctl.kueue.cycle import Entry, EntryStatus, process_entries
 from kschedctl.kueue.flavor_assigner import Assignment, FlavorAssigner
 from kschedctl.kueue.pending_queue import PendingQueue
 from kschedctl.kueue.pod_resources import PodResources
+from kschedctl.kueue.preemption import IN_CLUSTER_QUEUE
 from kschedctl.kueue.quota_tree import QueueNode, QuotaNode, build_queues
 from kschedctl.kueue.waiting import WaitCode, Waiting
-from kschedctl.kueue.workload_info import NOT_TRIED, AssignedPodSet, Preemption, WorkloadInfo, to_seconds, total_usage
+from kschedctl.kueue.workload_info import (
+    NOT_TRIED,
+    AssignedPodSet,
+    WorkloadInfo,
+    WorkloadPreemption,
+    to_seconds,
+    total_usage,
+)
 from kschedctl.objects.core import LimitRange, Namespace, RuntimeClass
 from kschedctl.objects.kueue import ClusterQueue, Cohort, KueueWorkload, LocalQueue, ResourceFlavor
 from kschedctl.objects.meta import TopLevel
@@ -40,18 +48,30 @@ class ObjectLister(Protocol):
 
 
 class QueueManager:
-    """The state of Kueue, starting from the Workloads among the objects.
+    """The state of Kueue.
+
+    Args:
+        objects: The cluster.
+        workloads: The Workloads to start from. By default, those among the objects.
+        may_preempt: Whether the preemption policies apply.
+        retries_early: Try the workloads that were set aside in the very next cycle, as if cycles were slow.
 
     Attributes:
-        may_preempt: Whether the preemption policies apply.
         workloads: The unfinished Workloads by namespace and name.
         changed: Those that were added, admitted or evicted since the caller last cleared it, as an ordered set.
         evicted: Likewise, those that lost their quota.
         endless: The victims that are preempted and admitted again without end. They are taken out of the queues.
     """
 
-    def __init__(self, objects: ObjectLister, *, may_preempt: bool = True) -> None:
-        self.objects, self.may_preempt = objects, may_preempt
+    def __init__(
+        self,
+        objects: ObjectLister,
+        workloads: Iterable[KueueWorkload] | None = None,
+        *,
+        may_preempt: bool = True,
+        retries_early: bool = False,
+    ) -> None:
+        self.objects, self._may_preempt, self._retries_early = objects, may_preempt, retries_early
         self.flavors = {flavor.name: flavor for flavor in objects.all(ResourceFlavor)}
         self.queues = build_queues(objects.all(ClusterQueue), objects.all(Cohort), self.flavors)
         self.pending = {queue: PendingQueue() for queue in self.queues.values()}
@@ -66,7 +86,8 @@ class QueueManager:
                 self._active_queues[queue.root].append(queue)
         self._unsettled: dict[QuotaNode, bool] = {}
         """The trees to run cycles for, and whether quota was freed in them."""
-        workloads = [workload for workload in objects.all(KueueWorkload) if not workload.condition("Finished")]
+        workloads = objects.all(KueueWorkload) if workloads is None else workloads
+        workloads = [workload for workload in workloads if not workload.condition("Finished")]
         self._now = max((to_seconds(time, 0) for time in _timestamps(workloads)), default=0) + 60
         for workload in workloads:
             self.add(workload)
@@ -119,11 +140,25 @@ class QueueManager:
             root = next(iter(self._unsettled))
             self._run_until_idle(root)
             while self._unsettled[root]:
-                self._unsettled[root] = False
-                for queue in self._active_queues[root]:
-                    self.pending[queue].retry_inadmissible()
+                self._retry_inadmissible(root)
                 self._run_until_idle(root)
             del self._unsettled[root]
+
+    def endless_with_other_timing(self) -> list[WorkloadInfo]:
+        """Return the victims that would be preempted without end if set-aside workloads were retried at once."""
+        reasons = {preemption.reason for workload in self.workloads.values() for preemption in workload.preemptions}
+        if reasons <= {IN_CLUSTER_QUEUE}:  # within one queue, the preemptor stays first in line
+            return []
+        trial = QueueManager(
+            self.objects, [workload.source for workload in self.workloads.values()], retries_early=True
+        )
+        trial.settle()
+        return [self.workloads[victim.source.namespace, victim.source.name] for victim in trial.endless]
+
+    def _retry_inadmissible(self, root: QuotaNode) -> None:
+        self._unsettled[root] = False
+        for queue in self._active_queues[root]:
+            self.pending[queue].retry_inadmissible()
 
     def _run_until_idle(self, root: QuotaNode) -> None:
         """Run cycles until the queues are empty or their heads repeat themselves."""
@@ -132,6 +167,8 @@ class QueueManager:
         while heads := [(queue, pending.pop()) for queue, pending in queues if pending]:
             if self._schedule(heads):
                 seen_states.clear()
+                if self._retries_early and self._unsettled[root]:
+                    self._retry_inadmissible(root)
                 continue
             state = tuple((head, head.waiting, *head.last_tried.items()) for _, head in heads)
             if state in seen_states:
@@ -151,7 +188,7 @@ class QueueManager:
         for entry in entries:
             for target in entry.assignment.targets if entry.status is EntryStatus.PREEMPTS else ():
                 victim, has_progressed = target.workload, True
-                victim.preemptions.append(Preemption(entry.workload, target.reason))
+                victim.preemptions.append(WorkloadPreemption(entry.workload, target.reason))
                 if sum(earlier.by is entry.workload for earlier in victim.preemptions) > _MAX_REPEATED_PREEMPTIONS:
                     self.endless.append(victim)
                 self._evict(victim)
@@ -166,7 +203,7 @@ class QueueManager:
         for pod_set in workload.pod_sets:
             if pod_set.problem is not None:
                 return Assignment(has_flavors=False, waiting=pod_set.problem)
-        return FlavorAssigner(workload, queue, may_preempt=self.may_preempt).get_initial_assignments()
+        return FlavorAssigner(workload, queue, may_preempt=self._may_preempt).get_initial_assignments()
 
     def _admit(self, entry: Entry) -> None:
         workload, pending = entry.workload, self.pending[entry.queue]

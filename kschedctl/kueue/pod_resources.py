@@ -82,7 +82,7 @@ def _problems(spec: PodSpec, pod_total: Amounts, limit_ranges: list[LimitRange])
             yield Waiting(WaitCode.INVALID_RESOURCES, f"{name} requests more {resource} than its limit")
     for limit_range in limit_ranges:
         for item in limit_range.spec.limits:
-            checked = {"Container": containers, "Pod": [("the pod", pod_total, {})]}.get(item.type, [])
+            checked = {"Container": containers, "Pod": [("the pod", pod_total, Amounts())]}.get(item.type, [])
             for name, requests, limits in checked:
                 for side, resources in (
                     ("above the max", _greater_keys(requests | limits, to_amounts(item.max))),

@@ -15,7 +15,7 @@ IN_COHORT_RECLAMATION: Final = "InCohortReclamation"
 IN_COHORT_WHILE_BORROWING: Final = "InCohortReclaimWhileBorrowing"
 
 
-class Target(Struct, frozen=True, gc=False):
+class PreemptionTarget(Struct, frozen=True, gc=False):
     """A workload that may be preempted.
 
     Attributes:
@@ -35,14 +35,14 @@ class Target(Struct, frozen=True, gc=False):
 
 def classical_preemptions(
     preemptor: WorkloadInfo, queue: QueueNode, requests: Usage, contested: Collection[FlavorResource]
-) -> list[Target]:
+) -> list[PreemptionTarget]:
     """Return a minimal set of workloads without which the requests fit, or nothing.
 
     `contested` are the resources that do not fit now.
     """
     policy = queue.spec.preemption
     own = [
-        Target(workload, queue, IN_CLUSTER_QUEUE)
+        PreemptionTarget(workload, queue, IN_CLUSTER_QUEUE)
         for workload in _preemptible(preemptor, queue, policy.within_cluster_queue, contested)
     ]
     by_hierarchy, by_priority = _candidates_in_cohort(preemptor, queue, requests, contested)
@@ -73,7 +73,7 @@ def classical_preemptions(
     return []
 
 
-def _candidate_order(candidate: Target) -> tuple[int, int, str]:
+def _candidate_order(candidate: PreemptionTarget) -> tuple[int, int, str]:
     """Prefer low priority, then recent admission."""
     return candidate.workload.priority, -candidate.workload.reserved_at, candidate.workload.uid
 
@@ -99,14 +99,14 @@ def _preemptible(
 
 def _candidates_in_cohort(
     preemptor: WorkloadInfo, queue: QueueNode, requests: Usage, contested: Collection[FlavorResource]
-) -> tuple[list[Target], list[Target]]:
+) -> tuple[list[PreemptionTarget], list[PreemptionTarget]]:
     """Return the borrowers over which the preemptor has a hierarchical advantage, and the others.
 
     It has the advantage once it fits in the quota of a subtree that the borrower is not part of.
     """
     policy = queue.spec.preemption
-    by_hierarchy: list[Target] = []
-    by_priority: list[Target] = []
+    by_hierarchy: list[PreemptionTarget] = []
+    by_priority: list[PreemptionTarget] = []
     if policy.reclaim_within_cohort == "Never":
         return by_hierarchy, by_priority
     while_borrowing, has_advantage = policy.borrow_within_cohort, False
@@ -117,15 +117,15 @@ def _candidates_in_cohort(
             for workload in _preemptible(preemptor, borrower, policy.reclaim_within_cohort, contested):
                 threshold = while_borrowing.max_priority_threshold
                 if has_advantage:
-                    by_hierarchy.append(Target(workload, borrower, IN_COHORT_RECLAMATION, cohort))
+                    by_hierarchy.append(PreemptionTarget(workload, borrower, IN_COHORT_RECLAMATION, cohort))
                 elif (
                     while_borrowing.policy == "Never"
                     or workload.priority >= preemptor.priority
                     or (threshold is not None and workload.priority > threshold)
                 ):
-                    by_priority.append(Target(workload, borrower, IN_COHORT_RECLAMATION, cohort, False))
+                    by_priority.append(PreemptionTarget(workload, borrower, IN_COHORT_RECLAMATION, cohort, False))
                 else:
-                    by_priority.append(Target(workload, borrower, IN_COHORT_WHILE_BORROWING, cohort))
+                    by_priority.append(PreemptionTarget(workload, borrower, IN_COHORT_WHILE_BORROWING, cohort))
     return by_hierarchy, by_priority
 
 
@@ -141,7 +141,7 @@ def _borrowing_queues(
             yield child
 
 
-def _is_valid(candidate: Target, contested: Collection[FlavorResource], may_borrow: bool) -> bool:
+def _is_valid(candidate: PreemptionTarget, contested: Collection[FlavorResource], may_borrow: bool) -> bool:
     """Return whether a candidate's subtree still borrows, now that earlier candidates are gone."""
     if candidate.common_cohort is None:
         return True
@@ -158,7 +158,7 @@ def _workload_fits(queue: QueueNode, requests: Usage, may_borrow: bool) -> bool:
     return True
 
 
-def _fill_back_workloads(targets: list[Target], queue: QueueNode, requests: Usage, may_borrow: bool) -> None:
+def _fill_back_workloads(targets: list[PreemptionTarget], queue: QueueNode, requests: Usage, may_borrow: bool) -> None:
     """Spare the targets that the later ones made unnecessary."""
     for index in range(len(targets) - 2, -1, -1):
         target = targets[index]

@@ -43,7 +43,7 @@ class AssignedPodSet(Struct, frozen=True, gc=False):
     amounts: Amounts
 
 
-class Preemption(Struct, frozen=True):
+class WorkloadPreemption(Struct, frozen=True):
     """An eviction in favor of another workload, with Kueue's reason, such as `InClusterQueue`."""
 
     by: WorkloadInfo
@@ -81,7 +81,7 @@ class WorkloadInfo:
         self.reserved_at, self.borrows = now, False
         self.waiting = NOT_TRIED
         self.last_tried: dict[tuple[int, str], int] = {}
-        self.preemptions: list[Preemption] = []
+        self.preemptions: list[WorkloadPreemption] = []
 
     @cached_property
     def pod_sets(self) -> list[PodSetInfo]:
@@ -110,7 +110,8 @@ class WorkloadInfo:
 
     def to_object(self) -> KueueWorkload:
         """Return the Workload with the status that Kueue would write, as far as it is read again."""
-        admission, conditions = None, ()
+        admission = None
+        conditions: tuple[TimedCondition, ...] = ()
         if self.assigned is not None:
             assignments = (
                 PodSetAssignment(

@@ -32,6 +32,7 @@ _TYPED_POD_FIELDS: Final = frozenset(PodSpec.__struct_encode_fields__) - {"volum
 _TYPED_CONTAINER_FIELDS: Final = frozenset(Container.__struct_encode_fields__) - {"volumeMounts", "ports"}
 _RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
 """`kubectl rollout restart` sets this annotation, and applying a manifest keeps it."""
+_SET_BY_KUEUE: Final = ("kueue.x-k8s.io/workload", "kueue.x-k8s.io/pod-suspending-parent")
 _DEFAULTS: Final[Mapping[object, tuple[object, ...]]] = {
     "apiVersion": ("v1",),
     "defaultMode": (0o644,),
@@ -99,7 +100,7 @@ def ignored_fields(template: Mapping[str, Any]) -> object:
     digest_fields["annotations"] = {
         annotation_key: annotation_value
         for annotation_key, annotation_value in (metadata.get("annotations") or {}).items()
-        if annotation_key != _RESTARTED
+        if annotation_key != _RESTARTED and annotation_key not in _SET_BY_KUEUE
     }
     for name in _CONTAINER_LISTS:
         digest_fields[name] = {

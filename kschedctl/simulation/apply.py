@@ -22,7 +22,7 @@ from kschedctl.simulation.replicas import is_paused_before_first_rollout
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, generated_names, replica_count, workload_key
 from kschedctl.workloads.job import idle_reason
 from kschedctl.workloads.paused_deployments import is_paused, with_effective_template
-from kschedctl.workloads.queued_jobs import with_default_queue
+from kschedctl.workloads.queued_jobs import with_default_queue, with_kueue_fields
 from kschedctl.workloads.replica_sets import is_same_template, template_changed, with_rollback_template
 from kschedctl.workloads.revisions import outdated_pods
 from kschedctl.workloads.workload import ReplicatedWorkload, pod_template, user_facing_key
@@ -107,6 +107,7 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
         old_workload = with_rollback_template(
             old_workload, pod_template(workload), api_state.replica_sets_of(old_workload)
         )
+    workload = with_kueue_fields(workload, old_workload)
     template = pod_template(workload)
     workload = with_default_queue(_with_live_state(workload, old_workload), old_workload, api_state.find)
     display_key, pods = user_facing_key(workload), _old_pods(api_state, workload)

@@ -70,14 +70,18 @@ class QueueAdmission:
     Attributes:
         manager: The queues.
         decided: The Workloads whose pods it has seen, as an ordered set.
+        suspended: The jobs whose pods it has evicted. That is no failure of a Job.
     """
 
     def __init__(self, world: ApiState, max_copies: int | None) -> None:
         assert world.session is not None
         self._world, self._session, self._max_copies = world, world.session, max_copies
         self.decided: dict[WorkloadInfo, None] = {}
+        self.suspended: set[WorkloadKey] = set()
         self._submitted: set[Key] = set()
         """The pods whose jobs have been submitted."""
+        self._single_pods: set[Key] = set()
+        """Requested pods that are submitted alone, once the webhooks have changed them."""
         self._refused: dict[Key, BlockReason] = {}
         """Why some jobs get no Workload, by the name that it would have."""
         self._allowance: dict[tuple[WorkloadInfo, str], set[Key]] = {}
@@ -115,7 +119,7 @@ class QueueAdmission:
         """Return the Workload of a pod, if there is one."""
         job, workloads = job or queued_job(pod.metadata, self._world.find), self.manager.workloads
         if self._max_copies:
-            return job and workloads.get(self._workload_key(job))
+            return workloads.get(self._workload_key(job)) if job else None
         if workload := workloads.get((pod.namespace, pod.metadata.labels.get(POD_GROUP_LABEL, ""))):
             return workload
         if job is not None and job.group:
@@ -206,15 +210,19 @@ class QueueAdmission:
 
     def _submit_requested_jobs(self, first_pod: Pod) -> None:
         """Queue the jobs of all requested pods. In the input's order, all arrive before Kueue's next cycle."""
-        world, jobs = self._world, {}
-        self.refresh()
-        keys = [pod_key(first_pod)] if self._submitted and self._max_copies else [*world.uncreated_pods]
+        world, jobs = self._world, dict[Key, tuple[QueuedJob, Pod]]()
+        keys = []
+        if pod_key(first_pod) not in self._single_pods and not (self._submitted and self._max_copies):
+            self.refresh()
+            keys = [*world.uncreated_pods]
+        self._single_pods.discard(pod_key(first_pod))
         for key in dict.fromkeys([*keys, pod_key(first_pod)]):
             if key in self._submitted or (pod := first_pod if key == pod_key(first_pod) else world.pod(key)) is None:
                 continue
             job = queued_job(pod.metadata, world.find)
             if job is not None and job.owner.kind == "Pod" and pod is not first_pod and not job.group:
-                continue  # Kueue sees a single pod after the webhooks have changed it
+                self._single_pods.add(key)
+                continue
             self._submitted.add(key)
             if job is not None and self.workload_of(pod, job) is None and not self._is_running(pod, job):
                 jobs.setdefault(self._workload_key(job), (job, pod))
@@ -326,7 +334,11 @@ class QueueAdmission:
         )
         for workload in list(self.manager.workloads.values()):
             is_single_pod = owner_key(workload.source).kind == "Pod"
-            if self._has_lost_pod(workload) if is_single_pod else has_new_owners and self._is_outdated(workload):
+            if (
+                self._has_lost_pod(workload)
+                if is_single_pod
+                else (self._has_completed(workload) or (has_new_owners and self._is_outdated(workload)))
+            ):
                 self._remove(workload)
                 is_changed = True
         self._settle()
@@ -341,6 +353,13 @@ class QueueAdmission:
             return pod.is_terminal or (bool(owner.uid) and owner.uid != pod.metadata.uid)
         is_from_input = world.original.find(KueueWorkload, source.name, source.namespace) is not None
         return not is_from_input or world.original.find(Pod, owner.name, source.namespace) is not None
+
+    def _has_completed(self, workload: WorkloadInfo) -> bool:
+        """Return whether a Job that was started here, such as a hook, has run its pods to completion."""
+        if workload.assigned is None or workload not in self.decided or workload.source.status.admission:
+            return False
+        key = owner_key(workload.source)
+        return key.kind == "Job" and not self._world.descendant_pods(key)
 
     def _is_outdated(self, workload: WorkloadInfo) -> bool:
         """Return whether a job was deleted, has finished, or now has other pods or another queue."""
@@ -379,6 +398,7 @@ class QueueAdmission:
         pods = self._world.descendant_pods(key)
         self._submitted.difference_update(map(pod_key, pods))
         if self._max_copies is None:  # Kueue suspends the job until its new Workload is admitted
+            self.suspended.add(key)
             self._stopped_pods += [pod for pod in pods if pod_key(pod) not in self._world.uncreated_pods]
 
     def on_idle(self) -> bool:
@@ -410,6 +430,7 @@ class QueueAdmission:
     def _evict_victims(self) -> None:
         world, victims, self.manager.evicted = self._world, self.manager.evicted, {}
         cluster = self._session.cluster
+        self.suspended.update(owner_key(victim.source) for victim in victims)
         for namespace in dict.fromkeys(victim.source.namespace for victim in victims):
             for pod in sorted(world.pods_in(namespace), key=pod_key):
                 if pod.is_terminating or pod_key(pod) in world.uncreated_pods:

@@ -49,7 +49,9 @@ def decode_auxiliary(raw_object: Any, kind: Kind) -> TopLevel:
         FieldMismatch(field_path, quantity_message(field_path, raw_quantity))
         for field_path, raw_quantity in QuantityCheck().find_invalid(obj)
     ]
-    if problems := [*quantity_problems, *auxiliary_problems(obj)]:
+    own_problems = list(auxiliary_problems(obj))
+    own_paths = {problem.path for problem in own_problems}
+    if problems := [*(problem for problem in quantity_problems if problem.path not in own_paths), *own_problems]:
         raise SchemaMismatchError(problems)
     return obj
 

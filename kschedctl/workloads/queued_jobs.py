@@ -10,13 +10,14 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import is_upstream_group
-from kschedctl.objects.kueue import DEFAULT_QUEUE, POD_GROUP_LABEL, QUEUE_LABEL, LocalQueue, is_queued
+from kschedctl.objects.kueue import DEFAULT_QUEUE, KUEUE_GROUP, POD_GROUP_LABEL, QUEUE_LABEL, LocalQueue, is_queued
 from kschedctl.objects.meta import ObjectMeta, OwnerReference, TopLevel
 from kschedctl.products.queue_integrations import queue_integration
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads.workload import Workload, WorkloadKey, controller_references
 
 T = TypeVar("T", bound=TopLevel)
+W = TypeVar("W", bound=Workload)
 
 _TYPES: Final[Mapping[str, type[Job | ReplicaSet | StatefulSet | Deployment]]] = {
     kind.__name__: kind for kind in (Job, ReplicaSet, StatefulSet, Deployment)
@@ -110,6 +111,33 @@ def with_default_queue(workload: Workload, live_workload: Workload | None, find:
         return workload
     labels = workload.metadata.labels | {QUEUE_LABEL: DEFAULT_QUEUE}
     return replace(workload, metadata=replace(workload.metadata, labels=labels))
+
+
+def with_kueue_fields(workload: W, live_workload: Workload | None) -> W:
+    """Keep what Kueue added to a live pod template, which `kubectl apply` leaves alone."""
+    kinds = Job | Deployment | StatefulSet
+    if not (isinstance(workload, kinds) and isinstance(live_workload, kinds) and is_queued(live_workload)):
+        return workload
+    template, live = workload.spec.template, live_workload.spec.template
+    metadata = replace(
+        template.metadata,
+        labels=_kueue_entries(live.metadata.labels) | template.metadata.labels,
+        annotations=_kueue_entries(live.metadata.annotations) | template.metadata.annotations,
+    )
+    spec = template.spec
+    if isinstance(live_workload, Job) and not live_workload.spec.suspend:  # it has the fields of its flavors
+        keeps_tolerations = all(toleration in live.spec.tolerations for toleration in spec.tolerations)
+        spec = replace(
+            spec,
+            node_selector=(live.spec.node_selector or {}) | (spec.node_selector or {}) or spec.node_selector,
+            tolerations=live.spec.tolerations if keeps_tolerations else spec.tolerations,
+            scheduling_gates=spec.scheduling_gates or live.spec.scheduling_gates,
+        )
+    return replace(workload, spec=replace(workload.spec, template=replace(template, metadata=metadata, spec=spec)))
+
+
+def _kueue_entries(entries: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in entries.items() if key.startswith(f"{KUEUE_GROUP}/")}
 
 
 def _controller(

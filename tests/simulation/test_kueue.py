@@ -200,9 +200,47 @@ def test_waiting_job_starts_once_it_has_quota(ask, change, scheduled):
     assert (code, nodes(report).total()) == (0, scheduled)
 
 
-def test_applying_a_running_job_again_needs_no_more_quota(ask):
-    code, report = ask(SIMULATE, cluster=cluster(*q.running_job("old", "aaaa")), release=q.job("old", 4))
+@pytest.mark.parametrize("selector", [None])
+def test_applying_a_running_job_again_needs_no_more_quota(ask, selector):
+    running = q.running_job("old", "aaaa", flavor_name="zone-a", nodeSelector=selector)
+    added = {"labels": {"kueue.x-k8s.io/podset": "main"}, "annotations": {"kueue.x-k8s.io/workload": "job-old"}}
+    running[0]["spec"]["template"]["metadata"] = added
+    objects = cluster(*ZONES, *running, queue=q.cluster_queue(cpu={"zone-a": 4}))
+    code, report = ask(SIMULATE, cluster=objects, release=q.job("old", 4))
     assert (code, report["pods"]) == (0, [])
+
+
+def test_preemption_does_not_count_as_a_failure_of_the_job(ask):
+    running = q.running_job("old", "a")
+    running[0]["spec"]["backoffLimit"] = 0
+    objects = cluster(*running, queue=q.cluster_queue(**PREEMPTS))
+    _, report = ask(SIMULATE, cluster=objects, release=q.job(cpu=4000, priority="urgent"))
+    assert [finding["code"] for finding in report["findings"] if finding["weight"] != "note"] == ["kueue-quota-in-use"]
+
+
+def test_finished_hook_returns_its_quota(ask):
+    hook = q.job("migrate", 4)
+    hook["metadata"]["annotations"] = {"helm.sh/hook": "pre-install,pre-upgrade"}
+    code, report = ask(SIMULATE, cluster=cluster(), release=[hook, q.job(pods=4)])
+    assert (code, holds(report)) == (0, {})
+
+
+@pytest.mark.parametrize(("unavailable", "code"), [(0, 1), (1, 0)])
+def test_rollout_of_a_queued_deployment_needs_quota_for_its_surge(ask, unavailable, code):
+    strategy = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": unavailable}}
+    old, new = (q.queued(m.deployment("web", 4, m.pod_spec(1000, image=tag), strategy=strategy)) for tag in "ab")
+    replica_set = q.owned(m.workload("ReplicaSet", "web-1", m.pod_spec(1000, image="a"), replicas=4), old)
+    replica_set["spec"] = old["spec"] | {"strategy": None}
+    pods = [q.owned(m.pod(f"web-1-{i}", m.pod_spec(1000, image="a", nodeName="a")), replica_set) for i in range(4)]
+    workloads = [q.workload(pod, pod["spec"], admitted_by="team") for pod in pods]
+    running = [pod | {"status": {"phase": "Running"}} for pod in pods]
+    assert ask(SIMULATE, cluster=cluster(old, replica_set, *running, *workloads), release=new)[0] == code
+
+
+def test_explain_does_not_suggest_removing_the_gate_of_a_waiting_pod(ask):
+    pod = q.queued(m.pod("solo", m.pod_spec(5000, schedulingGates=[{"name": "kueue.x-k8s.io/admission"}])))
+    code, report = ask("explain solo -n shop -c cluster.json", cluster=cluster(pod, q.workload(pod, pod["spec"])))
+    assert (code, report["kueue"]["code"], report["suggestions"]) == (1, "kueue-exceeds-maximum", [])
 
 
 def test_draining_a_cluster_queue_stops_its_jobs(ask):
@@ -278,14 +316,26 @@ def test_snapshot_gives_the_same_decision(ask, options):
     assert {item["metadata"]["labels"][q.QUEUE] for item in items if item["kind"] == "Job"} == queues > {"default"}
 
 
+def submit(ask, objects):
+    jobs = [obj for obj in objects if obj["kind"] == "Job"]
+    return ask(f"{SIMULATE} --orders 1", cluster=[*NODES, *(obj for obj in objects if obj not in jobs)], release=jobs)[
+        1
+    ]
+
+
+def test_endless_preemption_is_reported(ask):
+    recorded = json.loads(gzip.decompress(Path(__file__).with_name("endless-preemption.json.gz").read_bytes()))
+    assert "queue-endless-preemption" in caveats(submit(ask, recorded.get("scenario", recorded)["objects"]))
+
+
 def test_simulate_admits_the_jobs_that_kueue_admitted(ask):
     with gzip.open(BUNDLED_KUEUE_CASES) as lines:
-        cases = [case for case in map(json.loads, lines) if not case.get("varies")][::3]
+        # A pod that violates a LimitRange is an input error.
+        cases = [json.loads(line) for line in lines if b'"varies"' not in line and b"LimitRange" not in line][::2]
     assert len(cases) > 5
     for case in cases:
         objects = case["scenario"]["objects"]
-        jobs = [obj for obj in objects if obj["kind"] == "Job"]
-        _, report = ask(SIMULATE, cluster=[*NODES, *(obj for obj in objects if obj not in jobs)], release=jobs)
+        report = submit(ask, objects)
         held = {
             f"Job/{workload['namespace']}/{workload['name']}"
             for workload in report["workloads"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.findings.finding import Finding, Weight
@@ -13,10 +14,14 @@ from kschedctl.objects.apps import Job
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.job import fails_after_evictions
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.simulate import SimulationResult
 
 JOB_FAILS = register(
     "job-fails",
@@ -35,10 +40,16 @@ _JobCounts = Counter[tuple[str, str]]
 def evicted_jobs(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Check the pods that the simulation evicted."""
     simulation_result = settled_cluster.result
-    return _job_failure_findings(
-        simulation_result.session.cluster,
-        _count_pods_by_job(tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.running_on),
-    )
+    return _job_failure_findings(simulation_result.session.cluster, _lost_pods(simulation_result))
+
+
+def _lost_pods(simulation_result: SimulationResult) -> _JobCounts:
+    """Count the evicted pods of each Job. Those that Kueue stops by suspending the Job are no failures."""
+    counts = _count_pods_by_job(tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.running_on)
+    admission = admission_of(simulation_result.simulator.controllers)
+    for key in admission.suspended if admission else ():
+        counts.pop((key.name, key.namespace), None)
+    return counts
 
 
 @runs_on(SinglePod)
@@ -78,8 +89,7 @@ def disrupted_jobs(disruptions: Disruptions) -> Iterator[Finding]:
     if worst_losses_by_job:
         yield from _job_failure_findings(
             cluster_state,
-            worst_losses_by_job
-            + _count_pods_by_job(tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.running_on),
+            worst_losses_by_job + _lost_pods(simulation_result),
         )
 
 

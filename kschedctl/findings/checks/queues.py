@@ -50,6 +50,14 @@ QUEUE_DIFFERS = register(
     "Kueue has not admitted {}",
     "Check Kueue's version and configuration",
 )
+QUEUE_ENDLESS = register(
+    "queue-endless-preemption",
+    Stage.HOLD,
+    Weight.UNKNOWN,
+    "Depending on timing, Kueue can preempt and admit the same Workload without end, while the preemptor waits.",
+    "Kueue may preempt {} endlessly",
+    "Change the priorities, or the preemption policies of the ClusterQueues",
+)
 QUEUE_PREEMPTS = register("queue-preempts", Stage.HOLD, Weight.NOTE, "Kueue preempts admitted Workloads.")
 
 
@@ -79,6 +87,9 @@ def queued_workloads(created: CreatedPods) -> Iterator[Finding]:
     new_workloads = [workload for workload in workloads if workload.source.status.admission is None]
     if new_workloads and (gap := _unknown_usage(created.cluster, new_workloads)):
         yield QUEUE_NOT_EVALUATED.finding(gap, [owner_key(workload.source) for workload in new_workloads])
+    for victim in admission.manager.endless_with_other_timing():
+        key = owner_key(victim.source)
+        yield QUEUE_ENDLESS.finding(f"{key} can win back its quota after each preemption, again and again", [key])
     victims = [owner_key(w.source) for w in admission.manager.workloads.values() if w.preemptions]
     if victims and created.simulator is not None:  # a report on one pod lists them itself
         yield QUEUE_PREEMPTS.finding(f"Kueue preempts {format_names(list(map(str, victims)))}", victims)

@@ -11,7 +11,7 @@ from kschedctl.kueue.diagnosis import describe_problem, owner_key, quota_holders
 from kschedctl.kueue.manager import QueueManager
 from kschedctl.kueue.waiting import FlavorProblem, Shortage
 from kschedctl.kueue.workload_info import WorkloadInfo
-from kschedctl.reports.kueue.model import KueueDecision, PodSetAdmission, PreemptedWorkload, QuotaShortage, QuotaUser
+from kschedctl.reports.kueue.model import FlavorShortage, KueueDecision, PodSetAdmission, PreemptedWorkload, QuotaUser
 from kschedctl.reports.model import NamedObject
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.workloads import WorkloadKey
@@ -71,8 +71,8 @@ def kueue_decision(manager: QueueManager, workload: WorkloadInfo, reason: BlockR
     return replace(decision, shortages=list(map(_shortage, workload.waiting.problems)), quota_users=users)
 
 
-def _shortage(problem: FlavorProblem) -> QuotaShortage:
-    shortage = QuotaShortage(flavor=problem.flavor, message=describe_problem(problem))
+def _shortage(problem: FlavorProblem) -> FlavorShortage:
+    shortage = FlavorShortage(flavor=problem.flavor, message=describe_problem(problem))
     if not isinstance(problem, Shortage):
         return shortage
     return replace(

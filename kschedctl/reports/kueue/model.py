@@ -19,7 +19,7 @@ class PodSetAdmission(ReportObject, frozen=True, kw_only=True):
     node_selector: Annotated[dict[str, str], doc("The node labels that the flavors add to its node selector.")]
 
 
-class QuotaShortage(ReportObject, frozen=True, kw_only=True):
+class FlavorShortage(ReportObject, frozen=True, kw_only=True):
     """A flavor that a pod set cannot get."""
 
     flavor: Annotated[str, doc("The ResourceFlavor.")]
@@ -67,7 +67,7 @@ class KueueDecision(ReportObject, frozen=True, kw_only=True):
     recorded: Annotated[str, doc("Why it waits according to its Workload's status.")] = ""
     pod_sets: Annotated[list[PodSetAdmission], doc("Its pods.")] = []
     borrows: Annotated[bool, doc("Whether its admission takes the ClusterQueue above its nominal quota.")] = False
-    shortages: Annotated[list[QuotaShortage], doc("Why each flavor does not fit.")] = []
+    shortages: Annotated[list[FlavorShortage], doc("Why each flavor does not fit.")] = []
     quota_users: Annotated[list[QuotaUser], doc("The 20 largest users of each short resource.")] = []
     pods_that_fit: Annotated[int | None, doc("For a waiting Job: how many pods fit the unused quota, if any.")] = None
     victims: Annotated[list[PreemptedWorkload], doc("The workloads that Kueue preempts for it.")] = []

@@ -36,7 +36,9 @@ def max_pods_to_create(nodes: Iterable[Node], configuration: SchedulerConfigurat
 
 def has_hooked_workload(store: Store) -> bool:
     """Return whether a hook applies to any workload. Its pods are then not equivalent, and cannot be counted."""
-    workloads = (workload for kind in WORKLOAD_TYPES for workload in store.all(kind))
+    workloads = (
+        workload for kind in WORKLOAD_TYPES for workload in store.all(kind) if isinstance(workload, WORKLOAD_TYPES)
+    )
     pods = (
         replace(pod_template(w).metadata, namespace=w.namespace, owner_references=controller_references(w))
         for w in workloads
