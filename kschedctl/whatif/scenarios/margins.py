@@ -69,10 +69,15 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     before = _stranded_workloads(impact.before, unit)
     if before is None:
         return
-    # A workload that is new had no margin to lose, unless the cluster as a whole did.
-    added = {change.workload for change in impact.workloads if before and change.before is None}
+    # A new workload that is tied to its node or zone, as by a volume, never had that margin.
+    added = {
+        change.workload
+        for change in impact.workloads
+        if change.before is None and change.workload in after and not _lacks_only_capacity(after[change.workload][1])
+    }
     if not (workloads := sorted(after.keys() - before.keys() - added)):
         return
+    domain, cause = after[workloads[0]]
     kind: Literal["node", "zone"] = "zone" if unit is FailureUnit.ZONES else "node"
     names = format_names([str(workload) for workload in workloads], 3)
     lead = (
@@ -80,18 +85,23 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
         if before
         else f"No longer survives the loss of a {kind}, which strands"
     )
-    yield LostMargin(kind, f"{lead} pods of {names} ({after[workloads[0]]})", workloads[0])
+    yield LostMargin(kind, f"{lead} pods of {names} (without {domain}: {cause})", workloads[0])
 
 
-def _stranded_workloads(result: SimulationResult, unit: FailureUnit) -> dict[WorkloadKey, str] | None:
-    """Map the workloads that lose pods to an example. Return None if there is no second node or zone."""
+def _lacks_only_capacity(cause: str) -> bool:
+    """Return whether capacity is short, and no node or volume affinity would rule out the other nodes anyway."""
+    return ("Insufficient" in cause or "Too many pods" in cause) and "affinity" not in cause
+
+
+def _stranded_workloads(result: SimulationResult, unit: FailureUnit) -> dict[WorkloadKey, tuple[str, str]] | None:
+    """Map the workloads that lose pods to a failure and its cause. Return None without a second node or zone."""
     nodes = result.api_state.nodes
     domains = {node.metadata.first_label(ZONE_KEYS) if unit is FailureUnit.ZONES else node.name for node in nodes}
     if len(domains - {None}) < 2:
         return None
     tolerance = FailureTolerance(zones=1) if unit is FailureUnit.ZONES else FailureTolerance(nodes=1)
-    examples: dict[WorkloadKey, str] = {}
+    examples: dict[WorkloadKey, tuple[str, str]] = {}
     for failure in tolerance.fatal_failures(result.simulator):
         for pod in failure.pending:
-            examples.setdefault(pod.workload, f"without {failure.failed[0]}: {cause_of(pod)}")
+            examples.setdefault(pod.workload, (failure.failed[0], cause_of(pod)))
     return examples
