@@ -3,13 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Final
 
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.extensions import Webhook, WebhookRule
+from kschedctl.objects.extensions import (
+    MutatingWebhookConfiguration,
+    ValidatingWebhookConfiguration,
+    Webhook,
+    WebhookRule,
+)
 from kschedctl.objects.meta import LabelSelector
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
 
-_NAME_LABEL = "kubernetes.io/metadata.name"
+WEBHOOK_CONFIGURATIONS: Final[tuple[type[MutatingWebhookConfiguration | ValidatingWebhookConfiguration], ...]] = (
+    MutatingWebhookConfiguration,
+    ValidatingWebhookConfiguration,
+)
+_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 
 
 def intercepts_pod_create(webhook: Webhook, subresource: str = "") -> bool:

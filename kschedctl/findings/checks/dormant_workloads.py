@@ -69,7 +69,7 @@ def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
 def _manager_of(job: Job) -> str:
     """Name what starts a Job in place of the Job controller, if anything shows it."""
     metadata = job.metadata
-    if any(map(is_simulated_key, (*metadata.labels, job.spec.managed_by))):
+    if any(map(is_simulated_key, (*metadata.labels, *metadata.annotations, job.spec.managed_by))):
         return ""
     if job.spec.managed_by not in ("", _JOB_CONTROLLER):
         return job.spec.managed_by

@@ -10,13 +10,13 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
-from kschedctl.admission.webhook_rules import intercepts_pod_create, may_select
+from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts_pod_create, may_select
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, SettledCluster, SinglePod
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import Namespace, Service
-from kschedctl.objects.extensions import MutatingWebhookConfiguration, ValidatingWebhookConfiguration, WebhookService
+from kschedctl.objects.extensions import WebhookService
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER
@@ -165,7 +165,7 @@ def unavailable_webhooks(created: CreatedPods) -> Iterator[Finding]:
     pods = {
         record.pod_class.index: record.pod for record in created.pods if not record.pod.metadata.creation_timestamp
     }.values()
-    for kind in (MutatingWebhookConfiguration, ValidatingWebhookConfiguration) if pods else ():
+    for kind in WEBHOOK_CONFIGURATIONS if pods else ():
         for configuration in objects.all(kind).values():
             for webhook in configuration.webhooks:
                 service = webhook.client_config.service

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.webhook_rules import intercepts_pod_create, may_select
+from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts_pod_create, may_select
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
 from kschedctl.objects.core import Namespace, PodDisruptionBudget
-from kschedctl.objects.extensions import MutatingWebhookConfiguration, ValidatingWebhookConfiguration
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
@@ -86,10 +85,7 @@ def _eviction_findings(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Fin
 
 
 def _eviction_webhooks(api_state: ApiState, namespaces: Sequence[str]) -> Iterator[Finding]:
-    for configuration in (
-        *api_state.all(MutatingWebhookConfiguration),
-        *api_state.all(ValidatingWebhookConfiguration),
-    ):
+    for configuration in (obj for kind in WEBHOOK_CONFIGURATIONS for obj in api_state.all(kind)):
         for webhook in configuration.webhooks:
             # The objectSelector applies to the Eviction, which has no labels.
             if intercepts_pod_create(webhook, "eviction") and (
