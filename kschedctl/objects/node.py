@@ -79,6 +79,12 @@ class Node(TopLevel, frozen=True):
     spec: NodeSpec = NodeSpec()
     status: NodeStatus = NodeStatus()
 
+    @property
+    def is_down(self) -> bool:
+        """Whether it is tainted as not ready or unreachable."""
+        down_keys = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+        return any(taint.key in down_keys for taint in self.spec.taints)
+
 
 def changed_rows(old_nodes: Sequence[Node], new_nodes: Sequence[Node]) -> list[int] | None:
     """Return the indices at which the Node object changed, or None if the lists name different nodes."""

@@ -15,7 +15,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_bound, explain_request
 from kschedctl.operations.pod_selection import PodEvaluationRequest, overview_of, requests_for_pending_pods
-from kschedctl.reports.document import ReportDocument
+from kschedctl.reports.document import FactList, ReportDocument
+from kschedctl.reports.explain import pending_overview
 from kschedctl.reports.explain.build import ReportHeader, shortfall_explanation
 from kschedctl.reports.explain.model import Explanation, ShortfallReport
 from kschedctl.reports.explain.not_started import is_not_started
@@ -23,6 +24,7 @@ from kschedctl.reports.explain.pending_overview import EVALUATED_ALONE_NOTE, Hea
 from kschedctl.reports.explain.shortfalls import ShortWorkload, overview_document, record_report, shortfall_report
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
+from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.records import Records
 from kschedctl.whatif.shortfalls import Shortfall, desired_count, find_shortfalls
@@ -111,7 +113,8 @@ class StuckWorkloads:
             is_new = (
                 has_clock and records.age(pod.pod.status.start_time, pod.pod.metadata.creation_timestamp) is not None
             )
-            not_started = replace(report.not_started, starting=is_new and stuck_report is None)
+            is_starting = is_new and stuck_report is None and not report.not_started.unbound_pvc
+            not_started = replace(report.not_started, starting=is_starting)
             bound_reports.append(replace(report, not_started=not_started, shortfall=stuck_report))
         return [*map(self._explanation, groups.values()), *map(self._queued_explanation, queued), *bound_reports]
 
@@ -184,13 +187,27 @@ class StuckWorkloads:
             KschedError: A pod cannot be evaluated.
         """
         overview, summary = overview_of(self.pending), self.cluster.summary
-        lead_lines = []
+        # A pod that fits is stuck only if the checks say so, and its own report may not be printed.
+        fitting = [
+            request
+            for request, outcome in zip(self.pending, overview.pod_outcomes, strict=True)
+            if outcome.outcome == "Scheduled"
+        ]
+        entries = self._entries(overview.pod_outcomes)
+        for request in () if any(entry.is_certain for entry in entries) else fitting:
+            caveats = explain_request(request, None, with_node_capacities=False).cluster.caveats
+            summary = with_caveats(summary, *(caveat for caveat in caveats if caveat.may_change_answer))
+        lead_lines, headline = [], ""
         if self.pending[1:]:
             headline = pending_headline(overview)
             if self.cluster.autoscales and (scale_up := self.pending[0].simulate_scale_up()):
                 summary, headline = scale_up.summarize(summary), f"{headline} (with autoscaling)"
             lead_lines = [f"{headline}. {EVALUATED_ALONE_NOTE}", follow_up_command("simulate", summary)]
-        return overview_document(self._entries(overview.pod_outcomes), summary, lead_lines, not has_details)
+        if len(fitting) == self._report_count and not any(entry.is_certain for entry in entries):
+            document = pending_overview.overview_document(overview, headline, summary)
+            caveat_rows = caveat_facts(caveat for caveat in summary.caveats if caveat.may_change_answer)
+            return document if has_details else replace(document, blocks=[FactList.from_pairs(caveat_rows)])
+        return overview_document(entries, summary, lead_lines, not has_details)
 
     def _entries(self, outcomes: Sequence[PodOutcome]) -> list[ShortWorkload]:
         entries = []

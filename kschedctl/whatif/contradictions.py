@@ -46,7 +46,8 @@ Scope = WorkloadKey
 
 _ANY_POOL: Final = Scope("Pool", "", "")
 _IMAGE_FAILURES: Final = ("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
-_NODE_FAILURES: Final = ("FailedCreatePodSandBox", "NetworkNotReady", "ContainerCreating", "Pending")
+_NODE_FAILURES: Final = ("FailedCreatePodSandBox", "NetworkNotReady")
+_SILENT_FAILURES: Final = ("ContainerCreating", "Pending")
 _APPLICATION_FAILURES: Final = ("CrashLoopBackOff", "PodInitializing")
 """The pod has started on its node, and no prediction says that its program works."""
 _DECLINED_SCALE_UPS: Final = ("NotTriggerScaleUp", "FailedScheduling", "InsufficientCapacityError")
@@ -188,7 +189,9 @@ class Contradictions:
     def _start_scopes(self, pod: Pod, record: Record) -> list[Scope]:
         created, node = pod.metadata.creation_timestamp, Scope("Node", "", pod.spec.node_name)
         scopes = [self.records.store.workload_of(pod)]
-        if record.reason in _NODE_FAILURES and not self._has_recovered(node, created):
+        # Without an Event, a volume is a likelier cause than the node.
+        is_on_node = record.reason in _NODE_FAILURES or (record.reason in _SILENT_FAILURES and not any(pvc_names(pod)))
+        if is_on_node and not self._has_recovered(node, created):
             return [node]
         if record.reason in _IMAGE_FAILURES:
             statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)

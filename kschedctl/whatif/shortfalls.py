@@ -39,7 +39,6 @@ from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import expand_replicas
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set, pod_ordinal
 
-_NODE_DOWN: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 _TERMINATION_GRACE: Final = 300
 """How long after its grace period a pod may still exist."""
 
@@ -176,7 +175,7 @@ def _first_missing_ordinal(records: Records, stateful_set: StatefulSet) -> int:
 def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
     workload, node_key = records.store.workload_of(pod), WorkloadKey("Node", "", pod.spec.node_name)
     node = records.store.find(Node, node_key.name)
-    is_node_down = node is not None and any(taint.key in _NODE_DOWN for taint in node.spec.taints)
+    is_node_down = node is not None and node.is_down
     if pod.is_terminating:
         if not _blocks_replacement(records, pod) or not records.is_older(
             _TERMINATION_GRACE, pod.metadata.deletion_timestamp

@@ -94,6 +94,7 @@ UNCERTAIN = {
     "custom controller": [refused(FLOCK)],
 }
 HEALTHY = {
+    "just created": [s.pod(f"p{i}", on="", age=0, spec=m.pod_spec(100 + i)) for i in range(5)],
     "one rejection": [WEB, WEB_RS, rejected("a", 1), s.pod("c", WEB_RS, age=0, ready=False)],
     "admitted since": [WEB, WEB_RS, rejected("a", 3), rejected("b", 2), s.pod("c", WEB_RS, age=1)],
     "slow pull after a retry": [WEB, WEB_RS, CREATING, s.event(CREATING, "FailedMount", age=4.9)],
@@ -223,6 +224,19 @@ def test_named_workload_starts_with_the_pods_that_it_lacks(cli):
     pending, missing, additional = json.loads(out)["items"]
     assert (code, pending["pod"]["name"], missing["shortfall"]["count"]) == (1, "web-1", 2)
     assert (additional["pod"]["workload"]["name"], additional["verdict"]) == ("web", "unknown")
+
+
+def test_overview_of_pods_that_fit_shows_that_the_cluster_does_not_schedule_them(cli):
+    pods = [s.pod(f"p{i}", on="", spec=m.pod_spec(100 + i)) for i in range(5)]
+    attempt = s.event(pods[3], "FailedScheduling", "Binding rejected", component="default-scheduler")
+    code, out = cli("explain", "-c", cluster_file([*pods, attempt]))
+    assert (code, out[0]) == (0, "!")
+    assert "Binding rejected" in out
+
+
+def test_node_that_is_down_is_the_cause(cli):
+    _, out = cli("explain", "-c", cluster_file([DOWN, s.pod("p", on="a2", phase="Pending"), s.pod("q", on="a2")]))
+    assert "Node a2 is not ready" in out
 
 
 def test_namespace_limits_the_list(cli):

@@ -316,6 +316,7 @@ class NotStarted(ReportObject, frozen=True, kw_only=True):
     pvc_user: Annotated[str | None, doc("The pod that uses that PVC, as namespace/name.")]
     starting: Annotated[bool, doc("Whether it is known to be new and shows no failure. Set only in lists.")] = False
     unbound_pvc: Annotated[str | None, doc("A WaitForFirstConsumer PVC that its nodeName keeps Pending.")] = None
+    node_ready: Annotated[bool, doc("False if the node is tainted as not ready or unreachable.")] = True
 
 
 class RecordReport(ReportObject, frozen=True, kw_only=True):

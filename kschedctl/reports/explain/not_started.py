@@ -28,6 +28,7 @@ _UNBOUND_PVC: Final = (
     "PVC {} waits for the scheduler to select a node (WaitForFirstConsumer), but nodeName bypasses the scheduler. "
     "Replace nodeName with a nodeSelector on kubernetes.io/hostname."
 )
+_ON_THE_NODE: Final = "Scheduling succeeded. The problem is on the node (kubelet)."
 _IMAGE_HINT: Final = "check the image name, registry access and imagePullSecrets"
 _HINTS: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -66,6 +67,7 @@ def not_started_report(pod_record: PodRecord, cluster: ClusterState, claim_users
         pvc=attach_conflict[0] if attach_conflict else None,
         pvc_user=attach_conflict[1].full_name if attach_conflict else None,
         unbound_pvc=claim_awaiting_scheduler(cluster, pod_record) or None,
+        node_ready=node_row < 0 or not cluster.nodes.objects[node_row].is_down,
     )
 
 
@@ -77,13 +79,12 @@ def not_started_document(reports: Sequence[Explanation], context: DocumentContex
     if all(state.starting for _, state in pods):
         verdict = f"{plural(len(pods), 'bound pod')} {'is' if len(pods) == 1 else 'are'} starting normally"
         return with_findings(ReportDocument(Headline(Tone.YES, verdict)), reports[0].cluster.caveats)
-    fact_rows = [("cause", "Scheduling succeeded. The problem is on the node (kubelet).")]
+    fact_rows = [("cause", _ON_THE_NODE)]
     tables = []
     if len(pods) == 1:
         verdict = f"{pod.full_name} is bound to {not_started_state.node} but has not started"
-        if claim := not_started_state.unbound_pvc:
-            fact_rows = [("cause", _UNBOUND_PVC.format(claim))]
-        fact_rows += _waiting_detail_rows(not_started_state)
+        cause = _known_cause(not_started_state)
+        fact_rows = [("cause", cause or _ON_THE_NODE), *_waiting_detail_rows(not_started_state, with_hints=not cause)]
         fact_rows += record_rows([record for record in reports[0].records if record.message])
     else:
         verdict = f"{len(pods):,} Pending pods are bound to a node but have not started"
@@ -100,26 +101,33 @@ def not_started_document(reports: Sequence[Explanation], context: DocumentContex
     return with_findings(report_document, reports[0].cluster.caveats)
 
 
-def _waiting_detail_rows(not_started_state: NotStarted) -> Iterator[tuple[str, str]]:
+def _known_cause(not_started_state: NotStarted) -> str:
+    """Return the cause if the objects show one, or an empty string."""
+    if not not_started_state.node_ready:
+        return f"Node {not_started_state.node} is not ready or unreachable, and starts no pods"
+    if not_started_state.unbound_pvc:
+        return _UNBOUND_PVC.format(not_started_state.unbound_pvc)
+    if not_started_state.pvc is not None:
+        return (
+            f"PVC {not_started_state.pvc} is ReadWriteOnce and in use by {not_started_state.pvc_user} on another node "
+            "(Multi-Attach). If this pod replaces that one, use the Recreate strategy, which causes downtime."
+        )
+    return ""
+
+
+def _waiting_detail_rows(not_started_state: NotStarted, *, with_hints: bool) -> Iterator[tuple[str, str]]:
     for container in not_started_state.containers:
         waiting_text = f"{container.reason} ({'init ' if container.init else ''}container {container.name})"
         yield (
             "waiting",
-            f"{waiting_text}: {_HINTS[container.reason]}" if container.reason in _HINTS else waiting_text,
+            f"{waiting_text}: {_HINTS[container.reason]}"
+            if with_hints and container.reason in _HINTS
+            else waiting_text,
         )
     if not not_started_state.node_found:
         yield "note", f"Node {not_started_state.node} is not in the input; it may have been deleted"
-    elif not not_started_state.containers:
+    elif with_hints and not not_started_state.containers:
         yield "waiting", "The input has no waiting reason; check that the node is Ready"
-    if not_started_state.pvc is not None:
-        yield (
-            "volume",
-            (
-                f"PVC {not_started_state.pvc} is ReadWriteOnce and in use by "
-                f"{not_started_state.pvc_user} on another node (Multi-Attach). "
-                "If this pod replaces that one, use the Recreate strategy, which causes downtime."
-            ),
-        )
 
 
 def _not_started_table(pods: Sequence[tuple[PodSummary, NotStarted]]) -> Table:
