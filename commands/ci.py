@@ -51,7 +51,7 @@ class _ApiError(Exception):
 class _NoRedirects(HTTPRedirectHandler):
     """Keeps the token from following a redirect to another host."""
 
-    def redirect_request(self, *_: object) -> None:  # type: ignore[override]
+    def redirect_request(self, *_: object) -> None:
         return None
 
 

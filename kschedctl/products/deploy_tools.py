@@ -125,3 +125,7 @@ DEPLOY_TOOLS: Final = (
 
 DEPLOY_ANNOTATIONS: Final = frozenset(annotation for tool in DEPLOY_TOOLS for annotation in tool.annotations)
 HOOK_ANNOTATIONS: Final = frozenset(annotation for tool in DEPLOY_TOOLS for annotation in tool.hooks)
+KEEP_ANNOTATIONS: Final = frozenset(
+    annotation for tool in DEPLOY_TOOLS for option, annotation, _ in tool.options if option is Option.KEEP
+)
+"""The tools read these from the live object, where `kubectl annotate` may have put them."""

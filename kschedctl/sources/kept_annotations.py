@@ -10,6 +10,7 @@ from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD, SAFE_LOCAL_VOLU
 from kschedctl.objects.kueue import MIN_PARALLELISM, POD_GROUP_SIZE, TOPOLOGY_ANNOTATIONS
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP_ANNOTATION
 from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS
+from kschedctl.products.deploy_tools import KEEP_ANNOTATIONS
 from kschedctl.products.platforms import AUTOPILOT_ANNOTATION
 from kschedctl.products.pod_controllers import GANG_ANNOTATION_KEYS
 from kschedctl.products.scaling_annotations import SCALING_SWITCHES
@@ -20,6 +21,7 @@ NODE_SELECTOR_ANNOTATIONS: Final = ("scheduler.alpha.kubernetes.io/node-selector
 KEPT_ANNOTATIONS = frozenset(
     {
         "argocd.argoproj.io/tracking-id",
+        *KEEP_ANNOTATIONS,
         "batch.kubernetes.io/job-completion-index",
         *(DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED),
         *(NODE_GROUP_ANNOTATION, *MACHINE_ANNOTATIONS),

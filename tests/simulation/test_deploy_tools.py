@@ -1,11 +1,10 @@
 """Argo CD's and Flux's annotations order, replace and prune a release as Helm's do."""
 
-import pytest
-from msgspec.structs import replace
+import json
 
-from kschedctl.operations.options import SimulationOptions
-from kschedctl.whatif.manifests import load_manifests
-from tests.builders import node, pod
+import pytest
+
+from tests.builders import pod
 from tests.simulation.files import caveats
 from tests.simulation.test_helm_hooks import CLUSTER, RUNNING, SIMULATE, as_pod, scheduled, template, web
 
@@ -156,16 +155,11 @@ OLD = [*CLUSTER, deployment("old", 3)] + [
 
 
 @pytest.fixture
-def prune(ask, monkeypatch):
-    """Simulate a chart, with manifests that only the previous revision had."""
-
-    def run(pruned, chart, cluster=OLD):
-        ask("explain chart.json -c cluster.json", cluster=[node("n1")], chart=[web()], base=pruned)
-        objects, plan = load_manifests(["base.json"]).objects, SimulationOptions.plan
-        monkeypatch.setattr(SimulationOptions, "plan", lambda *a, **k: replace(plan(*a, **k), pruned=objects))
-        return ask(SIMULATE, cluster=cluster, chart=chart)
-
-    return run
+def prune(ask):
+    """Gate a chart, with manifests that only the base revision has."""
+    return lambda pruned, chart, cluster=OLD: ask(
+        "gate -c cluster.json -f chart.json --base base.json", cluster=cluster, chart=chart, base=pruned
+    )
 
 
 @pytest.mark.parametrize(
@@ -191,6 +185,12 @@ def test_argo_cd_prunes_what_helm_would_keep(prune):
     assert prune([annotated(deployment("old", 3), {"helm.sh/resource-policy": "keep"})], [web()], cluster)[0] == 0
 
 
+def test_snapshot_keeps_an_annotation_that_only_the_live_object_has(ask):
+    cluster = [annotated(obj, {f"{FLUX}prune": "disabled"}) for obj in OLD]
+    ask("snapshot convert cluster.json -o snapshot.json", cluster=cluster, chart=[web()], base=[deployment("old", 3)])
+    assert ask("gate -c snapshot.json -f chart.json --base base.json")[0] == 1
+
+
 def test_waves_are_pruned_in_reverse(prune):
     assert prune([wave(deployment("old", 3), 1), wave(deployment("gone", 1), -1)], [web()])[0] == 0
 
@@ -201,13 +201,13 @@ def test_pre_hook_runs_before_pruning(prune, events, expected):
     assert prune([deployment("old", 3)], chart)[0] == expected
 
 
-@pytest.mark.parametrize(("namespace", "expected"), [("shop", (0, [])), ("default", (1, ["namespace-pruned"]))])
+@pytest.mark.parametrize(("namespace", "expected"), [("shop", (0, False)), ("default", (1, True))])
 def test_pruned_namespace_takes_its_pods_unless_the_release_uses_it(prune, namespace, expected):
     namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": n}} for n in ("default", "shop")]
     code, report = prune(
         namespaces[:1], [web() | {"metadata": {"name": "web", "namespace": namespace}}], [*OLD, *namespaces]
     )
-    assert (code, caveats(report)) == expected
+    assert (code, '"namespace-pruned"' in json.dumps(report)) == expected
 
 
 FORCE = {f"{FLUX}force": "enabled"}

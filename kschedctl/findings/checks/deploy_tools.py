@@ -70,7 +70,7 @@ def deadlocked_waves(settled_cluster: SettledCluster) -> Iterator[Finding]:
             yield WAVE_DEADLOCK.finding(
                 f"{reason.text} stays Pending until a pod uses it (WaitForFirstConsumer), so later waves never start",
                 [reason.blocker],
-                place=settled_cluster.release and settled_cluster.release.locate_field(reason.blocker),
+                place=settled_cluster.release.locate_field(reason.blocker) if settled_cluster.release else None,
             )
 
 

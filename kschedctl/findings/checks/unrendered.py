@@ -15,6 +15,7 @@ from kschedctl.findings.subjects import AppliedObjects
 from kschedctl.objects.phrases import format_names
 from kschedctl.products.bundles import BundleKind, bundle_kind
 from kschedctl.simulation.stages import Stage
+from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads import WorkloadKey
@@ -90,7 +91,9 @@ class _RenderedObjects:
             metadata = mapping_at(skipped.data, "metadata")
             signs = {**mapping_at(metadata, "labels"), **mapping_at(metadata, "annotations")}
             self._add(signs, metadata.get("namespace"), skipped)
-        self._paths = {f"/{PurePosixPath(place.file or '')}/" for place in release.source_locations}
+        places = (*release.source_locations, *(skipped.place for skipped in release.skipped_objects))
+        files = {(place.file or "").removeprefix(KUSTOMIZE_PREFIX) for place in places}
+        self._paths = {f"/{PurePosixPath(file)}/" for file in files}
 
     def _add(self, signs: Mapping[str, Any], namespace: object, skipped: SkippedObject | None) -> None:
         for key, value in signs.items():
