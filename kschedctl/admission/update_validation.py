@@ -37,10 +37,19 @@ def update_problem(old_object: TopLevel, new_object: TopLevel) -> str:
     return str(next(update_problems(old_object, new_object), ""))
 
 
-def update_problems(old_object: TopLevel, new_object: TopLevel, gates: AdmissionGates | None = None) -> Problems:
-    """Say why a manifest cannot be applied to an existing object. `gates` affects only the wording."""
-    old_fields = _immutable_fields(old_object, is_live=True)
-    for path, new_value in _immutable_fields(new_object, is_live=False).items():
+def update_problems(
+    old_object: TopLevel, new_object: TopLevel, gates: AdmissionGates | None = None, *, is_complete: bool = False
+) -> Problems:
+    """Say why a manifest cannot be applied to an existing object.
+
+    Args:
+        old_object: The live object.
+        new_object: The manifest.
+        gates: Affects only the wording.
+        is_complete: Whether a field that the live object lacks is known to be unset.
+    """
+    old_fields = _immutable_fields(old_object, is_complete=is_complete)
+    for path, new_value in _immutable_fields(new_object, is_complete=False).items():
         if new_value is not None and old_fields.get(path) not in (None, new_value):
             problem, hint = _immutable_error(Field(path, new_value), new_object, gates), f"Restore the live {path}"
             yield replace(problem, hint="Give the Job a new name" if isinstance(new_object, Job) else hint)
@@ -109,14 +118,13 @@ def _completions_problems(old_job: Job, new_job: Job) -> Problems:
         yield completions.invalid("can only be modified in tandem with spec.parallelism")
 
 
-def _immutable_fields(obj: TopLevel, *, is_live: bool) -> dict[str, object]:
+def _immutable_fields(obj: TopLevel, *, is_complete: bool) -> dict[str, object]:
     """Return comparable values by field path. None is a field that is omitted, or that may be set once."""
 
     def default(value: Any, default_value: object) -> object:
-        """Return what the API server stored for a field. A cluster written by hand may just leave it out."""
-        return (
-            default_value if value in (None, "") and is_live and obj.metadata.uid else None if value == "" else value
-        )
+        if value in (None, ""):
+            return default_value if is_complete else None
+        return value
 
     match obj:
         case Deployment() | ReplicaSet() | DaemonSet():
@@ -137,10 +145,12 @@ def _immutable_fields(obj: TopLevel, *, is_live: bool) -> dict[str, object]:
                 "spec.completionMode": default(obj.spec.completion_mode, "NonIndexed"),
                 "spec.podFailurePolicy": default(rules, []),
                 "spec.backoffLimitPerIndex": default(obj.spec.backoff_limit_per_index, -1),
+                "spec.managedBy": default(obj.spec.managed_by, ""),
             }
         case PersistentVolumeClaim():
             return {
                 "spec.accessModes": obj.spec.access_modes or None,
+                "spec.dataSource": default(obj.spec.data_source and obj.spec.data_source.restored_name, ""),
                 "spec.selector": default(obj.spec.selector, ()),
                 "spec.storageClassName": obj.spec.storage_class_name,
                 "spec.volumeMode": default(obj.spec.volume_mode, "Filesystem"),

@@ -33,6 +33,20 @@ class VolumeResourceRequirements(KubeObject, frozen=True):
     limits: ResourceList = {}
 
 
+class DataSource(KubeObject, frozen=True):
+    """What a PVC is populated from."""
+
+    api_group: str | None = None
+    kind: str = ""
+    name: str = ""
+
+    @property
+    def restored_name(self) -> str:
+        """The name of the PVC or VolumeSnapshot, or an empty string. The API server may drop any other source."""
+        sources = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "VolumeSnapshot"))
+        return self.name if (self.api_group or "", self.kind) in sources else ""
+
+
 class PersistentVolumeClaimSpec(KubeObject, frozen=True):
     """`spec` of a PersistentVolumeClaim."""
 
@@ -43,8 +57,9 @@ class PersistentVolumeClaimSpec(KubeObject, frozen=True):
     storage_class_name: str | None = None
     volume_mode: str | None = None
     volume_attributes_class_name: str | None = None
+    data_source: DataSource | None = None
 
-    unread_fields = "dataSource dataSourceRef"
+    unread_fields = "dataSourceRef"
 
 
 class PersistentVolumeClaimStatus(KubeObject, frozen=True):

@@ -126,6 +126,8 @@ def with_kueue_fields(workload: W, live_workload: Workload | None) -> W:
     )
     spec = template.spec
     if isinstance(live_workload, Job) and not live_workload.spec.suspend:  # it has the fields of its flavors
+        # The live digest covers Kueue's annotations, so it cannot be compared.
+        template = replace(template, kschedctl_digest=live.kschedctl_digest)
         keeps_tolerations = all(toleration in live.spec.tolerations for toleration in spec.tolerations)
         spec = replace(
             spec,

@@ -90,17 +90,15 @@ def _new_pod(stateful_set: StatefulSet, ordinal: int, revision: str) -> Pod:
 
 def _replica_spec(stateful_set: StatefulSet, ordinal: int, spec: PodSpec) -> PodSpec:
     """Build a replica's spec. PVC volumes come first and replace template volumes of the same name."""
-    claim_templates = stateful_set.spec.volume_claim_templates
+    claim_templates = {template.name: template for template in stateful_set.spec.volume_claim_templates}
     volumes = [
-        _claim_volume(claim_template.name, claim_name(stateful_set, claim_template, ordinal))
-        for claim_template in claim_templates
+        _claim_volume(name, claim_name(stateful_set, template, ordinal)) for name, template in claim_templates.items()
     ]
-    template_names = {claim_template.name for claim_template in claim_templates}
     return replace(
         spec,
         hostname=f"{stateful_set.name}-{ordinal}",
         subdomain=stateful_set.spec.service_name,
-        volumes=(*volumes, *(v for v in spec.volumes if v.name not in template_names)),
+        volumes=(*volumes, *(v for v in spec.volumes if v.name not in claim_templates)),
     )
 
 

@@ -28,20 +28,24 @@ def our_rejection(case: dict, directory: Path) -> str:
     manifest = case["manifest"]
     cluster = [m.node("a1", cpu=64_000), *CLUSTER_OBJECTS, *namespace_objects(manifest["metadata"]["namespace"])]
     files = {"cluster.json": [*cluster, *filter(None, [case["live"]])], "release.json": [manifest]}
-    if manifest["kind"] in ("PodDisruptionBudget", "PersistentVolumeClaim"):  # explain needs a pod
-        files["release.json"].append(m.pod("extra", m.pod_spec(100), "default"))
     for name, objects in files.items():
         (directory / name).write_text(json.dumps(m.as_list(objects)))
-    arguments = ("explain", directory / "release.json", "-c", directory / "cluster.json", "-o", "json")
+    release, options = str(directory / "release.json"), ("-c", str(directory / "cluster.json"), "-o", "json")
+    options += ("--kubernetes-version", VERSION)
     try:
-        report = cli.run(*map(str, arguments), "--kubernetes-version", VERSION).report
+        try:
+            report = cli.run("explain", release, *options).report
+        except cli.NoAnswerError as error:
+            if "contains no pods" not in str(error):
+                raise
+            report = cli.run("simulate", "-f", release, *options).report
     except cli.NoAnswerError as error:
         if "internal error" in str(error):
             raise
         return str(error).partition("\n")[2]
     blockers = [finding for finding in report["findings"] if finding["weight"] == "blocker"]
     messages = [finding["message"] for finding in blockers if finding["stage"] in ("apply", "create")]
-    return "\n".join([*messages, *report["problems"]])
+    return "\n".join([*messages, *report.get("problems", ())])
 
 
 def has_same_words(case: dict, rejection: str) -> bool:

@@ -34,7 +34,7 @@ class ApiServer(ControlPlane):
         self.wait("the admission caches", lambda: "exceeded quota" in self._dry_run("POST", _collection(claim), claim))
 
     def answer(self, case: dict) -> dict:
-        """Return the live object, and the messages for the manifest and its pod. An empty message is acceptance."""
+        """Return the live object, and the errors for the manifest and for its pod or Job, or empty strings."""
         manifest, previous, live = case["manifest"], case["previous"], None
         if previous is None:
             message = self._dry_run("POST", _collection(manifest), manifest)
@@ -45,8 +45,8 @@ class ApiServer(ControlPlane):
                 live = self.request("PATCH", f"{_path(previous)}/status", {"status": status}).json()
             del live["metadata"]["managedFields"]
             message = self._dry_run("PATCH", _path(previous), _merge_patch(previous, manifest))
-        pod = None if message else _pod(manifest)
-        return {"live": live, "apply": message, "create": self._dry_run("POST", _collection(pod), pod) if pod else ""}
+        rejections = (self._dry_run("POST", _collection(obj), obj) for obj in (() if message else _created(manifest)))
+        return {"live": live, "apply": message, "create": next(filter(None, rejections), "")}
 
     def _dry_run(self, method, path, body):
         response = self.request(method, f"{path}?dryRun=All", body, allow=_REJECTIONS)
@@ -72,12 +72,24 @@ def _merge_patch(old, new):
     return patch
 
 
+def _created(manifest):
+    """Yield what the controllers create first for a manifest."""
+    spec, metadata = manifest["spec"], manifest["metadata"]
+    job_spec = spec.get("jobTemplate", manifest)["spec"]
+    is_cron_job = manifest["kind"] == "CronJob"
+    if job_spec.get("completions") == 0 or (
+        is_cron_job and (job_spec.get("suspend") or job_spec.get("parallelism") == 0)
+    ):
+        return
+    if is_cron_job:
+        yield m.manifest("batch/v1", "Job", f"{metadata['name']}-29000000", metadata["namespace"], spec=job_spec)
+    if "template" in job_spec:
+        yield _pod(manifest)
+
+
 def _pod(manifest):
-    """Build a pod as the workload's controller would. Return None for other kinds."""
     spec = manifest["spec"]
-    template = copy.deepcopy(spec.get("jobTemplate", manifest)["spec"].get("template"))
-    if template is None:
-        return None
+    template = copy.deepcopy(spec.get("jobTemplate", manifest)["spec"]["template"])
     claims = [(claim.get("metadata") or {}).get("name") or "" for claim in spec.get("volumeClaimTemplates") or ()]
     volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in dict.fromkeys(claims)]
     volumes += [volume for volume in template["spec"].get("volumes") or () if volume.get("name") not in claims]

@@ -52,7 +52,7 @@ def test_every_command_reports_an_admission_rejection_once(ask, command, live, c
     assert caveats(report).count(code) == 1
 
 
-@pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json"])
+@pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json", "gate -f m.json"])
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_workload_with_an_invalid_template_is_a_no(ask, command, replicas):
     web = m.deployment("web", replicas, r.SPEC | {"dnsPolicy": "Cluster"})
@@ -154,6 +154,13 @@ def test_quota_or_limit_range_blocks_new_pods_only_if_too_tight(ask, policy, tig
     web = m.deployment("web", 1, spec | {"runtimeClassName": "kata", "volumes": [m.EPHEMERAL_VOLUME]})
     codes = [ask(SIMULATE, c=[node, runtime, m.storage_class(), policy(n)], m=web)[0] for n in (tight, loose)]
     assert codes == [1, 0]
+
+
+@pytest.mark.parametrize(("limit", "code"), [("0", 1), ("1", 0)])
+def test_job_count_quota_limits_a_cron_job(ask, limit, code):
+    spec = {"schedule": "@daily", "jobTemplate": {"spec": r.job()["spec"]}}
+    cron_job = m.manifest("batch/v1", "CronJob", "batch", m.NAMESPACE, spec=spec)
+    assert ask(SIMULATE, c=[*NODES, m.quota({"count/jobs.batch": limit})], m=cron_job)[0] == code
 
 
 def test_pod_above_max_limit_request_ratio_is_rejected(ask):

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.validation.field import Field
 
 Document = dict[str, Any]
 
@@ -94,8 +95,8 @@ def _drop_image_volumes(spec: Document) -> None:
     image_volume_names = {volume.get("name") for volume in volumes if volume.get("image") is not None}
     spec["volumes"] = [volume for volume in volumes if volume.get("image") is None]
     for container in _containers(spec):
-        mounts = _mappings_at(container, "volumeMounts")
-        container["volumeMounts"] = [mount for mount in mounts if mount.get("name") not in image_volume_names]
+        mounts = Field("", container)["volumeMounts"].items
+        container["volumeMounts"] = [mount.value for mount in mounts if mount["name"].text not in image_volume_names]
 
 
 def _drop_restart_policies(spec: Document) -> None:

@@ -36,8 +36,6 @@ _COUNTS: Final = (
     *("minReadySeconds", "progressDeadlineSeconds", "startingDeadlineSeconds"),
     *("successfulJobsHistoryLimit", "failedJobsHistoryLimit"),
 )
-_LEGACY_DATA_SOURCES: Final = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "VolumeSnapshot"))
-"""The API server drops any other `dataSource` from a PVC that has no `dataSourceRef`."""
 _MAX_CRON_JOB_NAME: Final = 52
 _DEFAULT_PROGRESS_DEADLINE: Final = 600
 
@@ -174,13 +172,26 @@ def _validate_job(manifest: _Manifest) -> Problems:
         if job.spec.completions != 0 and dns_label_problems(hostname):
             yield name.invalid(f"will not able to create pod with invalid DNS label: {hostname}")
     if not job.spec.manual_selector and manifest.live is None:
-        generated = {"job-name": name.text, "controller-uid": None}
-        for key, value in spec["template"]["metadata"]["labels"].entries.items():
-            if (label := key.removeprefix("batch.kubernetes.io/")) in generated and value.text != generated[label]:
-                yield value.invalid(f"must be '{name.text}'" if label == "job-name" else "must be the Job's UID")
+        yield from _validate_generated_labels(spec, name.text)
+    if not job.spec.manual_selector:
         selected = {key.removeprefix("batch.kubernetes.io/") for key in spec["selector"]["matchLabels"].entries}
-        if selected - {"job-name"}:
+        selected |= {
+            expression["key"].text.removeprefix("batch.kubernetes.io/")
+            for expression in spec["selector"]["matchExpressions"].items
+            if expression["operator"].text in ("In", "Exists")
+        }
+        if selected - {"job-name", "controller-uid" if manifest.live else "job-name"}:
             yield spec["selector"].invalid("`selector` not auto-generated")
+
+
+def _validate_generated_labels(job_spec: Field, job_name: str | None) -> Problems:
+    """Reject template labels that the API server must set. The name of a CronJob's Job is not known in advance."""
+    for key, value in job_spec["template"]["metadata"]["labels"].entries.items():
+        label = key.removeprefix("batch.kubernetes.io/")
+        if label == "job-name" and value.text != job_name:
+            yield value.invalid(f"must be '{job_name}'" if job_name else "must be the name of each Job")
+        elif label == "controller-uid":
+            yield value.invalid("must be the Job's UID")
 
 
 def _validate_manual_selector(manifest: _Manifest) -> Problems:
@@ -204,6 +215,7 @@ def _validate_cron_job(manifest: _Manifest) -> Problems:
     yield from validate_optional_enum(spec["concurrencyPolicy"], ("Allow", "Forbid", "Replace"))
     yield from validate_job_spec(job_spec, manifest.gates)
     yield from _validate_template(manifest, job_spec)
+    yield from _validate_generated_labels(job_spec, None)
     if job_spec["selector"].is_set:
         yield job_spec["selector"].invalid("`selector` will be auto-generated")
     if job_spec["manualSelector"].is_true:
@@ -223,9 +235,8 @@ def _validate_disruption_budget(manifest: _Manifest) -> Problems:
 
 
 def _validate_claim(manifest: _Manifest) -> Problems:
-    spec = manifest.spec
-    source = spec["dataSource"]["apiGroup"].text, spec["dataSource"]["kind"].text
-    if spec.is_set and not spec["dataSourceRef"].is_set and source not in _LEGACY_DATA_SOURCES:
+    spec, source = manifest.spec, manifest.obj.spec.data_source
+    if source and source.name and not source.restored_name and not spec["dataSourceRef"].is_set:
         spec = spec.with_value({**spec.value, "dataSource": None})
     yield from validate_claim_spec(spec, manifest.gates)
 

@@ -13,12 +13,13 @@ from kschedctl.admission.rejection import FieldProblem
 from kschedctl.admission.validation.field import Field, Problems
 
 _NAMES_BY_TYPE: Final = {
-    "string": "args|command|value|name|key|(sub|mount)?[pP]ath|.*Name|workingDir|host|"
+    "string": "add|args|command|drop|value|name|key|(sub|mount)?[pP]ath|.*Name|workingDir|host|"
     "schedule|timeZone|succeededIndexes",
     "integer": ".*Seconds|.*Threshold|.*HistoryLimit|ttl.*|runAs(User|Group)|fsGroup|defaultMode",
     "bool": "optional|privileged|readOnly.*|runAsNonRoot|allowPrivilegeEscalation|automount.*|enableServiceLinks|"
     "host(PID|IPC)|shareProcessNamespace|stdin|tty",
 }
+_STRING_LISTS: Final = ("add", "args", "command", "drop")
 _FREE_FORM: Final = frozenset({
     "annotations", "labels", "limits", "matchLabels", "nodeSelector", "options", "overhead", "requests", "selector",
     "status", "userAnnotations", "volumeAttributes",
@@ -30,7 +31,7 @@ _JSON_TYPES: Final = {str: "string", bool: "bool", int: "integer", float: "numbe
 def validate_value_types(field: Field, name: str = "") -> Problems:
     """Report each value at or below a field that the API server cannot decode."""
     value, expected_type = field.value, _expected_type(name)
-    if isinstance(value, list) and (not expected_type or name in ("args", "command")):
+    if isinstance(value, list) and (not expected_type or name in _STRING_LISTS):
         for item in field.items:
             yield from validate_value_types(item, "value" if expected_type else "")
     elif isinstance(value, dict) and not expected_type:
@@ -41,7 +42,7 @@ def validate_value_types(field: Field, name: str = "") -> Problems:
         yield FieldProblem(field.path, "cannot unmarshal bool into a field of type integer")
     elif expected_type and value is not None:
         actual_type = "integer" if isinstance(value, float) and value.is_integer() else _JSON_TYPES.get(type(value))
-        expected_type = "[]string" if name in ("args", "command") else expected_type
+        expected_type = "[]string" if name in _STRING_LISTS else expected_type
         if actual_type not in (expected_type, None):
             json_type = "number" if actual_type == "integer" else actual_type
             hint = "Put the value in quotes" if expected_type == "string" else None

@@ -37,6 +37,7 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.queued_jobs import with_kueue_fields
 from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.workload import pod_template, user_facing_key
@@ -233,7 +234,7 @@ def missing_runtime_classes(created: CreatedPods) -> Iterator[Finding]:
 
 
 class _ManifestValidator:
-    """Validates manifests, and the PVCs that are generated for them, against the objects of a cluster."""
+    """Validates manifests, and the PVCs and Jobs that are generated for them, against the objects of a cluster."""
 
     def __init__(self, applied_objects: AppliedObjects) -> None:
         manifests, objects = applied_objects.release.objects, applied_objects.cluster.objects
@@ -252,16 +253,14 @@ class _ManifestValidator:
             [api_object for api_object in manifests if id(api_object) not in ignored_hook_ids],
             objects,
         )
-        claims = [api_object for api_object in generated_objects if isinstance(api_object, PersistentVolumeClaim)]
-        self._manifest_namespaces = {api_object.namespace for api_object in (*manifests, *claims)}
+        dependents = [obj for obj in generated_objects if isinstance(obj, PersistentVolumeClaim | Job)]
+        self._manifest_namespaces = {api_object.namespace for api_object in (*manifests, *dependents)}
         self._live_store = ObjectStore(api_object for api_object in objects if type(api_object) is not Pod)
         self._applied_store = self._live_store.updated(
             [api_object for api_object in self._manifests if type(api_object) is not Pod], []
         )
         self._manifests += [
-            generated_claim
-            for generated_claim in claims
-            if not self._applied_store.find(type(generated_claim), generated_claim.name, generated_claim.namespace)
+            obj for obj in dependents if not self._applied_store.find(type(obj), obj.name, obj.namespace)
         ]
 
     def without_ignored_hooks(self, workloads: Iterable[Pod | Workload]) -> list[Pod | Workload]:
@@ -314,7 +313,8 @@ class _ManifestValidator:
         )
 
     def _update_problems(self, live: TopLevel, applied: TopLevel) -> Iterator[FieldProblem]:
-        yield from update_problems(live, applied, self._gates)
+        is_complete = bool(live.metadata.uid) and not self._is_old_snapshot  # and so not written by hand
+        yield from update_problems(live, applied, self._gates, is_complete=is_complete)
         if isinstance(live, Job) and isinstance(applied, Job) and _changes_job_template(live, applied):
             yield FieldProblem("spec.template", "Invalid value: field is immutable", "Give the Job a new name")
         if isinstance(live, PersistentVolumeClaim) and isinstance(applied, PersistentVolumeClaim):
@@ -383,7 +383,7 @@ class _ManifestValidator:
 
 def _changes_job_template(live_job: Job, applied_job: Job) -> bool:
     """Return whether a Job's template changes in a way that is forbidden. A suspended Job allows some changes."""
-    live, applied = live_job.spec.template, applied_job.spec.template
+    live, applied = live_job.spec.template, with_kueue_fields(applied_job, live_job).spec.template
     if live_job.spec.suspend:
         images = ([container.image for container in template.spec.containers] for template in (live, applied))
         return next(images) != next(images)

@@ -1,8 +1,8 @@
-"""Admission of the objects that a new pod needs: its PVCs and its Deployment's ReplicaSet."""
+"""Admission of the objects that a new pod needs: its PVCs, and its Deployment's ReplicaSet or CronJob's Job."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from itertools import product
 
@@ -12,13 +12,19 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.limit_range import pvc_limit_range_problem
 from kschedctl.admission.object_quota import ObjectUsage
-from kschedctl.objects.apps import ReplicaSet
+from kschedctl.objects.apps import Job, ReplicaSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.state import ClusterState
+
+_INTERMEDIATE_KINDS: Mapping[str, tuple[type[TopLevel], str]] = {
+    "ReplicaSet": (ReplicaSet, "Deployment"),
+    "Job": (Job, "CronJob"),
+}
+"""The owners of pods that another controller creates, with that controller's kind."""
 
 
 class ObjectRejection(Struct, frozen=True):
@@ -85,13 +91,11 @@ class NewObjectAdmitter:
 
     def _required_objects(self, pod: AdmittedPod) -> Iterator[TopLevel | None]:
         find_object, owner = self._cluster.objects.find, pod.metadata.controller
-        replica_set = find_object(ReplicaSet, owner.name, pod.namespace) if owner else None
-        if (
-            replica_set
-            and (replica_set_owner := replica_set.metadata.controller)
-            and replica_set_owner.kind == "Deployment"
-        ):
-            yield replica_set
+        if owner is not None and owner.kind in _INTERMEDIATE_KINDS:
+            intermediate_type, creator_kind = _INTERMEDIATE_KINDS[owner.kind]
+            workload = find_object(intermediate_type, owner.name, pod.namespace)
+            if workload and (creator := workload.metadata.controller) and creator.kind == creator_kind:
+                yield workload
         for volume in pod.spec.volumes:
             if volume.persistent_volume_claim is not None:
                 yield find_object(PersistentVolumeClaim, volume.persistent_volume_claim.claim_name, pod.namespace)
@@ -106,6 +110,7 @@ class NewObjectAdmitter:
     @cached_property
     def _objects_by_namespace(self) -> dict[str, list[TopLevel]]:
         objects_by_namespace: dict[str, list[TopLevel]] = {}
-        for api_object in (*self.loaded.all(PersistentVolumeClaim).values(), *self.loaded.all(ReplicaSet).values()):
-            objects_by_namespace.setdefault(api_object.namespace, []).append(api_object)
+        for kind in (PersistentVolumeClaim, ReplicaSet, Job):
+            for api_object in self.loaded.all(kind).values():
+                objects_by_namespace.setdefault(api_object.namespace, []).append(api_object)
         return objects_by_namespace
