@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod, PodSpec, PodStatus
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED, RESIZE_EVALUATED_REASON, RESIZE_PENDING
@@ -97,3 +98,8 @@ class AdmittedPod(Struct, frozen=True, eq=False):
     def nominated_node_name(self) -> str:
         """`status.nominatedNodeName`, or an empty string."""
         return self.status.nominated_node_name
+
+
+def awaits_admission(pod: AdmittedPod) -> bool:
+    """Return whether the real API server has not admitted a pod yet, not even in a dry run."""
+    return not (pod.metadata.creation_timestamp or (pod.source is not None and dry_run_of(pod.source.spec)))

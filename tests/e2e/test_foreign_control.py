@@ -120,7 +120,7 @@ def drains(snapshot):
 def check(predictions, verdicts, evidence=""):
     """Require one of the verdicts, and a finding that is not a note and has this text."""
     for prediction in predictions:
-        report = prediction.report
+        report = prediction.report.get("items", [prediction.report])[0]  # explain lists the missing pods first
         messages = [finding["message"] for finding in report["findings"] if finding["weight"] != "note"]
         prediction.compare(f"verdict {report['verdict']} in {verdicts}", report["verdict"] in verdicts, True)
         prediction.compare(f"{evidence!r} in {messages}", evidence in " ".join(messages), True)

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod, awaits_admission
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts_pod_create, may_select
 from kschedctl.findings.finding import Finding, Weight
@@ -162,9 +162,7 @@ def _group_fit(session: Session, group: tuple[str, str, str]) -> str:
 def unavailable_webhooks(created: CreatedPods) -> Iterator[Finding]:
     """Name the webhooks that fail closed for new pods and have nothing behind them."""
     objects = created.session.cluster.objects
-    pods = {
-        record.pod_class.index: record.pod for record in created.pods if not record.pod.metadata.creation_timestamp
-    }.values()
+    pods = {record.pod_class.index: record.pod for record in created.pods if awaits_admission(record.pod)}.values()
     for kind in WEBHOOK_CONFIGURATIONS if pods else ():
         for configuration in objects.all(kind).values():
             for webhook in configuration.webhooks:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod, awaits_admission
 from kschedctl.admission.quota import matches_scopes
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
@@ -64,7 +64,7 @@ def limited_priorities(created: CreatedPods) -> Iterator[Finding]:
         if not has_own_quota and (session.mutator is None or session.mutator.platform != row.platform):
             continue
         workloads_by_use: dict[tuple[str, str], dict[WorkloadKey, None]] = {}
-        for pod in _new_pods(created):
+        for pod in filter(awaits_admission, (record.pod for record in created.pods)):
             if (
                 pod.spec.priority_class_name in row.classes
                 and not any(fnmatchcase(pod.namespace, pattern) for pattern in row.own_namespaces)
@@ -86,10 +86,6 @@ def limited_priorities(created: CreatedPods) -> Iterator[Finding]:
                     weight=blocker_if(has_own_quota and not is_in_use),
                     blocks=workloads,
                 )
-
-
-def _new_pods(created: CreatedPods) -> Iterator[AdmittedPod]:
-    return (record.pod for record in created.pods if not record.pod.metadata.creation_timestamp)
 
 
 def _selects_priority(quota: ResourceQuota, pod: AdmittedPod) -> bool:
