@@ -121,6 +121,16 @@ def test_quota_that_rejects_pods_for_whole_steps_is_an_unknown(ask, max_pods, ex
     assert (code, caveats(report) & {"quota-backoff"}) == (0, expected)
 
 
+@pytest.mark.parametrize(("cpu", "is_unknown"), [(2000, True), (4000, False)])
+def test_recreate_rollout_in_progress_needs_the_capacity_that_a_drain_uses(ask, cpu, is_unknown):
+    recreated = web(1, 2000, 2, strategy={"type": "Recreate"})
+    replica_set, old_pod = revision(web(1, 500), 1, ["b1"])
+    old_pod["metadata"]["deletionTimestamp"] = "2026-01-02T00:00:00Z"
+    cluster = [*nodes(a1=2000, b1=cpu), recreated, replica_set, old_pod, db(1), *replicas_of(db(1))]
+    code, report = ask("drain a1 -c c.json", c=cluster)
+    assert (code, "workload-unfinished" in caveats(report)) == (0, is_unknown)
+
+
 # Readiness
 
 
