@@ -11,28 +11,30 @@ The result is a `kschedctl.reports.plan.model.NodePlan`, the model that `-o json
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import BinaryIO
 
 from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import Disruptions, PlannedNodes
+from kschedctl.findings.subjects import Disruptions, PlannedNodes, RepeatedQuestion
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.orders import repeat_question
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
-from kschedctl.whatif.simulate import build_api_state
+from kschedctl.whatif.orders import Question, can_repeat
+from kschedctl.whatif.simulate import SimulationResult, build_api_state
 
 
 class PlanQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -119,6 +121,11 @@ def plan(
         prepared_simulation.settled(node_plan.simulation, Effects(new_nodes=bool(node_templates), changes=True)),
         PlannedNodes(cluster.input, node_plan.simulation),
         Disruptions(cluster.input, node_plan.simulation, failure_tolerance),
+        *(
+            _repeats(prepared_simulation, node_plan.simulation, failure_tolerance)
+            if node_plan.meets_requirements
+            else ()
+        ),
     )
     return plan_report(
         node_plan,
@@ -129,3 +136,18 @@ def plan(
         max_cost=question.max_cost,
         changes=prepared_simulation.change_texts,
     )
+
+
+def _repeats(
+    prepared_simulation: PreparedSimulation, planned: SimulationResult, failure_tolerance: FailureTolerance
+) -> Iterator[RepeatedQuestion]:
+    """Try the planned cluster in other orders. The cheapest plan is tight by design."""
+    session, options = prepared_simulation.cluster.session, prepared_simulation.scheduling
+    if not can_repeat(session, options, planned.spec):
+        return
+    survived: list[FatalFailure] = []
+    next(failure_tolerance.fatal_failures(planned.simulator, on_survived=survived.append), None)
+    for question in (Question(), *failure_tolerance.tight_trials(survived)):
+        yield (repeats := repeat_question(question, session, options, planned.spec))
+        if repeats.comparison is not None:
+            return

@@ -156,7 +156,9 @@ def simulate_without_report(
 ) -> SimulationResult:
     """Run a simulation without the cost of building a report."""
     make_inspector = inspector(cluster, head_of(cluster)) if cluster.gaps else None
-    spec = replace(simulation_spec(question, manifest_set), count_excess_pods=True)
+    spec = replace(
+        simulation_spec(question, manifest_set), count_excess_pods=True, measures_slack=cluster.options.orders != 1
+    )
     return run_plan(cluster.session, scheduling_options(cluster, question), spec, inspector=make_inspector)
 
 

@@ -20,6 +20,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.operations.scenario_orders import repeat_scenario
 from kschedctl.operations.simulate import (
     SimulationQuestion,
     scheduling_options,
@@ -111,7 +112,11 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
     requests_before = _requests_sent(cluster)
     seeded_cluster = cluster
     if trial.seed is not None:
-        seeded_cluster = cluster.with_options(replace(cluster.options, tie_break=TieBreak.RANDOM, seed=trial.seed))
+        # A sweep over seeds shows each course by itself.
+        options = replace(
+            cluster.options, tie_break=TieBreak.RANDOM, seed=trial.seed, orders=cluster.options.orders or 1
+        )
+        seeded_cluster = cluster.with_options(options)
     simulation_result = simulate_without_report(seeded_cluster, trial.question, manifest_set)
     scenario_inputs = ScenarioInputs(
         seeded_cluster.session,
@@ -122,7 +127,8 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
     prepared_simulation = PreparedSimulation(cluster, trial.question, manifest_set)
     settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=trial.expectations.evicts_pods))
     scenario = CheckedScenario(cluster.input, simulation_result, trial.expectations, check_results)
-    caveats = prepared_simulation.checked(settled_cluster, scenario).cluster.caveats
+    repeats = repeat_scenario(scenario_inputs, trial.expectations, manifest_set, simulation_result, check_results)
+    caveats = prepared_simulation.checked(settled_cluster, scenario, *repeats).cluster.caveats
     blocking_messages = [caveat.message for caveat in caveats if caveat.blocks]
     meets_expectations = all(check_result.passed for check_result in check_results)
     has_errors = any(

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.consistency import manifests as m
-from tests.simulation.files import scenario
+from tests.simulation.files import catalogue, scenario
 from tests.simulation.owned import owned, running
 
 SMALL, LARGE = m.deployment("small", 1, m.pod_spec(1000)), m.deployment("large", 1, m.pod_spec(3500))
@@ -81,6 +81,15 @@ def test_displaced_pods_race_in_every_command(ask, command, expectations):
     _, report = ask(f"{command} -c c.json", c=[*UNEVEN, *displaced], **files)
     assert (report["verdict"], codes(report)) == ("unknown", {"order-dependent"})
     assert codes(ask(f"{command} -c c.json", c=[*ROOMY, *displaced])[1]) == set()
+
+
+@pytest.mark.parametrize("command", ["plan --catalogue k.json -f m.json", "sweep w.json --jobs 1"])
+def test_plan_and_sweep_repeat_their_result(ask, command):
+    sweep = scenario({"schedulable": "all"}, manifests=["m.json"])
+    sweep |= {"kind": "Sweep", "axes": [{"versions": ["1.36"]}]}
+    files = {"m": [LARGE, SMALL], "k": catalogue("big"), "w": sweep}
+    assert codes(ask(f"{command} -c c.json", c=UNEVEN, **files)[1]) == {"order-dependent"}
+    assert codes(ask(f"{command} -c c.json", c=ROOMY)[1]) == set()
 
 
 def test_gate_compares_its_own_expectations(ask):
@@ -166,9 +175,8 @@ def test_unchosen_fail_mode_is_unknown_only_if_the_modes_disagree(ask, command, 
     files = {
         "open": scenario({"survives": {"zones": 1}}),
         "gone": scenario({"survives": {"zones": 1}}, failMode="gone"),
-        "k": scenario({}) | {"kind": "Catalogue", "shapes": [{"name": "same", "like": "a", "pricePerHour": 1}]},
+        "k": catalogue("a"),
     }
-    del files["k"]["expectations"]
     _, report = ask(f"{command} -c c.json", c=spread_over_zones(), **files)
     assert (report["verdict"], codes(report)) == ("unknown", {"fail-mode-assumed"})
     assert codes(ask(f"{command.replace('open', 'gone')} {chosen} -c c.json")[1]) == set()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
+from functools import partial
 from itertools import combinations
 from math import comb, inf
 
@@ -24,7 +25,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
-from kschedctl.whatif.orders import slack_of
+from kschedctl.whatif.orders import Question, slack_of, tightest
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 
 _MAX_TRIALS = 20_000
@@ -113,6 +114,19 @@ class FailureTolerance(Struct, frozen=True):
             return failure
         pending_pods = unscheduled_after_node_loss(simulator, failure.nodes, self.mode, failure.zones, explain=True)
         return replace(failure, pending=pending_pods or failure.pending)
+
+    def tight_trials(self, survived: Iterable[FatalFailure]) -> tuple[Question, ...]:
+        """Return the failures that were survived most narrowly, to repeat in other orders."""
+        return tightest(
+            (
+                failure.slack,
+                Question(
+                    partial(simulate_node_loss, failure, self.mode),
+                    title=f"the loss of {' and '.join(failure.failed)}",
+                ),
+            )
+            for failure in survived
+        )
 
     def fatal_only_if_unreachable(self, simulator: Simulator) -> FatalFailure | None:
         """Return a failure that the cluster survives if the Node objects are deleted, but not if they stay.

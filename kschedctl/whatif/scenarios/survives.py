@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -14,9 +13,7 @@ from kschedctl.whatif.disruption.failure_tolerance import (
     FailureTolerance,
     FailureUnit,
     FatalFailure,
-    simulate_node_loss,
 )
-from kschedctl.whatif.orders import Question, tightest
 from kschedctl.whatif.scenarios.baseline import cause_of, displaced_amounts
 from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult, ExpectationRule, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
@@ -58,16 +55,7 @@ def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) 
     ]
     if max_failures and len(failures) > max_failures:
         violations.append(Violation(f"more than {max_failures} failures leave pods unscheduled", cause=OMITTED))
-    tight_trials = tightest(
-        (
-            failure.slack,
-            Question(
-                partial(simulate_node_loss, failure, failure_tolerance.mode),
-                title=f"the loss of {' and '.join(failure.failed)}",
-            ),
-        )
-        for failure in survived
-    )
+    tight_trials = failure_tolerance.tight_trials(survived)
     return ExpectationResult(
         ExpectationRule.SURVIVES, title, ("survives", failure_unit.value), tuple(violations), tight_trials=tight_trials
     )
