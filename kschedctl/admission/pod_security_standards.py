@@ -139,7 +139,7 @@ class _Policy:
             if key.startswith(_APPARMOR_PREFIX) and not re.match("$|runtime/default$|localhost/", value.text)
         ]
         if values := values + annotations:
-            who = " and ".join(filter(None, (who, annotations and _plural("annotation", annotations))))
+            who = " and ".join(filter(None, (who, _plural("annotation", annotations) if annotations else "")))
             detail = f"{who} must not set AppArmor profile type to {_quoted(values)}"
             yield _plural("forbidden AppArmor profile", values), detail
 

@@ -2,6 +2,8 @@
 
 import copy
 
+import requests
+
 from tests.consistency import manifests as m
 from tests.e2e.control_plane import ControlPlane
 
@@ -49,7 +51,13 @@ class ApiServer(ControlPlane):
         return {"live": live, "apply": message, "create": next(filter(None, rejections), "")}
 
     def _dry_run(self, method, path, body):
-        response = self.request(method, f"{path}?dryRun=All", body, allow=_REJECTIONS)
+        try:
+            response = self.request(method, f"{path}?dryRun=All", body, allow=_REJECTIONS)
+        except requests.ConnectionError:
+            # Validation panics on a success policy without completions. Any other failure is not an answer.
+            if "ValidateJob" not in (self.directory / "kube-apiserver.log").read_text()[-30_000:]:
+                raise
+            return "validation panicked"
         return "" if response.ok else response.json()["message"]
 
 

@@ -151,8 +151,8 @@ def _validate_stateful_set(manifest: _Manifest) -> Problems:
         yield from _validate_percentages(strategy["rollingUpdate"], "maxUnavailable")
         if not _amount(limit.value):
             yield limit.invalid("cannot be 0")
-    for name in ("whenDeleted", "whenScaled"):
-        yield from validate_optional_enum(spec["persistentVolumeClaimRetentionPolicy"][name], ("Retain", "Delete"))
+    for event in ("whenDeleted", "whenScaled"):
+        yield from validate_optional_enum(spec["persistentVolumeClaimRetentionPolicy"][event], ("Retain", "Delete"))
     yield from validate_nonnegative(spec["ordinals"]["start"])
     yield from _validate_service_template(manifest, "StatefulSet")
 
