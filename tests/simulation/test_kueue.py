@@ -200,7 +200,7 @@ def test_waiting_job_starts_once_it_has_quota(ask, change, scheduled):
     assert (code, nodes(report).total()) == (0, scheduled)
 
 
-@pytest.mark.parametrize("selector", [None])
+@pytest.mark.parametrize("selector", [None, {m.ZONE: "a"}])
 def test_applying_a_running_job_again_needs_no_more_quota(ask, selector):
     running = q.running_job("old", "aaaa", flavor_name="zone-a", nodeSelector=selector)
     added = {"labels": {"kueue.x-k8s.io/podset": "main"}, "annotations": {"kueue.x-k8s.io/workload": "job-old"}}
