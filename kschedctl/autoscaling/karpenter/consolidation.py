@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE, SPOT, Offering
@@ -41,9 +41,8 @@ def _eviction_cost(pod: Pod) -> float:
     return min(max(1 + annotated_cost / 2**27 + pod.priority / 2**25, 0), _MAX_POD_COST)
 
 
-def node_price(node: Node, table: InstanceTypeTable) -> float | None:
-    """Return the price of a node's offering, if it is known."""
-    labels = node.metadata.labels
+def node_price(labels: Mapping[str, str], table: InstanceTypeTable) -> float | None:
+    """Return the price of the offering that a node's labels name, if it is known."""
     instance_type = table.by_name.get(labels.get(INSTANCE_TYPE, ""))
     location = labels.get(ZONE), labels.get(CAPACITY_TYPE)
     offerings = instance_type.offerings if instance_type else ()

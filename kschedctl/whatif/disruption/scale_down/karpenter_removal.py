@@ -28,6 +28,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.karpenter import KarpenterInputs, node_class_types
+from kschedctl.simulation.controllers.node_autoscalers import unschedulable_pods
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode, Removal, ScaleDownBlocker
 
 _NO_PRICES: Final = "instance prices are unknown; pass a catalogue with prices as --instance-types"
@@ -44,7 +45,7 @@ class KarpenterRemovals:
 
     def __init__(self, api_state: ApiState) -> None:
         self._api_state, self._inputs = api_state, KarpenterInputs(api_state)
-        self._pending_pods = list(filter(is_provisionable, api_state.pods_on([""])))
+        self._pending_pods = _pending_pods(api_state)
         self._totals_by_pool: dict[str, tuple[float | None, float]] = {}
 
     @cached_property
@@ -85,7 +86,7 @@ class KarpenterRemovals:
             extra_pods = [pod for claim in claims for pod in claim.pods if pod.full_name in provisioner.claim_pins]
             pods = extra_pods or [claim.pods[0] for claim in claims[1:]]
             return Removal(_by_pin(blocker, node, pods, provisioner.claim_pins))
-        price = self._price(node, pool)
+        price = self._price(node.metadata.labels, pool)
         if not claims:
             return self._check_savings(node, pool, price, Removal())
         return self._replace(node, pool, price, claims[0], provisioner.node_pins)
@@ -126,19 +127,27 @@ class KarpenterRemovals:
 
     def _totals(self, pool: NodePool) -> tuple[float | None, float]:
         if pool.name not in self._totals_by_pool:
-            nodes = [node for node in self._api_state.all(Node) if node.metadata.labels.get(NODE_POOL) == pool.name]
-            prices = [price for node in nodes if (price := self._price(node, pool)) is not None]
+            nodes = [node for node in self._inputs.nodes if node.labels.get(NODE_POOL) == pool.name]
+            prices = [price for node in nodes if (price := self._price(node.labels, pool)) is not None]
             self._totals_by_pool[pool.name] = (
                 sum(prices) if len(prices) == len(nodes) else None,
                 sum(disruption_cost(self._api_state.pods_on([node.name])) for node in nodes),
             )
         return self._totals_by_pool[pool.name]
 
-    def _price(self, node: Node, pool: NodePool) -> float | None:
+    def _price(self, labels: Mapping[str, str], pool: NodePool) -> float | None:
         types = self._inputs.types_by_pool.get(pool.name)
-        return node_price(
-            node, (types or node_class_types(self._api_state, pool.spec.template.spec.node_class_ref)).table
-        )
+        node_class_ref = pool.spec.template.spec.node_class_ref
+        return node_price(labels, (types or node_class_types(self._api_state, node_class_ref)).table)
+
+
+def _pending_pods(api_state: ApiState) -> list[Pod]:
+    """Return the pods that the simulation left unschedulable or, if none has run, those that the input shows."""
+    assert api_state.session is not None
+    if api_state.tracked_by_key:
+        records = filter(None, (tracked_pod.record for tracked_pod in unschedulable_pods(api_state)))
+        return [Pod(metadata=record.pod.metadata, spec=record.pod.spec) for record in records]
+    return [pod for record in api_state.session.pending() if (pod := record.pod.source) and is_provisionable(pod)]
 
 
 def _unschedulable_pod_blockers(node: Node, provisioner: Provisioner) -> Iterator[ScaleDownBlocker]:
