@@ -68,7 +68,7 @@ def differences(record, folder):
 
 
 def records():
-    return map(json.loads, gzip.decompress(RECORDS.read_bytes()).splitlines())
+    return [json.loads(line) for line in gzip.decompress(RECORDS.read_bytes()).splitlines()]
 
 
 @pytest.mark.parametrize("record", records(), ids=lambda record: record["scenario"]["name"])
