@@ -5,6 +5,7 @@ import pytest
 from kschedctl.simulation.controllers.staged_rollout import _approximate_weighted_counts
 from tests.builders import node, pod
 from tests.simulation.files import caveats
+from tests.simulation.test_deploy_tools import deployment, hook, wave
 from tests.simulation.test_helm_hooks import SIMULATE, template
 
 OWNER = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout", "name": "web", "controller": True}
@@ -98,3 +99,32 @@ def test_experiment_is_unknown(ask):
 )
 def test_weight_is_approximated_without_emptying_a_replica_set(replicas, weight, surge, expected):
     assert _approximate_weighted_counts(replicas, weight, 100, surge) == expected
+
+
+@pytest.mark.parametrize(("version", "cpu", "expected"), [("2", 8, 0), ("2", 7, 1), ("1", 7, 0)])
+def test_later_steps_wait_until_the_stable_pods_are_gone(ask, version, cpu, expected):
+    chart = [hook("PreSync", "1"), rollout(BLUE_GREEN, version), wave(deployment("api", 3), 1)]
+    code, report = ask(SIMULATE, cluster=cluster(cpu), chart=chart)
+    assert (code, report["load"][0]["after"]["requested"]) == (expected, 7000)
+
+
+def test_pruned_rollout_frees_its_pods(ask):
+    files = {"cluster": cluster(4), "chart": deployment("api", 4), "base": rollout(BLUE_GREEN, "1")}
+    assert ask("gate -c cluster.json -f chart.json", **files)[0] == 1
+    assert ask("gate -c cluster.json -f chart.json --base base.json")[0] == 0
+
+
+@pytest.mark.parametrize(("version", "peak"), [("1", 6), ("2", 12)])
+def test_autoscaler_sizes_both_revisions(ask, version, peak):
+    spec = {"scaleTargetRef": {key: OWNER[key] for key in ("apiVersion", "kind", "name")}, "maxReplicas": 6}
+    hpa = {
+        "apiVersion": "autoscaling/v2",
+        "kind": "HorizontalPodAutoscaler",
+        "metadata": {"name": "web"},
+        "spec": spec,
+    }
+    chart = [rollout(BLUE_GREEN, version, None), hpa]
+    assert [ask(f"{SIMULATE} --replicas max", cluster=cluster(cpu), chart=chart)[0] for cpu in (peak - 1, peak)] == [
+        1,
+        0,
+    ]
