@@ -169,7 +169,10 @@ def gate(
         _write_report_file(
             path,
             file_writer(
-                [gate_report], DisplayOptions(width=120, allowed_caveats=display_options(report).allowed_caveats)
+                [gate_report],
+                DisplayOptions(
+                    width=120, now=datetime.now(UTC), allowed_caveats=display_options(report).allowed_caveats
+                ),
             ),
         )
     emit_chunks(write_report([gate_report], display_options(report)), report)

@@ -64,9 +64,9 @@ def _blocked_evictions(api_state: ApiState) -> dict[WorkloadKey, str]:
 
 
 def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
-    if not (after := _stranded_workloads(impact.after, unit)):
+    if not (after := _unschedulable_workloads(impact.after, unit)):
         return
-    before = _stranded_workloads(impact.before, unit)
+    before = _unschedulable_workloads(impact.before, unit)
     if before is None:
         return
     # A new workload that is tied to its node or zone, as by a volume, never had that margin.
@@ -81,11 +81,9 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     kind: Literal["node", "zone"] = "zone" if unit is FailureUnit.ZONES else "node"
     names = format_names([str(workload) for workload in workloads], 3)
     lead = (
-        f"The loss of a {kind} now also strands"
-        if before
-        else f"No longer survives the loss of a {kind}, which strands"
+        f"The loss of a {kind} now also leaves" if before else f"No longer survives the loss of a {kind}, which leaves"
     )
-    yield LostMargin(kind, f"{lead} pods of {names} (without {domain}: {cause})", workloads[0])
+    yield LostMargin(kind, f"{lead} pods of {names} unschedulable (without {domain}: {cause})", workloads[0])
 
 
 def _lacks_only_capacity(cause: str) -> bool:
@@ -93,7 +91,7 @@ def _lacks_only_capacity(cause: str) -> bool:
     return ("Insufficient" in cause or "Too many pods" in cause) and "affinity" not in cause
 
 
-def _stranded_workloads(result: SimulationResult, unit: FailureUnit) -> dict[WorkloadKey, tuple[str, str]] | None:
+def _unschedulable_workloads(result: SimulationResult, unit: FailureUnit) -> dict[WorkloadKey, tuple[str, str]] | None:
     """Map the workloads that lose pods to a failure and its cause. Return None without a second node or zone."""
     nodes = result.api_state.nodes
     domains = {node.metadata.first_label(ZONE_KEYS) if unit is FailureUnit.ZONES else node.name for node in nodes}
