@@ -30,7 +30,7 @@ from kschedctl.reports.suggest.general_advice import failed_domain_step, next_st
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
-from kschedctl.whatif.scenarios.impact import Demand, Impact, PoolUsage, WorkloadChange
+from kschedctl.whatif.scenarios.impact import Demand, Impact, PoolTotals, WorkloadChange
 from kschedctl.whatif.scenarios.margins import LostMargin, is_too_large
 from kschedctl.whatif.scenarios.scenario import Scenario
 
@@ -106,7 +106,7 @@ def _workload_requests(demand: Demand | None) -> WorkloadRequests | None:
     return None if demand is None else WorkloadRequests(demand.pods, dict(sorted(demand.requests.items())))
 
 
-def _pool_requests(pool: PoolUsage) -> PoolRequests:
+def _pool_requests(pool: PoolTotals) -> PoolRequests:
     return PoolRequests(
         pool.nodes,
         {name: usage.requested for name, usage in pool.resources.items()},

@@ -19,7 +19,7 @@ _MAX_NAMES: Final = 3
 _MAX_LENGTH: Final = 500
 
 
-class Cause(Struct, frozen=True):
+class FailureCause(Struct, frozen=True):
     """Findings with one cause: what fails, the first finding with the other workloads, and its location."""
 
     failure: str
@@ -27,23 +27,23 @@ class Cause(Struct, frozen=True):
     location: str
 
 
-def causes(scenario: ScenarioResult, *, in_repository: bool = False) -> Iterator[Cause]:
+def causes(scenario: ScenarioResult, *, in_repository: bool = False) -> Iterator[FailureCause]:
     """Yield the blockers, then the findings of each expectation. See `place_text` for `in_repository`."""
     locate = partial(place_text, scenario, in_repository=in_repository)
     for _, group in groupby(scenario.blockers, lambda blocker: blocker.code):
         first, *others = group
         text = clipped(first.message) + (f"; {len(others)} more like it" if others else "")
-        yield Cause(capitalized(first.summary), text, locate(first.source or scenario.source))
+        yield FailureCause(capitalized(first.summary), text, locate(first.source or scenario.source))
     for expectation in scenario.expectations:
         groups: dict[object, list[GateFinding]] = {}
         for finding in expectation.findings:
             groups.setdefault((finding.cause or finding.message, finding.change == "existing"), []).append(finding)
         for findings in groups.values():
             location = locate(findings[0].source)
-            yield Cause(capitalized(failure_text(expectation)), _group_text(findings), location)
+            yield FailureCause(capitalized(failure_text(expectation)), _group_text(findings), location)
 
 
-def check_items(shown_causes: Iterable[Cause]) -> list[CheckItem]:
+def check_items(shown_causes: Iterable[FailureCause]) -> list[CheckItem]:
     """List causes under what fails."""
     return [
         CheckItem(False, failure, [(cause.text, cause.location) for cause in group])

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.document import Block, Checklist, DocumentContext, FactList, Headline, ReportDocument, Section
 from kschedctl.reports.gate import sentences
-from kschedctl.reports.gate.causes import Cause, causes, check_items, clipped
+from kschedctl.reports.gate.causes import FailureCause, causes, check_items, clipped
 from kschedctl.reports.gate.document import frame, summary_table
 from kschedctl.reports.gate.impact_tables import pool_table, workload_table
 from kschedctl.reports.gate.model import Gate, ScenarioResult
@@ -102,7 +102,7 @@ def _facts(rows: Sequence[tuple[str, str]], shown_rows: set[tuple[str, str]], ma
     return [FactList.from_pairs((label, clipped(text, _MAX_ROW_LENGTH)) for label, text in rows)] if rows else []
 
 
-def _cause_list(shown_causes: Sequence[Cause]) -> list[Block]:
+def _cause_list(shown_causes: Sequence[FailureCause]) -> list[Block]:
     return [Checklist(Headline(Tone.NO, ""), "", "", check_items(shown_causes))] if shown_causes else []
 
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.reports.document import Block, CheckItem, Checklist, FactList, Headline, ReportDocument, TextLines
 from kschedctl.reports.gate import sentences
-from kschedctl.reports.gate.causes import Cause, causes, check_items
+from kschedctl.reports.gate.causes import FailureCause, causes, check_items
 from kschedctl.reports.gate.impact_tables import pool_table, workload_table
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.output_media import OutputMedium
@@ -106,7 +106,9 @@ class _Screen:
             self._used += line_count
         return fits
 
-    def _failures(self, remaining: dict[int, list[Cause]], max_lines: int, *, is_first: bool = False) -> list[Block]:
+    def _failures(
+        self, remaining: dict[int, list[FailureCause]], max_lines: int, *, is_first: bool = False
+    ) -> list[Block]:
         """Move causes from `remaining` to checklists, starting with one for each failure."""
         checklists: list[Block] = []
         for scenario in self._failed:
@@ -116,7 +118,7 @@ class _Screen:
             head = self._checklist(scenario)
             if not is_first and id(scenario) in self._introduced:
                 head = replace(head, description="", outcome="")
-            head_height, shown = self._head_height(head), list[Cause]()
+            head_height, shown = self._head_height(head), list[FailureCause]()
             firsts = list({cause.failure: cause for cause in reversed(pending)}.values())[::-1]
             for cause in dict.fromkeys([*firsts, *pending]):
                 height = _height(cause.text, 8) + _height(cause.location and f"at {cause.location}", 8)

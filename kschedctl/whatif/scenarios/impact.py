@@ -43,7 +43,7 @@ class WorkloadChange(Struct, frozen=True):
     after: Demand | None
 
 
-class PoolUsage(Struct, frozen=True):
+class PoolTotals(Struct, frozen=True):
     """A node pool's size and requests."""
 
     nodes: int = 0
@@ -67,11 +67,11 @@ class Impact:
         return workload_changes
 
     @cached_property
-    def pools(self) -> dict[str, tuple[PoolUsage, PoolUsage]]:
+    def pools(self) -> dict[str, tuple[PoolTotals, PoolTotals]]:
         """The usage of each node pool that changes. Nodes without a pool label are under the empty name."""
         before, after = _pool_usage(self.before), _pool_usage(self.after)
         return {
-            pool: (before.get(pool, PoolUsage()), after.get(pool, PoolUsage()))
+            pool: (before.get(pool, PoolTotals()), after.get(pool, PoolTotals()))
             for pool in sorted(before.keys() | after.keys())
             if before.get(pool) != after.get(pool)
         }
@@ -198,10 +198,10 @@ def _settings(api_state: ApiState, obj: TopLevel) -> object:
     return settings, isinstance(obj, Node | Namespace) and stored_object.metadata.labels
 
 
-def _pool_usage(result: SimulationResult) -> dict[str, PoolUsage]:
+def _pool_usage(result: SimulationResult) -> dict[str, PoolTotals]:
     utilization = result.utilization_after
     names_by_pool: dict[str, set[str]] = {}
     for node, is_schedulable in zip(utilization.nodes, utilization.is_schedulable, strict=True):
         if is_schedulable and not is_tainted_control_plane(node):
             names_by_pool.setdefault(node.metadata.first_label(POOL_KEYS) or "", set()).add(node.name)
-    return {pool: PoolUsage(len(names), utilization.total(names)) for pool, names in names_by_pool.items()}
+    return {pool: PoolTotals(len(names), utilization.total(names)) for pool, names in names_by_pool.items()}
