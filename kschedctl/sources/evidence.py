@@ -6,7 +6,7 @@ These only add evidence, so a malformed one is ignored, and manifests are not se
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -123,7 +123,8 @@ def _decode(source: Mapping[str, Any] | msgspec.Raw | memoryview, decoder: msgsp
     try:
         return msgspec.convert(source, decoder.type) if isinstance(source, Mapping) else decoder.decode(source)
     except msgspec.ValidationError:  # usually explicit nulls
-        return decode(source if isinstance(source, Mapping) else msgspec.json.decode(source), decoder.type)
+        raw_object = source if isinstance(source, Mapping) else msgspec.json.decode(source)
+        return decode(raw_object, cast("type[_T]", decoder.type))
 
 
 def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
