@@ -1,6 +1,7 @@
 """Connections, and the errors when none can be made."""
 
 import base64
+import inspect
 import json
 import socket
 from datetime import UTC, datetime
@@ -166,11 +167,12 @@ class TestImpersonation:
             take_snapshot(connect(str(kubeconfig), as_user="jane"), NOW)
 
 
-def test_source_code_sends_only_get_requests():
-    """Only one call site sends requests, and it sends GET."""
+def test_source_code_sends_requests_only_through_the_write_guard():
+    """Only one call site sends requests, and its only caller checks them first."""
     sources = [path.read_text() for path in Path(kschedctl.live.__file__).parent.glob("*.py")]
     calls = [source.split(".request(", 1)[1].lstrip() for source in sources if ".request(" in source]
     assert len(calls) == 1
-    assert calls[0].startswith('"GET"')
-    for word in ("POST", "PUT", "PATCH", "DELETE", "call_api", "urlopen", "CoreV1Api", "dynamic"):
+    before_sending, _ = inspect.getsource(kschedctl.live.Connection).split("self._send(")
+    assert "check_request(method, path, query)" in before_sending.rpartition("def ")[2]
+    for word in ("DELETE", "call_api", "urlopen", "CoreV1Api", "dynamic"):
         assert not any(word in source for source in sources), word

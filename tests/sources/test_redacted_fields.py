@@ -153,6 +153,7 @@ OPAQUE = {
         "NodeSpec": ("provider_id",),
         "NodeClaimStatus": ("provider_id",),
         "ContainerPort": ("name",),
+        "DataSource": ("api_group", "kind", "name"),
         "PodTemplateSpec": ("kschedctl_digest",),
         "Container": ("name",),
         "VpaContainerPolicy": ("container_name",),
