@@ -178,7 +178,7 @@ class ScaleUpRound:
         similar_groups = self._similar_groups(self._usable_candidates[option.group.name])
         classes = similar_groups[0].best_fit.schedulable_classes
         node_count = min(limit.cap_node_count(len(option.nodes), option.template) for limit in self._limits)
-        zone_counts, nodes = [Counter(group.nodes_per_zone) for group in similar_groups], []
+        zone_counts, nodes = [Counter(group.nodes_per_zone) for group in similar_groups], list[NewNode]()
         for pods, group_index in zip(
             option.nodes, balance_scale_up(node_count, [g.size for g in similar_groups]), strict=False
         ):

@@ -54,7 +54,7 @@ class ScaleDownRules:
 
         With `max_simulations`, the pods of only that many nodes are moved, and only if nothing else keeps them.
         """
-        results, simulation_count = [], 0
+        results, simulation_count = list[NodeScaleDown](), 0
         with self._cluster_autoscaler.own_view() if self._cluster_autoscaler else nullcontext():
             for node in nodes:
                 if (rules := self._rules_for(node)) is None:
