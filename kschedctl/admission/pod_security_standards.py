@@ -62,10 +62,10 @@ def security_violations(pod: Mapping[str, Any], security_level: str, *versions: 
 class _Policy:
     """One level and version of the standards, applied to a pod."""
 
-    def __init__(self, pod: Field, minor: int | None, *, is_restricted: bool) -> None:
+    def __init__(self, pod: Field, policy_version: int | None, *, is_restricted: bool) -> None:
         self._spec, self._annotations = pod["spec"], pod["metadata"]["annotations"].entries
         self._containers = [*self._spec["initContainers"].items, *self._spec["containers"].items]
-        self._minor, self._is_restricted = minor, is_restricted
+        self._policy_version, self._is_restricted = policy_version, is_restricted
         self._rules = self._names_since(_RULES_SINCE)
         self._allows_root = "user-namespace-exemption" in self._rules and self._spec["hostUsers"].is_false
         self._is_windows = "windows-exemption" in self._rules and self._spec["os"]["name"].text == "windows"
@@ -73,8 +73,8 @@ class _Policy:
     def _names_since(self, names_by_minor: Mapping[int, str]) -> set[str]:
         return {
             name
-            for minor, names in names_by_minor.items()
-            if self._minor is None or minor <= self._minor
+            for since, names in names_by_minor.items()
+            if self._policy_version is None or since <= self._policy_version
             for name in names.split()
         }
 

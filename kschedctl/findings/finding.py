@@ -45,6 +45,7 @@ class CheckResult(Struct, frozen=True):
         summary: A clause for the headline, in which `{}` stands for the objects. Notes usually have none.
         next_step: What to do about a finding that is not a note.
         is_mistake: Whether it is a mistake in the manifests, which strict mode should not offer to accept.
+        former_id: The id under which an earlier release reported it. Accepting that id accepts this one too.
     """
 
     id: str
@@ -54,6 +55,7 @@ class CheckResult(Struct, frozen=True):
     summary: str = ""
     next_step: str = ""
     is_mistake: bool = False
+    former_id: str = ""
 
     def finding(
         self,

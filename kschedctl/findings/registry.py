@@ -30,10 +30,13 @@ def register(
     next_step: str = "",
     *,
     is_mistake: bool = False,
+    former_id: str = "",
 ) -> CheckResult:
     """Define a check. See `CheckResult` for the arguments."""
     assert check_id not in _CHECKS, f"check {check_id} is registered twice"
-    check = _CHECKS[check_id] = CheckResult(check_id, stage, weight, description, summary, next_step, is_mistake)
+    check = _CHECKS[check_id] = CheckResult(
+        check_id, stage, weight, description, summary, next_step, is_mistake, former_id
+    )
     return check
 
 

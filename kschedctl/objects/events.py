@@ -41,7 +41,7 @@ class EventSeries(KubeObject, frozen=True):
     last_observed_time: str | None = None
 
 
-class Event(TopLevel, frozen=True):
+class CoreEvent(TopLevel, frozen=True):
     """v1 Event. Its message is untrusted text."""
 
     involved_object: InvolvedObject = InvolvedObject()

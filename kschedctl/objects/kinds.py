@@ -19,7 +19,7 @@ from kschedctl.objects import (
     workload_autoscalers,
 )
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
-from kschedctl.objects.events import Event
+from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -557,7 +557,7 @@ CUSTOM_RESOURCE_DEFINITIONS = Kind(
 """Not in `KINDS`, because a live read uses API discovery, which is far smaller and needs no permission."""
 
 EVENTS = Kind(
-    Event,
+    CoreEvent,
     "",
     "Event",
     "events",

@@ -70,7 +70,7 @@ def caveat_of(finding: Finding, allowed_caveat_ids: Collection[str] = ()) -> Cav
         message=finding.message,
         may_change_answer=not is_note,
         weight=finding.weight.value,
-        accepted=finding.check.id in allowed_caveat_ids,
+        accepted=finding.check.id in allowed_caveat_ids or finding.check.former_id in allowed_caveat_ids,
         stage=finding.check.stage.value,
         objects=[
             NamedObject(kind=kind, namespace=namespace or None, name=name) for kind, namespace, name in finding.objects

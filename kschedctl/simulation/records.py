@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.objects.apps import Deployment, ReplicaSet
-from kschedctl.objects.events import Event
+from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.kinds import KIND_BY_TYPE, object_key
 from kschedctl.objects.meta import TimedCondition, TopLevel
 from kschedctl.objects.pod import Pod
@@ -134,9 +134,9 @@ class Records:
         return (self.age(*timestamps) or 0) > seconds
 
     @cached_property
-    def _events_by_subject(self) -> dict[WorkloadKey, list[Event]]:
-        events_by_subject: dict[WorkloadKey, list[Event]] = {}
-        events = [obj for obj in self.objects if type(obj) is Event]
+    def _events_by_subject(self) -> dict[WorkloadKey, list[CoreEvent]]:
+        events_by_subject: dict[WorkloadKey, list[CoreEvent]] = {}
+        events = [obj for obj in self.objects if type(obj) is CoreEvent]
         for event in sorted(events, key=lambda event: -(epoch_seconds(event.last_seen) or 0)):
             if not self.is_older(MAX_AGE, event.last_seen):
                 involved = event.involved_object
@@ -303,7 +303,7 @@ def pvc_names(pod: Pod) -> Iterator[str]:
             yield f"{pod.name}-{volume.name}"
 
 
-def _event_record(subject: WorkloadKey, event: Event) -> Record:
+def _event_record(subject: WorkloadKey, event: CoreEvent) -> Record:
     return _record(subject, event.reason, event.message, event.component, event.last_seen, event.type != "Normal")
 
 

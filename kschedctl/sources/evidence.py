@@ -12,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
-from kschedctl.objects.events import ROUTINE_REASONS, Event
+from kschedctl.objects.events import ROUTINE_REASONS, CoreEvent
 from kschedctl.objects.extensions import CustomResourceDefinition
 from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, kind_of
 from kschedctl.objects.meta import ObjectMeta, TopLevel
@@ -56,7 +56,7 @@ class _Managed(msgspec.Struct):
     metadata: _Metadata
 
 
-_EVENT_DECODER: Final = msgspec.json.Decoder(Event)
+_EVENT_DECODER: Final = msgspec.json.Decoder(CoreEvent)
 _CRD_DECODER: Final = msgspec.json.Decoder(CustomResourceDefinition)
 _MANAGED_DECODER: Final = msgspec.json.Decoder(_Managed)
 
@@ -70,7 +70,7 @@ class Evidence:
     """The CRDs, and the latest Event for each object, reason and reporting component."""
 
     def __init__(self) -> None:
-        self._events: dict[tuple[object, ...], Event] = {}
+        self._events: dict[tuple[object, ...], CoreEvent] = {}
         self._definitions: dict[str, CustomResourceDefinition] = {}
 
     @property
@@ -98,7 +98,7 @@ class Evidence:
                 definition, api_version=_CRD[0], kind=_CRD[1], metadata=metadata
             )
 
-    def _add_event(self, event: Event) -> None:
+    def _add_event(self, event: CoreEvent) -> None:
         involved = event.involved_object
         if event.reason in _ROUTINE or not (event.name and event.reason and involved.name):
             return
@@ -129,7 +129,7 @@ def _decode(source: Mapping[str, Any] | msgspec.Raw | memoryview, decoder: msgsp
 
 def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
     """Drop the Events of pods that are healthy or deleted, and of kinds that neither are read nor own what is read."""
-    if not any(type(obj) is Event for obj in objects):
+    if not any(type(obj) is CoreEvent for obj in objects):
         return list(objects)
     owner_kinds = {owner.kind for obj in objects for owner in obj.metadata.owner_references}
     failing_pods = {(obj.namespace, obj.name) for obj in objects if type(obj) is Pod and not _is_healthy(obj)}
@@ -137,13 +137,13 @@ def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
         {KIND_BY_TYPE[type_].kind for type_ in set(map(type, objects))} | owner_kinds | {"NodeClaim", "ConfigMap"}
     )
 
-    def is_relevant(event: Event) -> bool:
+    def is_relevant(event: CoreEvent) -> bool:
         involved = event.involved_object
         if involved.kind == "Pod":
             return (involved.namespace or event.namespace, involved.name) in failing_pods
         return (involved.kind in read_kinds and involved.kind != "Service") or event.reason == "FailedCreate"
 
-    return [obj for obj in objects if type(obj) is not Event or is_relevant(obj)]
+    return [obj for obj in objects if type(obj) is not CoreEvent or is_relevant(obj)]
 
 
 def _is_healthy(pod: Pod) -> bool:
@@ -158,7 +158,7 @@ def latest_time(objects: Iterable[TopLevel]) -> str:
         times.add(obj.metadata.creation_timestamp)
         if isinstance(obj, Pod):
             times.add(obj.status.start_time)
-        elif isinstance(obj, Event):
+        elif isinstance(obj, CoreEvent):
             times.add(obj.last_seen)
         else:
             for condition in getattr(getattr(obj, "status", None), "conditions", ()):

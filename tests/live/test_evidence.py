@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl.objects.events import Event
+from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.extensions import CustomResourceDefinition
 from tests.sources.test_dumps import DB
 from tests.sources.test_evidence import event, of_type
@@ -16,7 +16,7 @@ EVENTS = "/api/v1/events"
 def test_events_are_listed_once_with_a_field_selector(admin, server):
     server.always(PODS, items("Pod", DB))
     server.always(EVENTS, items("Event", event("old"), event("new", time="2026-03-01T09:30:00Z"), {"count": "x"}))
-    assert [kept.name for kept in of_type(Event, take(admin).objects)] == ["new"]
+    assert [kept.name for kept in of_type(CoreEvent, take(admin).objects)] == ["new"]
     (query,) = server.paths(EVENTS)
     assert "reason!=Pulled" in query["fieldSelector"].split(",")
 

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.events import Event
+from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.extensions import CustomResourceDefinition, ValidatingWebhookConfiguration
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
@@ -91,7 +91,7 @@ EVENT_LIST = list_of(untyped(event()), untyped(event("routine", "Pulled")), kind
     ],
 )
 def test_events_are_read_from_every_dump(files):
-    (read,) = of_type(Event, load([written(files)]).objects)
+    (read,) = of_type(CoreEvent, load([written(files)]).objects)
     assert (read.involved_object.name, read.reason, read.message) == ("db", "FailedMount", "private text")
 
 
@@ -136,7 +136,7 @@ def test_latest_event_per_object_reason_and_component_is_kept(name):
         "series": {"count": 9, "lastObservedTime": "2026-03-01T09:30:00.000001Z"},
     }
     other_component = event("other", source={"component": "karpenter"})
-    events = of_type(Event, loaded(event("old"), new_api, event("old"), other_component, name=name).objects)
+    events = of_type(CoreEvent, loaded(event("old"), new_api, event("old"), other_component, name=name).objects)
     assert [(read.name, len(read.message)) for read in events] == [("series", MAX_MESSAGE_LENGTH), ("other", 12)]
 
 
@@ -149,7 +149,7 @@ def test_malformed_evidence_is_ignored_without_a_note():
 def test_snapshot_keeps_only_the_events_of_failing_pods():
     healthy = DB | {"metadata": {"name": "ok", "namespace": "shop"}, "status": {"phase": "Running"}}
     objects = [DB, healthy, event(), event("b", about="ok"), event("c", about="deleted")]
-    assert [kept.name for kept in of_type(Event, to_snapshot(loaded(*objects), []).objects)] == ["e"]
+    assert [kept.name for kept in of_type(CoreEvent, to_snapshot(loaded(*objects), []).objects)] == ["e"]
 
 
 def test_redaction_removes_the_text_but_keeps_the_link_to_the_object():
@@ -157,7 +157,7 @@ def test_redaction_removes_the_text_but_keeps_the_link_to_the_object():
     save_snapshot(snapshot, "redacted.json")
     assert not [word for word in ("private", "shop") if word in Path("redacted.json").read_text()]
     objects = load(["redacted.json"]).objects
-    (pod,), (kept,) = of_type(Pod, objects), of_type(Event, objects)
+    (pod,), (kept,) = of_type(Pod, objects), of_type(CoreEvent, objects)
     assert (kept.involved_object.namespace, kept.involved_object.name) == (pod.namespace, pod.name)
     assert of_type(ValidatingWebhookConfiguration, objects)[0].webhooks[0].rules[0].resources == ("pods/eviction",)
 

@@ -17,7 +17,7 @@ from kschedctl.findings.subjects import (
 )
 from kschedctl.objects.apps import Job
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.events import Event
+from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
@@ -107,7 +107,7 @@ def _is_sign_of_failure(obj: TopLevel) -> bool:
     if type(obj) is Pod:
         return obj.status.phase in ("Pending", "Failed")
     conditions = getattr(getattr(obj, "status", None), "conditions", ())
-    return type(obj) is Event or any(condition.type == "ReplicaFailure" for condition in conditions)
+    return type(obj) is CoreEvent or any(condition.type == "ReplicaFailure" for condition in conditions)
 
 
 @runs_on(SinglePod)

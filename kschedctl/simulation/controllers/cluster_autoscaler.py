@@ -14,7 +14,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.configuration import load_configuration
 from kschedctl.scheduler.framework.runtime import Framework
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.controllers.node_autoscalers import MAX_NEW_NODES, BootOrder, boot_order
+from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES, BootOrder, boot_order
 from kschedctl.simulation.informer import Informer
 from kschedctl.simulation.nodes import copy_annotated_daemon_pods, launch_nodes
 from kschedctl.simulation.tracked_pod import TrackedPod

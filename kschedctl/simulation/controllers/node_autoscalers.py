@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from enum import Enum
 from typing import Final
 
 from msgspec.structs import replace
@@ -19,6 +18,7 @@ from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import outage_reason
 from kschedctl.simulation.controllers.controller import Controller
+from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES, MAX_RETRIES, BootOrder, boot_order
 from kschedctl.simulation.nodes import launch_nodes
 from kschedctl.simulation.store import Key
 from kschedctl.simulation.tracked_pod import TrackedPod
@@ -27,14 +27,10 @@ from kschedctl.workloads.controllers import is_daemon_set_pod
 ScaleUpPass = Callable[[ApiState, Sequence[TrackedPod]], ScaleUp]
 """One pass of an autoscaler over unschedulable pods. It must leave the world unchanged."""
 
-MAX_NEW_NODES: Final = 5000
-"""The most nodes that one simulation adds. Kubernetes supports no larger cluster."""
 _SAFE_VOLUME_COUNT: Final = 8
 """More volumes than this on one node make an unknown attachment limit worth a caveat."""
 _MAX_FUTILE_PASSES: Final = 3
 _MAX_PROVISION_MINUTES: Final = 15
-_MAX_RETRIES: Final = 2000
-"""How many retries of pending pods to spend on nodes that become ready at different times."""
 _REASON_ORDER: Final = (
     NoScaleUpCode.LIMIT,
     NoScaleUpCode.UNKNOWN,
@@ -42,27 +38,6 @@ _REASON_ORDER: Final = (
     NoScaleUpCode.INCOMPATIBLE,
     NoScaleUpCode.IGNORED,
 )
-
-
-class BootOrder(Enum):
-    """When the nodes that Cluster Autoscaler orders become ready."""
-
-    INSTANT = 0
-    """Before its next round."""
-    STAGGERED = 1
-    """One by one, once a round orders no more."""
-    TOGETHER = 2
-    """All at once, once a round orders no more."""
-
-
-def boot_order(api_state: ApiState) -> BootOrder:
-    """Return how nodes boot in a world's order of events.
-
-    Each round with instant nodes makes the scheduler retry all pending pods. A scale-up that goes on for long
-    would outlast a real node's boot anyway, so its remaining nodes become ready together.
-    """
-    boot = BootOrder(api_state.order.seed % len(BootOrder))
-    return BootOrder.TOGETHER if boot is BootOrder.INSTANT and api_state.scale_up.waited_pods > _MAX_RETRIES else boot
 
 
 def detected_autoscalers(api_state: ApiState) -> dict[AutoscalerName, ScaleUpPass]:
@@ -187,7 +162,7 @@ def _boot_batches(api_state: ApiState, nodes: list[NewNode], pending_count: int)
     if nodes[0].autoscaler is AutoscalerName.KARPENTER or boot_order(api_state) is not BootOrder.STAGGERED:
         return [nodes]
     indexes = api_state.order.shuffled(range(len(nodes)), name=lambda index: index)
-    step_count = min(len(nodes), 2 + _MAX_RETRIES // pending_count)
+    step_count = min(len(nodes), 2 + MAX_RETRIES // pending_count)
     return [[nodes[index] for index in indexes[step::step_count]] for step in range(step_count)]
 
 

@@ -14,7 +14,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.bulk.fill_cluster import FillResult, PodSupply
-from kschedctl.simulation.controllers.node_autoscalers import MAX_NEW_NODES
+from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES
 from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.nodes import start_nodes
 from kschedctl.simulation.session import Session
