@@ -210,7 +210,7 @@ class StuckWorkloads:
         return overview_document(entries, summary, lead_lines, not has_details)
 
     def _entries(self, outcomes: Sequence[PodOutcome]) -> list[ShortWorkload]:
-        entries = []
+        entries: list[ShortWorkload] = []
         for request, outcome in zip(self.pending, outcomes, strict=True):
             assert isinstance(request.pod, PodRecord)
             pods = [pod.pod.source for pod in (request.pod, *request.equivalent_pods) if pod.pod.source is not None]
@@ -224,5 +224,5 @@ class StuckWorkloads:
         workload = self._records.store.workload_of(pod)
         record = next(iter(self._records.of_unbound_pod(pod)), None)
         return ShortWorkload.of_pod(
-            pod, outcome, workload, self._pod_counts(workload), record and record_report(record)
+            pod, outcome, workload, self._pod_counts(workload), record_report(record) if record else None
         )

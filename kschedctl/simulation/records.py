@@ -220,7 +220,9 @@ class Records:
     def owner(self, obj: TopLevel) -> Workload | None:
         """Return the workload that controls an object, if it is in the input."""
         reference = obj.metadata.controller
-        return reference and self.store.ownership.workload(WorkloadKey(reference.kind, obj.namespace, reference.name))
+        if reference is None:
+            return None
+        return self.store.ownership.workload(WorkloadKey(reference.kind, obj.namespace, reference.name))
 
     @cached_property
     def workloads(self) -> list[Workload]:

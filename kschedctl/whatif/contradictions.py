@@ -273,7 +273,7 @@ class Contradictions:
         for pod in self._pending_pods:
             events = () if pod.spec.node_name else self.records.of_unbound_pod(pod)
             record = next((event for event in events if event.reason in _DECLINED_SCALE_UPS), None)
-            pod_record = record and self._present.find(pod.namespace, pod.name)
+            pod_record = self._present.find(pod.namespace, pod.name) if record else None
             if record is None or pod_record is None or pod_record.pod_class.index in simulated_classes:
                 continue
             simulated_classes.add(pod_record.pod_class.index)

@@ -282,7 +282,7 @@ def _unready_earlier_replica(records: Records, stateful_set: StatefulSet, pods: 
 
 def _suspended_job(records: Records, job: Job) -> Shortfall | None:
     condition = records.condition(job, "Suspended")
-    age = records.age(job.metadata.creation_timestamp, condition and condition.time)
+    age = records.age(job.metadata.creation_timestamp, condition.time if condition else None)
     if age is not None and age <= RETRY_GRACE and records.taken_at is not None:
         return None
     # The Job controller's own Event only repeats the spec. Another component's may say what the Job waits for.
@@ -308,7 +308,7 @@ def _jobs_of(records: Records, owner: WorkloadKey) -> list[Job]:
 
 def _owner_key(job: Job) -> WorkloadKey | None:
     reference = job.metadata.controller
-    return reference and WorkloadKey(reference.kind, job.namespace, reference.name)
+    return WorkloadKey(reference.kind, job.namespace, reference.name) if reference else None
 
 
 def _has_later_run(records: Records, job: Job) -> bool:
