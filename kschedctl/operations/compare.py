@@ -161,7 +161,8 @@ def _inspector_for_pods(
         scheduler = Scheduler(session.scheduler.configuration, detailed_options, session.scheduler.transport)
 
         def inspect_decision(decision: Decision) -> Explanation | None:
-            if decision.pod.full_name not in moved_pod_names:
+            # A replacement has a suffix, but is reported under the name of the pod that it replaces.
+            if moved_pod_names.isdisjoint((decision.pod.full_name, decision.pod.full_name.rpartition("-")[0])):
                 return None
             cluster = session.cluster
             undo_mark = cluster.mark()

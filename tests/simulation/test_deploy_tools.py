@@ -289,6 +289,12 @@ def test_resource_is_unknown_unless_its_rendered_objects_are_in_the_input(ask, r
     assert caveats(report) == ([] if is_rendered else ["not-rendered"])
 
 
+def test_accepting_the_id_of_earlier_releases_accepts_an_unrendered_resource(ask):
+    files = {"cluster": CLUSTER, "chart": [bundle(*HELM_RELEASE), web()]}
+    report = ask(f"{SIMULATE} --allow-caveat kinds-not-evaluated", **files)[1]
+    assert [caveat["accepted"] for caveat in report["findings"] if caveat["code"] == "not-rendered"] == [True]
+
+
 @pytest.mark.parametrize(("spec", "expected"), [({}, []), ({"patches": [{}]}, ["not-rendered"])])
 def test_files_of_its_directory_render_a_kustomization_without_patches(ask, tmp_path, spec, expected):
     (tmp_path / "apps/shop").mkdir(parents=True)

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from kschedctl.autoscaling.cluster_autoscaler import scale_up
-from kschedctl.simulation.controllers import node_autoscalers
+from kschedctl.simulation.controllers import node_boot
 from kschedctl.sources.snapshot import API_VERSION, KIND
 from tests.autoscaling.cluster_autoscaler.clusters import (
     EKS_POOL,
@@ -312,7 +312,7 @@ def test_spare_nodes_do_not_change_what_many_rounds_order(ask, monkeypatch, seed
     agent = workload("DaemonSet", "agent", None, cpu="500m")
     cluster = [*(member(f"n{zone}", zone, zone) for zone in "abc"), status(*groups), agent]
     release = [workload("Deployment", "web", random.randint(25, 35), cpu=random.choice(["1", "2"]), pod=spread(ZONE))]
-    monkeypatch.setattr(node_autoscalers, "_MAX_RETRIES", -1)  # nodes boot together from the first round
+    monkeypatch.setattr(node_boot, "MAX_RETRIES", -1)  # nodes boot together from the first round
     reports = []
     for rounds in (0, 1000):
         monkeypatch.setattr(scale_up, "_ROUNDS_WITHOUT_SPARE_NODES", rounds)
