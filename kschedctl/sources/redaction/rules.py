@@ -91,7 +91,7 @@ def _redact_owner(owner: m.OwnerReference, redaction_scope: RedactionScope) -> m
     return replace(owner, name=name, uid=uid(owner.uid, redaction_scope))
 
 
-def _redact_event(event: events.Event, redaction_scope: RedactionScope) -> events.Event:
+def _redact_event(event: events.CoreEvent, redaction_scope: RedactionScope) -> events.Event:
     involved, component = event.involved_object, event.component
     kind = kind_of(involved.api_version, involved.kind)
     namespace = "" if kind and not kind.namespaced else involved.namespace or redaction_scope.namespace
@@ -296,7 +296,7 @@ RULES: Final[dict[type, Rule]] = {
     m.NodeSelectorTerm: _node_selector_term,
     m.Condition: lambda condition, _: replace(condition, message=""),
     m.TimedCondition: lambda condition, _: replace(condition, message=""),
-    events.Event: _redact_event,
+    events.CoreEvent: _redact_event,
     extensions.Webhook: lambda webhook, redaction_scope: replace(
         webhook, name=webhook.name if is_catch_all(webhook.name) else redaction_scope.names.text(webhook.name)
     ),
