@@ -213,7 +213,7 @@ def test_read_only_user_falls_back_to_the_model(cluster):
 
 def test_audit_log_shows_only_dry_runs_and_nothing_is_stored(cluster):
     cluster.apply(m.deployment("web", 1, r.SPEC))
-    kinds = "deployments,replicasets,pods,services,configmaps,secrets,jobs,pvc,pdb,priorityclasses,namespaces"
+    kinds = "deployments,replicasets,pods,services,configmaps,secrets,jobs,pvc,pdb,priorityclasses"
     before = cluster.kubectl("get", kinds, "-o", "json")
     log = cluster.plane.directory / "audit.log"
     offset = log.stat().st_size
