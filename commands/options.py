@@ -278,7 +278,7 @@ class SchedulerOptions(Struct, frozen=True):
             min=1,
             max=1000,
             help="Simulate a tight release, drain or failure in this many orders of events. 1 turns the repeats off. "
-            "Defaults to 10, or to fewer for a large simulation.",
+            "Defaults to 10, to 30 if pods are preempted, and to fewer for a large simulation.",
             show_default=False,
         ),
     ] = None

@@ -23,6 +23,8 @@ from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 
 DEFAULT_ORDERS: Final = 10
+_ORDERS_WITH_PREEMPTION: Final = 30
+"""Victims and their replacements multiply the possible courses, so that a failure can be rare."""
 ENOUGH_SLACK: Final = 5
 """The `SlackMeter.slack` from which a success is not repeated."""
 _MIN_ORDERS: Final = 3
@@ -141,7 +143,8 @@ def compare_orders(
     if not (can_repeat(session, options, spec) and is_worth_repeating(first, passes=not first_attempt.problem)):
         return None
     affordable_runs = _affordable_runs(first, session)
-    count = options.orders or min(DEFAULT_ORDERS, max(_MIN_ORDERS, 1 + affordable_runs))
+    wanted_count = _ORDERS_WITH_PREEMPTION if first.evictions else DEFAULT_ORDERS
+    count = options.orders or min(wanted_count, max(_MIN_ORDERS, 1 + affordable_runs))
     orders = [spec.order, *(EventOrder(abs(options.seed) + number) for number in range(1, count))]
     success, failure = (None, first_attempt) if first_attempt.problem else (first, None)
     failed_orders = [spec.order] if failure else []
