@@ -47,7 +47,7 @@ app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_com
 
 EXAMPLES = """
 kschedctl gate -f release/ -c prod.json.gz
-kschedctl gate -f release/ --base main/release/ -c prod.json.gz -o markdown
+kschedctl gate -f release/ --base main/ -c prod.json.gz -o markdown
 kschedctl gate scenarios/*.yaml -f release/ --output-file junit=gate.xml
 helm template shop | kschedctl gate scenario.yaml -f -
 """

@@ -161,7 +161,9 @@ def test_sweep_counts_all_replicas(run):
 def test_compare_counts_all_replicas(run, workload, change, code, more):
     Path("w.json").write_text(json.dumps(workload))
     Path("cluster.json").write_text(json.dumps(node("n1", pods="8")))
-    result = run_bounded(run, "compare", "w.json", "-c", "cluster.json", *change, "-o", "json")
+    # The API server limits the parallelism of an Indexed Job to 100,000.
+    accepted = ("--allow-caveat", "apply-rejected") if "completionMode" in workload["spec"] else ()
+    result = run_bounded(run, "compare", "w.json", "-c", "cluster.json", *change, *accepted, "-o", "json")
     assert result.code == code
     if code == 0:
         first, second = json.loads(result.out)["sides"]

@@ -91,7 +91,7 @@ def _redact_owner(owner: m.OwnerReference, redaction_scope: RedactionScope) -> m
     return replace(owner, name=name, uid=uid(owner.uid, redaction_scope))
 
 
-def _redact_event(event: events.CoreEvent, redaction_scope: RedactionScope) -> events.Event:
+def _redact_event(event: events.CoreEvent, redaction_scope: RedactionScope) -> events.CoreEvent:
     involved, component = event.involved_object, event.component
     kind = kind_of(involved.api_version, involved.kind)
     namespace = "" if kind and not kind.namespaced else involved.namespace or redaction_scope.namespace
