@@ -219,7 +219,7 @@ class ClusterAutoscalerRules:
         return parse_start_time(pod.metadata.deletion_timestamp) + seconds * 10**9 < self._snapshot_time
 
     def simulate_removal(self, node: Node) -> Removal:
-        """Move a node's pods to the other nodes, largest first, inside `own_view` (upstream RemovalSimulator)."""
+        """Move a node's pods to the other nodes, inside `own_view` (upstream RemovalSimulator)."""
         trial, cluster, row = self._trial, self._cluster, self._cluster.nodes.row_of[node.name]
         pods = [cluster.pods.records[index] for index in cluster.usage.pods[row]]
         pods_to_move = [
@@ -236,6 +236,13 @@ class ClusterAutoscalerRules:
                 cluster.remove(pod.id)
             # The node stays in the model, empty and tainted, so it is still a topology domain.
             cluster.patch_nodes([with_taint(cluster.nodes.objects[row], _DELETION_TAINT)])
+            # Upstream takes the pods in any order and tries again in each round, so one order that works is enough.
+            with trial.fork():
+                if all(trial.place_anywhere(pod, except_row=row) for pod in pods_to_move):
+                    return Removal()
+            with trial.fork():
+                if all(trial.place_anywhere(pod, in_turns=True, except_row=row) for pod in reversed(pods_to_move)):
+                    return Removal()
             for pod in pods_to_move:
                 if not trial.place_anywhere(pod, except_row=row):
                     pod_names_by_cause.setdefault(self._commonest_rejection(pod, row), []).append(pod.full_name)
