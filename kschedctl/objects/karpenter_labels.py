@@ -80,5 +80,5 @@ def requirement_problem(label_key: str, operator: str, values: Sequence[str]) ->
         return "values", f"unsupported value; use one of {', '.join(CAPACITY_TYPES)}"
     integer_bound = parse_int(values[0]) if len(values) == 1 else None
     if operator in BOUND_OPERATORS and (integer_bound is None or integer_bound < 0):
-        return "values", f"operator {operator} requires one non-negative integer"
+        return "values", f"must be one non-negative integer for operator {operator}"
     return None

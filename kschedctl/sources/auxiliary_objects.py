@@ -63,7 +63,7 @@ def malformed_note(raw_object: Any, kind: Kind, error: SchemaMismatchError) -> N
     name = "/".join(name_part for name_part in name_parts if isinstance(name_part, str)) or "without a name"
     first_mismatch = error.mismatches[0]
     rule = first_mismatch.message.partition(", got ")[0]
-    if not rule.startswith(("expected ", "must ", "missing;", "unsupported value;")):
+    if not rule.startswith(("expected ", "must ", "missing;", "unsupported value;", "restricted label;", "set both ")):
         rule = "invalid value; pass the object with -f to see why"
     return Note(code=OBJECT_MALFORMED, text=f"ignored {kind.kind} {name}: {path_text(first_mismatch.path)}: {rule}")
 

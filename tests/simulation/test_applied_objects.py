@@ -86,6 +86,8 @@ def test_pods_without_a_controller_do_not_add_to_the_scale_of_a_pdb(ask, rule, c
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "Job"])
 def test_capacity_honors_node_name_in_a_template(ask, kind):
     pinned = workload(kind, "w", pod={"nodeName": "a"} | ({"restartPolicy": "Never"} if kind == "Job" else {}))
+    if kind == "Job":
+        del pinned["spec"]["selector"]  # the API server generates it
     assert ask("capacity m.json -c c.json --target 4", c=NODES, m=pinned)[0] == 0
     assert ask("capacity m.json -c c.json --target 5")[0] == 1
 

@@ -59,6 +59,7 @@ _DROPPED_ANNOTATIONS: Final = (
     *MACHINE_ANNOTATIONS,
 )
 _PUBLIC_COMPONENTS: Final = ("kubelet", "cluster-autoscaler", "karpenter", "kueue-admission")
+_PUBLIC_JOB_MANAGERS: Final = ("", "kubernetes.io/job-controller", "kueue.x-k8s.io/multikueue")
 _COMPARISONS: Final = ("Gt", "Lt")
 _DEFAULT_POOL: Final = "rbd"
 _TIME: Final = re.compile(r"[0-9TZ:.+-]*")
@@ -278,6 +279,12 @@ def _pod_template(template: p.PodTemplateSpec, redaction_scope: RedactionScope) 
     return _clear_template_identity(replace(template, kschedctl_digest=""), redaction_scope)
 
 
+def _job(spec: apps.JobSpec, redaction_scope: RedactionScope) -> apps.JobSpec:
+    if spec.managed_by in _PUBLIC_JOB_MANAGERS:
+        return spec
+    return replace(spec, managed_by=redaction_scope.names.text(spec.managed_by))
+
+
 def _stateful_set(spec: apps.StatefulSetSpec, redaction_scope: RedactionScope) -> apps.StatefulSetSpec:
     """Replace the name of a claim template like that of a volume, because it becomes one."""
     claims = tuple(
@@ -334,6 +341,7 @@ RULES: Final[dict[type, Rule]] = {
         spec, selector=None if spec.selector is None else labels(spec.selector, redaction_scope)
     ),
     apps.StatefulSetSpec: _stateful_set,
+    apps.JobSpec: _job,
     p.PodTemplateSpec: _pod_template,
     apps.JobTemplateSpec: _clear_template_identity,
     dra.ResourceClaimTemplateSpec: _clear_template_identity,
