@@ -19,12 +19,13 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.orders import OrderComparison, attempts
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.scale_up.pool_limits import RaisedLimit, raise_limits, with_limits
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 
-_MAX_NEW_NODES: Final = 4
+_MAX_COPIES: Final = 3
 
 
 class _Candidate(Struct, frozen=True):
@@ -112,18 +113,19 @@ def _more_nodes(
     _: SchedulingOptions,
     spec: SimulationSpec,
 ) -> Iterator[_Candidate]:
-    """Copy a node that the failing pods use when they do fit."""
-    workloads = {tracked_pod.workload for tracked_pod in failure.unscheduled}
-    nodes = (
-        tracked_pod.node
-        for tracked_pod in comparison.success.tasks
-        if tracked_pod.node and tracked_pod.workload in workloads
-    )
-    if (node := next((name for name in nodes if failure.api_state.loaded.find(Node, name)), None)) is None:
+    """Copy a node that the failing pods use when they do fit, or one in each zone, as spread constraints need."""
+    workloads, success = {tracked_pod.workload for tracked_pod in failure.unscheduled}, comparison.success
+    launched = {new_node.node.name for new_node in success.api_state.scale_up.nodes}
+    node_by_zone: dict[str | None, str] = {}
+    for tracked_pod in sorted(success.tasks, key=lambda tracked_pod: tracked_pod.workload not in workloads):
+        if (node := success.api_state.find(Node, tracked_pod.node or "")) and node.name not in launched:
+            node_by_zone.setdefault(node.metadata.first_label(ZONE_KEYS), node.name)
+    if not (workloads and (nodes := list(node_by_zone.values()))):
         return
-    for count in range(1, _MAX_NEW_NODES + 1):
-        yield _Candidate(
-            f"add {plural(count, 'node')} like {node}",
-            session,
-            replace(spec, changes=[AddNode(count, node), *spec.changes]),
-        )
+    # A node may be one that a change adds, such as those of a plan.
+    position = max((i + 1 for i, change in enumerate(spec.changes) if isinstance(change, AddNode)), default=0)
+    additions = {(count, tuple(names)) for names in (nodes[:1], nodes) for count in range(1, _MAX_COPIES + 1)}
+    for count, names in sorted(additions, key=lambda addition: (addition[0] * len(addition[1]), len(addition[1]))):
+        changes = [*spec.changes[:position], *(AddNode(count, name) for name in names), *spec.changes[position:]]
+        like_text = names[0] if len(names) == 1 else f"each of {format_names(names, len(names))}"
+        yield _Candidate(f"add {plural(count, 'node')} like {like_text}", session, replace(spec, changes=changes))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from hashlib import blake2b
 from typing import TypeVar
 
 from msgspec import Struct
@@ -27,6 +26,8 @@ class EventOrder(Struct, frozen=True):
         """Return a sort key that breaks a tie. In the order of the input, all ranks are 0."""
         if not self.seed:
             return 0
+        from hashlib import blake2b  # slow to import, and most commands use one order
+
         return int.from_bytes(blake2b(repr((self.seed, *names)).encode(), digest_size=7).digest())
 
     def shuffled(self, items: Iterable[_T], name: Callable[[_T], object]) -> list[_T]:

@@ -157,9 +157,7 @@ def test_spread_check_fails_for_pods_on_nodes_without_the_label(labels, message)
 def test_schedulable_manifests_check_fails_without_manifests():
     (check,) = check_expectations(Expectations(schedulable="manifests"), run([node("n1"), pod("waiting")]))
 
-    assert [finding.message for finding in check.findings] == [
-        "the scenario has no manifests with pods; pass a workload or pod with -f"
-    ]
+    assert [finding.message for finding in check.findings] == ["the scenario has no manifests; pass them with -f"]
 
 
 def test_workload_with_zero_replicas_is_schedulable():

@@ -33,8 +33,7 @@ CASES = [
     if path.is_dir()
 ]
 BY_CHANCE: Final = {
-    "1.36 ds_surge": "which node gets its new daemon first, of which only some have room",
-    "1.37 ds_surge": "the same",
+    "1.37 ds_surge": "which node gets its new daemon first, of which only some have room",
     "1.37 drain_job": "how many pods of the job had ended; it differs from run to run",
     "1.37 preempt_scale": "which of equal nodes a preemptor chooses",
 }
