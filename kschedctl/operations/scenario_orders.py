@@ -23,10 +23,12 @@ def repeat_scenario(
     manifest_set: ManifestSet,
     first: SimulationResult,
     outcomes: Sequence[ExpectationResult],
+    *,
+    is_one_of_many: bool = False,
 ) -> Iterator[RepeatedQuestion]:
     """Repeat the release, and the drains and failures that the cluster came through narrowly.
 
-    `first` and `outcomes` are the results in the order of the input.
+    `first` and `outcomes` are the results in the order of the input. See `Question` for `is_one_of_many`.
     """
     session, options = inputs.base_session, inputs.options
     # Expectations that run many trials or a search would take too long to repeat as a whole.
@@ -52,9 +54,15 @@ def repeat_scenario(
         return next((message for key, message in result_violations.items() if key not in tolerated), "")
 
     if passes or first_violations:
-        yield repeat_question(Question(problem=problem), session, options, first.spec, first)
+        yield repeat_question(
+            Question(problem=problem, is_one_of_many=is_one_of_many), session, options, first.spec, first
+        )
     for outcome in outcomes if passes else ():
         for question in outcome.tight_trials:
-            yield (repeats := repeat_question(question, session, options, inputs.spec))
+            yield (
+                repeats := repeat_question(
+                    replace(question, is_one_of_many=is_one_of_many), session, options, inputs.spec
+                )
+            )
             if repeats.comparison is not None:
                 break

@@ -127,7 +127,9 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
     prepared_simulation = PreparedSimulation(cluster, trial.question, manifest_set)
     settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=trial.expectations.evicts_pods))
     scenario = CheckedScenario(cluster.input, simulation_result, trial.expectations, check_results)
-    repeats = repeat_scenario(scenario_inputs, trial.expectations, manifest_set, simulation_result, check_results)
+    repeats = repeat_scenario(
+        scenario_inputs, trial.expectations, manifest_set, simulation_result, check_results, is_one_of_many=True
+    )
     caveats = prepared_simulation.checked(settled_cluster, scenario, *repeats).cluster.caveats
     blocking_messages = [caveat.message for caveat in caveats if caveat.blocks]
     meets_expectations = all(check_result.passed for check_result in check_results)

@@ -48,11 +48,13 @@ class Question(Struct, frozen=True):
         run: Simulates it.
         problem: Describes why a result fails. Empty if it passes.
         title: Names it, if it is only a part of what the user asked.
+        is_one_of_many: Whether the command asks many such questions, so that each gets the fewest orders by default.
     """
 
     run: Callable[[Session, SchedulingOptions, SimulationSpec], SimulationResult] = simulate
     problem: Callable[[SimulationResult], str] = lambda result: describe_failure(result)
     title: str = ""
+    is_one_of_many: bool = False
 
 
 class Attempt(Struct, frozen=True):
@@ -142,7 +144,7 @@ def compare_orders(
     first_attempt = Attempt(spec.order, first, question.problem(first))
     if not (can_repeat(session, options, spec) and is_worth_repeating(first, passes=not first_attempt.problem)):
         return None
-    affordable_runs = _affordable_runs(first, session)
+    affordable_runs = 0 if question.is_one_of_many else _affordable_runs(first, session)
     wanted_count = _ORDERS_WITH_PREEMPTION if first.evictions else DEFAULT_ORDERS
     count = options.orders or min(wanted_count, max(_MIN_ORDERS, 1 + affordable_runs))
     orders = [spec.order, *(EventOrder(abs(options.seed) + number) for number in range(1, count))]

@@ -171,7 +171,10 @@ SCALED_DOWN = """\
 apiVersion: apps/v1
 kind: ReplicaSet
 metadata: {name: web, namespace: shop}
-spec: {replicas: 3, selector: {matchLabels: {app: web}}, template: {metadata: {labels: {app: web}}, spec: {}}}
+spec:
+  replicas: 3
+  selector: {matchLabels: {app: web}}
+  template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: web}]}}
 """
 
 

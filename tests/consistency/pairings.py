@@ -16,6 +16,9 @@ from .case import (
 from .queues import queued_job_in_any_command
 from .suggestions import suggestion_and_edit
 
+_ORDERS = ("--orders", "3")
+"""The default of a sweep. Other commands try more orders by default."""
+
 
 def _of_drain(result):
     """Ignore that the input has no PDBs: that matters to drain only if a pod is evicted, and never to --drain."""
@@ -67,15 +70,15 @@ class _Failure:
 
     def remove_node(self):
         target = self._target if self._scope == "nodes" else self._domain
-        return with_caveats(self._case.simulate("--remove-node", target))
+        return with_caveats(self._case.simulate("--remove-node", target, *_ORDERS))
 
     def fail_domain(self):
-        return with_caveats(self._case.simulate("--fail-domain", self._domain, "--fail-mode", self._mode))
+        return with_caveats(self._case.simulate("--fail-domain", self._domain, "--fail-mode", self._mode, *_ORDERS))
 
     def sweep(self):
         fields = {"cluster": ["cluster.json"], "failMode": self._mode, "ignorePending": True}
         path = self._case.write_own("Sweep", f"sweep-{self._mode}", axes=[self._axis], **fields)
-        return self._case.run("sweep", path, "--jobs", "1")
+        return self._case.run("sweep", path, "--jobs", "1", *_ORDERS)
 
     def sweep_trial(self):
         sweep = self.sweep()
