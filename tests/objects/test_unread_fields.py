@@ -7,6 +7,7 @@ import kubernetes.client
 import pytest
 from msgspec import inspect
 
+from kschedctl.objects import kueue
 from kschedctl.objects.kinds import KINDS, Kind
 from tests.sources.test_redacted_fields import struct_types
 
@@ -16,6 +17,8 @@ LIST = re.compile(r"list\[(\w+)\]", re.IGNORECASE)
 
 def models_of(kind: Kind) -> list[str]:
     """Return the client's model names for a kind, one per API version that the client has."""
+    if kind.type.__module__ == kueue.__name__:  # its Workload has the name of a built-in kind
+        return []
     names = [version.replace("v", "V", 1) + kind.kind for version in kind.versions]
     return [name for name in names if hasattr(kubernetes.client, name)]
 
@@ -73,7 +76,7 @@ def test_every_built_in_kind_has_a_kubernetes_client_model():
         struct.cls for k in KINDS for m in models_of(k) for struct, _ in pairs(inspect.type_info(k.type), m, set())
     }
     # The client has no models for custom resources.
-    assert {cls.__name__ for cls in set(UNREAD) - result} == {
+    assert {cls.__name__ for cls in set(UNREAD) - result if cls.__module__ != kueue.__name__} == {
         "KedaFallback",
         "VpaUpdatePolicy",
         "VpaStartupBoost",
