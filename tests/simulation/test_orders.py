@@ -184,6 +184,13 @@ def test_unchosen_fail_mode_is_unknown_only_if_the_modes_disagree(ask, command, 
     assert codes(ask(f"{command} -c c.json", c=spread_over_zones(nodeTaintsPolicy="Honor"))[1]) == set()
 
 
+@pytest.mark.parametrize(("zones", "expected"), [("abc", {"fail-mode-assumed"}), ("aabbcc", set())])
+def test_loss_of_a_node_depends_on_the_mode_if_it_is_the_last_of_its_zone(ask, zones, expected):
+    extra_nodes = [m.node(f"extra-{zone}", zone) for zone in "abc" if zones.count(zone) > 1]
+    files = {"c": [*spread_over_zones(), *extra_nodes], "s": scenario({"survives": {"nodes": 1}})}
+    assert codes(ask("gate s.json -c c.json", **files)[1]) == expected
+
+
 @pytest.mark.parametrize("command", ["drain old", "gate s.json"])
 @pytest.mark.parametrize(
     ("toleration", "may_return"),

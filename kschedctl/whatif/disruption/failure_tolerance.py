@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from functools import partial
 from itertools import combinations
@@ -135,12 +136,18 @@ class FailureTolerance(Struct, frozen=True):
         trial has displaced.
         """
         cluster = simulator.session.cluster
+        label_counts = Counter(label for node in simulator.api_state.nodes for label in node.metadata.labels.items())
         for failure_unit, count in ((FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)):
             nodes_by_domain, tried = _nodes_by_domain(simulator, failure_unit), set[object]()
             for failed in combinations(sorted(nodes_by_domain), count) if count else ():
                 nodes = tuple(node for domain in failed for node in nodes_by_domain[domain])
-                pods = (cluster.pods.records[i] for n in nodes for i in cluster.usage.pods[cluster.nodes.row_of[n]])
-                sensitive = {pod.pod_class.index for pod in pods if _may_depend_on_mode(simulator, pod)}
+                rows = [cluster.nodes.row_of[node] for node in nodes]
+                pods = (cluster.pods.records[pod_id] for row in rows for pod_id in cluster.usage.pods[row])
+                lost_labels = Counter(
+                    label for row in rows for label in cluster.nodes.objects[row].metadata.labels.items()
+                )
+                lost_domains = {label[0] for label, lost in lost_labels.items() if lost == label_counts[label]}
+                sensitive = {pod.pod_class.index for pod in pods if _may_depend_on_mode(simulator, pod, lost_domains)}
                 if not sensitive or (failure_unit is FailureUnit.NODES and sensitive <= tried):
                     continue
                 tried |= sensitive
@@ -259,8 +266,11 @@ def _nodes_by_domain(simulator: Simulator, failure_unit: FailureUnit) -> dict[st
     return nodes_by_domain
 
 
-def _may_depend_on_mode(simulator: Simulator, pod: PodRecord) -> bool:
-    """Return whether a pod that stays terminating, or a node that stays, can keep this pod from being replaced."""
+def _may_depend_on_mode(simulator: Simulator, pod: PodRecord, lost_domains: Container[str]) -> bool:
+    """Return whether a pod that stays terminating, or a node that stays, can keep this pod from being replaced.
+
+    `lost_domains` are the label keys of which the failed nodes have a value that no other node has.
+    """
     spec, controller = pod.pod_class.spec, pod.pod_class.controller
     if controller is None or controller.kind in ("DaemonSet", "Node"):
         return False
@@ -271,7 +281,10 @@ def _may_depend_on_mode(simulator: Simulator, pod: PodRecord) -> bool:
         or spec.pod_group
         or any(volume.persistent_volume_claim for volume in spec.volumes)
         or any(affinity and affinity.required for affinity in affinities)
-        or any(constraint.when_unsatisfiable == "DoNotSchedule" for constraint in spec.topology_spread_constraints)
+        or any(
+            c.when_unsatisfiable == "DoNotSchedule" and c.topology_key in lost_domains
+            for c in spec.topology_spread_constraints
+        )
         or simulator.session.autoscaling.enabled
     )
 

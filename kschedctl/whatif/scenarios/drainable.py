@@ -86,7 +86,8 @@ def check_drainable(
     for done_count, node_batch in enumerate(node_batches):
         observer.progress("drains", done_count, len(node_batches))
         with simulation_result.simulator.fork() as forked_simulator:
-            forked_simulator.measure_slack()
+            if simulation_result.spec.measures_slack:
+                forked_simulator.measure_slack()
             drain_result = DrainSimulation(
                 forked_simulator, simulation_result.spec, simulation_result.session, node_batch
             )

@@ -41,7 +41,10 @@ def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) 
     title = f"survives the loss of {loss_text} ({failure_tolerance.mode.assumption})"
     survived: list[FatalFailure] = []
     fatal_failures = failure_tolerance.fatal_failures(
-        context.result.simulator, context.observer, context.workers, survived.append
+        context.result.simulator,
+        context.observer,
+        context.workers,
+        survived.append if context.result.spec.measures_slack else None,
     )
     max_failures = context.max_findings
     failures = list(islice(fatal_failures, max_failures and max_failures + 1))

@@ -23,7 +23,7 @@ ROWS = {
     "explain": "explain pod.json -c cluster.yaml",
     "release": "simulate -f release.yaml -c cluster.json --rollout rolling",
     "drain": f"drain {ZONE}={LOST_ZONE} -c cluster.json",
-    "tight": "simulate -f release.yaml -c cluster.json --drain node.kubernetes.io/instance-type=m7i.2xlarge",
+    "tight": f"simulate -c cluster.json --fail-domain {ZONE}={LOST_ZONE} --fail-mode gone",
     "survives": "gate survives.json -c cluster.json",
     "drainable": "gate drainable.json -c cluster.json",
     "shrink": "plan --shrink -c cluster.json",
