@@ -12,7 +12,7 @@ from .clusters import FEATURES, FINDING_FEATURES, GeneratedCluster
 from .pairings import PAIRINGS
 
 # The higher seeds combine features in ways that are rare among the first few.
-SEEDS = [*range(16), 36, 37, 57, 66, 95, 123, 130, 187, 683, 1427, 11039, 11375, 20045]
+SEEDS = [*range(16), 36, 37, 57, 66, 95, 123, 130, 187, 287, 683, 1427, 11039, 11375, 20045]
 
 
 @pytest.fixture(scope="module")

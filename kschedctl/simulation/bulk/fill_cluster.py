@@ -139,14 +139,16 @@ def fill_cluster(
         for supply_index, supply in enumerate(supplies)
         for _ in range(supply.pods_per_set)
     ]
-    new_pods = NewPods(session, max_sets)
+    new_pods, undone_set = NewPods(session, max_sets), list[tuple[int, AdmittedPod]]()
     has_hooks = any(map(new_pods.selects, template_pods))
     # A hook may change what a pod requests, so quota is then charged pod by pod.
     allowed_sets = max_sets if has_hooks else session.quotas.max_sets([pod for _, pod in pods], max_sets)
     if rejection_result := _first_rejected_object(session, supplies, allowed_sets):
         allowed_sets = rejection_result.sets
     fill_result = (
-        _fill_existing_nodes(session, supplies, allowed_sets, inspect_decision, new_pods, has_hooks=has_hooks)
+        _fill_existing_nodes(
+            session, supplies, allowed_sets, inspect_decision, new_pods, undone_set, has_hooks=has_hooks
+        )
         if allowed_sets
         else FillResult()
     )
@@ -159,7 +161,13 @@ def fill_cluster(
         earlier_result, fill_result = (
             fill_result,
             _fill_existing_nodes(
-                session, supplies, allowed_sets - fill_result.sets, inspect_decision, new_pods, has_hooks=has_hooks
+                session,
+                supplies,
+                allowed_sets - fill_result.sets,
+                inspect_decision,
+                new_pods,
+                undone_set,
+                has_hooks=has_hooks,
             ),
         )
         fill_result.sets += earlier_result.sets
@@ -207,9 +215,15 @@ def _fill_existing_nodes(
     max_sets: int,
     inspect_decision: DecisionInspector | None,
     new_pods: NewPods,
+    undone_set: list[tuple[int, AdmittedPod]],
     *,
     has_hooks: bool,
 ) -> FillResult:
+    """Schedule sets on the current nodes.
+
+    A hook cannot take back what it has admitted. So a set that fits no node is left in `undone_set`, and is the first
+    that the next call tries.
+    """
     fill_result = FillResult()
     supply_indexes = [supply_index for supply_index, supply in enumerate(supplies) for _ in range(supply.pods_per_set)]
     are_pods_equivalent = not has_hooks and all(
@@ -219,18 +233,24 @@ def _fill_existing_nodes(
         _fill_all_nodes_at_once(session, supplies[0], max_sets, fill_result)
     last_node, same_node_streak, next_bulk_streak = "", 0, _BULK_STREAK
     while fill_result.sets < max_sets:
-        pods = [
+        pods = [(supply_index, session.cluster.add_pod(pod)) for supply_index, pod in undone_set] or [
             (supply_index, pod_record)
             for supply_index in supply_indexes
             if (pod_record := supplies[supply_index].next_pod(session)) is not None
         ]
         fill_result.exhausted, undo_mark = len(pods) < len(supply_indexes), session.cluster.mark()
-        if has_hooks and not fill_result.exhausted:
+        if undone_set:
+            for _, pod_record in pods:
+                session.quotas.charge(pod_record.pod)
+        elif has_hooks and not fill_result.exhausted:
             pods = _create_set(session, new_pods, pods, fill_result)
+        undone_set.clear()
         if (
             len(pods) < len(supply_indexes)
             or (nodes := _place_set(session, supplies, pods, fill_result, inspect_decision)) is None
         ):
+            if has_hooks and len(pods) == len(supply_indexes):
+                undone_set += ((supply_index, pod_record.pod) for supply_index, pod_record in pods)
             session.cluster.undo_to(undo_mark)
             break
         for (_, pod_record), node in zip(pods, nodes, strict=True) if has_hooks else ():
