@@ -3,6 +3,7 @@
 Run `python -m tests.benchmarks.regexes`. The exit code is 1 if one grows faster.
 """
 
+import ast
 import importlib.util
 import pkgutil
 import re
@@ -19,11 +20,12 @@ import kschedctl
 SHORT, LONG = 2_000, 20_000
 MAX_RATIO = 40
 """For ten times the text, linear growth gives a ratio of 10 and quadratic growth 100."""
-PIECES = [*'a0-/( ,\n\\"[', "a-", "a.", "1 ", "aA", "a:", "a\n", " \n", "{{", "e1", "x="]
+PIECES = [*'a0-/( ,\n\\"[', "a-", "a.", "1 ", "aA", "a:", "a\n", " \n", "{{", "e1", "x=", " ("]
+SEARCHES = ("search", "sub", "split", "finditer", "findall")
 
 
 def patterns() -> Iterator[tuple[str, re.Pattern, bool]]:
-    """Yield the name of each module-level pattern, the pattern, and whether its module searches with it."""
+    """Yield the name of each module-level or literal pattern, the pattern, and whether its module searches with it."""
     for root in (kschedctl, commands):
         for part in pkgutil.walk_packages(root.__path__, f"{root.__name__}."):
             if part.name.endswith("__main__") or part.name.startswith("kschedctl.commands"):
@@ -31,11 +33,22 @@ def patterns() -> Iterator[tuple[str, re.Pattern, bool]]:
             if part.name.endswith(".ray_backend") and not importlib.util.find_spec("ray"):  # an optional extra
                 continue
             module = importlib.import_module(part.name)
+            source = Path(module.__file__).read_text()
             for name, value in vars(module).items():
                 if isinstance(value, re.Pattern):
-                    source = Path(module.__file__).read_text()
-                    searched = re.search(rf"{name}\.(search|sub|split|finditer|findall)\(", source)
+                    searched = re.search(rf"\b{name}\.({'|'.join(SEARCHES)})\(", source)
                     yield f"{part.name}.{name}", value, searched is not None
+            if "\nimport re\n" in source:
+                for number, (pattern, searched) in enumerate(_literal_patterns(source)):
+                    yield f"{part.name}.{number}", pattern, searched
+
+
+def _literal_patterns(source: str) -> Iterator[tuple[re.Pattern, bool]]:
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Call(ast.Attribute(ast.Name("re"), method), [ast.Constant(str(text)), _, *_]):
+                if method != "compile":
+                    yield re.compile(text), method in SEARCHES
 
 
 def matches(pattern: re.Pattern, searched: bool, length: int) -> Iterator[Callable[[], object]]:

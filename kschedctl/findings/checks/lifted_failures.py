@@ -29,7 +29,7 @@ _NAMED_FIELDS: Final = {
     r'RuntimeClass "([^"]+)" not found': "runtime_class_name",
 }
 """The API server's refusals that list every value of a pod's field that they apply to. A webhook's may not."""
-_AMOUNT: Final = re.compile(r"([\w./-]+)=(\d{1,18}(?:[mkMGT]|[KMGT]i)?)(?=,|$)")
+_AMOUNT: Final = re.compile(r"(?<![^,])([\w./-]+)=(\d{1,18}(?:[mkMGT]|[KMGT]i)?)(?=,|$)")
 _RESTRICTED_CONTROLS: Final = frozenset({
     "allowPrivilegeEscalation != false", "unrestricted capabilities", "restricted volume types",
     "runAsNonRoot != true", "runAsUser=0", "seccompProfile",
@@ -98,7 +98,7 @@ def _is_security_level_lowered(message: str, name: str, session: Session) -> boo
     match = re.search(r'violates PodSecurity "(\w+):[^"]*": (.*)', message)
     if match is None or (namespace := session.cluster.objects.find(Namespace, name)) is None:
         return False
-    level, controls = namespace.metadata.labels.get(ENFORCE_LABEL), re.sub(r" \([^)]*\)", "", match[2]).split(", ")
+    level, controls = namespace.metadata.labels.get(ENFORCE_LABEL), re.sub(r" \([^()]*\)", "", match[2]).split(", ")
     return level == "privileged" or (
         (match[1], level) == ("restricted", "baseline")
         and _RESTRICTED_CONTROLS.issuperset(controls)

@@ -362,7 +362,7 @@ def _ended_by_defaults(contradiction: Contradiction, pod: Pod, session: Session)
     The API server runs LimitRanger again after a webhook has changed a pod.
     """
     record = contradiction.record
-    unset = re.findall(r"(requests\.|limits\.|)(\w+) for: ([\w,-]+)", record.message.partition("must specify ")[2])
+    unset = re.findall(r"\b(requests\.|limits\.|)(\w+) for: ([\w,-]+)", record.message.partition("must specify ")[2])
     own_names = {container.name for container in (*pod.spec.init_containers, *pod.spec.containers)}
     injected = sorted({name for *_, names in unset for name in names.split(",")} - own_names)
     if not injected:
