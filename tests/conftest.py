@@ -5,6 +5,7 @@ import json
 import math
 import os
 import signal
+import zlib
 from collections import defaultdict
 from functools import cache
 from pathlib import Path
@@ -18,9 +19,12 @@ from live import clock
 settings.register_profile(
     "repeatable", derandomize=True, deadline=None, database=None, suppress_health_check=[HealthCheck.too_slow]
 )
-settings.register_profile("quick", settings.get_profile("repeatable"), max_examples=34)
+settings.register_profile("quick", settings.get_profile("repeatable"), max_examples=20)
 settings.register_profile("explore", deadline=None, max_examples=1000)
 settings.load_profile("repeatable")
+
+SAMPLE_DIVISOR = 6
+"""Without `--full`, seeded tests run one in this many of their inputs."""
 
 # NumPy's idle linear algebra threads would compete with the other workers.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
@@ -31,10 +35,12 @@ def pytest_configure(config):
 
     A job that a shell starts in the background ignores interrupts, and so would they.
     """
-    config.addinivalue_line("markers", "sampled(name='seed'): without --full, run a third of this parameter's values")
+    config.addinivalue_line("markers", "sampled(name='seed'): without --full, run this parameter's first values")
+    config.addinivalue_line("markers", "slow(*ids, keep=0): without --full, run only these cases, or this many")
+    config.addinivalue_line("markers", "all_orders: always repeat tight simulations as often as the program does")
     if not config.getoption("--full") and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
-    gc.set_threshold(20_000, 10, 100)
+    gc.set_threshold(100_000, 10, 100)
     # A failed suggestion search fails a test that runs the program in a subprocess, too.
     os.environ["PYTHONWARNINGS"] = "error:internal error"
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
@@ -46,36 +52,71 @@ def pytest_addoption(parser):
         "--regenerate", action="store_true", help="rewrite stored outputs and schemas instead of comparing"
     )
     parser.addoption("--worlds", type=int, help="number of random clusters for the tests of equivalent-pod caches")
-    parser.addoption("--full", action="store_true", help="run the slow seeded tests at their full size")
+    parser.addoption("--full", action="store_true", help="also run the slow tests, and every sample at its full size")
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
-    """Thin out `sampled` tests. This runs after other selections, so a seed that is requested by name runs."""
+    """Thin out `slow` and `sampled` tests, except those that an argument names."""
     if config.getoption("--full"):
         return
-    by_function = defaultdict(dict)
-    for item in items:
-        if marker := item.get_closest_marker("sampled"):
-            by_function[item.function][item] = item.callspec.params[marker.args[0] if marker.args else "seed"]
-    dropped = set()
-    for cases in by_function.values():
-        seeds = sorted(set(cases.values()))
-        dropped.update(case for case, seed in cases.items() if seed > seeds[(len(seeds) - 1) // 3])
+    dropped = {*_slow_cases(items), *_unsampled_cases(items)}
+    names = {argument.rpartition("::")[2] for argument in config.args if "::" in argument}
+    dropped = {item for item in dropped if names.isdisjoint((item.name, item.originalname))}
     config.hook.pytest_deselected(items=list(dropped))
     items[:] = [item for item in items if item not in dropped]
 
 
+def _slow_cases(items):
+    cases_by_test = defaultdict(list)
+    for item in items:
+        marker = item.get_closest_marker("slow")
+        if marker and not item.name.partition("[")[2].startswith(marker.args):
+            cases_by_test[item.function, marker.kwargs.get("keep", 0)].append(item)
+    for (_, kept_count), cases in cases_by_test.items():
+        # Unlike a stride, a hash varies all parameters, and a new case does not shift the choice.
+        yield from sorted(cases, key=lambda case: zlib.crc32(case.name.encode()))[kept_count:]
+
+
+def _unsampled_cases(items):
+    by_function = defaultdict(dict)
+    for item in items:
+        if marker := item.get_closest_marker("sampled"):
+            by_function[item.function][item] = item.callspec.params[marker.args[0] if marker.args else "seed"]
+    for cases in by_function.values():
+        seeds = sorted(set(cases.values()))
+        yield from (case for case, seed in cases.items() if seed > seeds[(len(seeds) - 1) // SAMPLE_DIVISOR])
+
+
 @pytest.fixture
 def sample_size(request):
-    """A function that returns a third of a sample's full size, or all of it with `--full`."""
-    return lambda full: full if request.config.getoption("--full") else math.ceil(full / 3)
+    """A function that returns a part of a sample's full size, or all of it with `--full`."""
+    is_full = request.config.getoption("--full")
+    return lambda full, at_least=1: full if is_full else max(at_least, math.ceil(full / SAMPLE_DIVISOR))
 
 
 @pytest.fixture
 def sample(request):
-    """A function that returns every third item, or all of them with `--full`."""
-    return lambda items: list(items)[:: 1 if request.config.getoption("--full") else 3]
+    """A function that returns evenly spaced items, or all of them with `--full`."""
+    return lambda items: list(items)[:: 1 if request.config.getoption("--full") else SAMPLE_DIVISOR]
+
+
+@pytest.fixture(autouse=True)
+def _few_orders(request):
+    """Without `--full`, repeat tight simulations in fewer orders of events, unless a test needs `all_orders`."""
+    with pytest.MonkeyPatch.context() as patch:
+        if not request.config.getoption("--full") and not request.node.get_closest_marker("all_orders"):
+            patch.setattr("kschedctl.whatif.orders.DEFAULT_ORDERS", 3)
+            patch.setattr("kschedctl.whatif.orders._ORDERS_WITH_PREEMPTION", 3)
+        yield
+
+
+@pytest.fixture(scope="module")
+def without_fixes():
+    """Skip the search for fixes in the rest of a module whose tests read only verdicts and placements."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("kschedctl.advice.remedy._MAX_CYCLES", 0)
+        yield
 
 
 @pytest.fixture(scope="module", autouse=True)

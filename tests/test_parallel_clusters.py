@@ -113,6 +113,7 @@ def start_dask(tmp_path):
         yield start
 
 
+@pytest.mark.slow
 def test_dask_needs_no_shared_folder_and_survives_a_killed_worker(run_sweep, start_dask, monkeypatch):
     scheduler = start_dask("scheduler")
     address = scheduler.stdout.readline().strip()

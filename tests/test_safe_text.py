@@ -130,6 +130,7 @@ CASES = [
 ]
 
 
+@pytest.mark.slow(keep=83)
 @pytest.mark.parametrize("arguments", CASES, ids=" ".join)
 def test_every_command_and_format_escapes_hostile_input(capsys, monkeypatch, inputs, arguments):
     monkeypatch.setenv("COLUMNS", "160")
@@ -150,6 +151,7 @@ def test_every_command_and_format_escapes_hostile_input(capsys, monkeypatch, inp
             ElementTree.fromstring(result.out)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("columns", ["40", "60", "80", "97"])
 @pytest.mark.parametrize(
     "arguments",

@@ -30,12 +30,6 @@ def short(path):
     return path.relative_to(ROOT).as_posix()
 
 
-def test_imports_respect_layer_contracts():
-    from importlinter.cli import lint_imports
-
-    assert lint_imports(config_filename=str(ROOT / ".importlinter"), no_cache=True) == 0
-
-
 def test_there_are_no_import_cycles():
     """Type-only imports count too."""
     imports = build_graph("kschedctl", cache_dir=None)

@@ -24,6 +24,7 @@ FILES = sorted(CORPUS.glob("**/*.jsonl.gz"))
 
 pytestmark = [
     pytest.mark.corpus,
+    pytest.mark.slow("invalid", "1.34/invalid", "1.35/invalid", "1.37/invalid", "1.34/gates34"),
     pytest.mark.skipif(not FILES, reason="the golden decisions are not at hand"),
     pytest.mark.parametrize("file", FILES, ids=lambda file: category(file)),
 ]

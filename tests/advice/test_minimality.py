@@ -273,6 +273,7 @@ def _unschedulable_cases(seeds):
                 yield seed, loaded, candidate, decision
 
 
+@pytest.mark.slow
 @pytest.mark.sampled("part")
 @pytest.mark.parametrize("part", range(6))
 def test_no_single_change_is_cheaper_than_the_suggested_fix(part):
@@ -313,6 +314,7 @@ def _patches_overlap(*pair: FixStep) -> bool:
     return any(one.startswith(other) or other.startswith(one) for one in paths[0] for other in paths[1])
 
 
+@pytest.mark.slow
 @pytest.mark.sampled("part")
 @pytest.mark.parametrize("part", range(3))
 def test_lowered_request_is_the_largest_that_fits(part, monkeypatch):

@@ -146,6 +146,7 @@ def test_provider_managed_node_label_is_never_edited(fixes, key):
     ]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize("build", [m.deployment, m.stateful_set])
 def test_add_nodes_fix_covers_all_replicas(fixes, command, build):
@@ -284,6 +285,7 @@ def test_drain_that_needs_replicas_above_the_hpa_minimum_is_unknown(fixes, minim
     assert ("replicas-may-fall" in json.dumps(report["cluster"]["caveats"])) == is_unknown
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("others", "minimum", "expected"),
     [
@@ -306,6 +308,7 @@ def test_second_replica_that_can_never_run_is_not_suggested(fixes):
     assert cli.run("drain", "a", "-c", "cluster.json", "-o", "json").report["remedies"] == []
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("zone", "is_offered"), [("0", False), ("westeurope-2", True)])
 def test_no_node_is_added_in_an_azure_fault_domain(fixes, zone, is_offered):
     nodes = [m.node("a", "westeurope-1"), m.node("system", zone, tainted=True)]
@@ -382,6 +385,7 @@ def with_gpu(item):
 ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.ZONE))
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("cluster", "spec", "step"),
@@ -447,6 +451,7 @@ def test_fix_verified_for_only_one_pod_says_so(shown):
     assert "verified for one pod only" in shown("explain", [m.node("a"), pod("busy", "a", cpu="4")], web)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("manifests", "count"),
     [([m.deployment("web", 300, m.pod_spec(4000))], 300), ([pod(name, cpu="4") for name in "xyz"], 3)],

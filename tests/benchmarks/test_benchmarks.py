@@ -13,6 +13,8 @@ from .plot import growth_plot
 from .results import Figure, load, save, speed_ups
 from .table import comparison_table, figure_table
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("shape", clusters.SHAPES)
 def test_simulate_benchmark_schedules_every_pod_type(shape: str) -> None:

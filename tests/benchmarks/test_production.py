@@ -11,6 +11,8 @@ from .processes import Run
 from .production.__main__ import ROWS, Measurement, main, summary
 from .production.files import FILES, input_file
 
+pytestmark = pytest.mark.slow
+
 
 def cells(table):
     return [[cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines()[2:]]

@@ -58,6 +58,7 @@ def test_unknown_shell_exits_2(run):
     assert "csh" in result.err
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("words", "offered"),
     [
@@ -94,6 +95,7 @@ def test_output_formats_of_other_commands_are_not_offered(words):
     assert "sarif" not in complete("zsh", words)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "words", ["kschedctl explain ", "kschedctl explain -c ", "kschedctl gate ", "kschedctl drain --patch "]
 )
@@ -102,6 +104,7 @@ def test_file_arguments_fall_back_to_shell_completion(words):
     assert complete("fish", words).strip() == ""
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("words", ["kschedctl ", "kschedctl simulate --", "kschedctl snapshot "])
 def test_each_fish_completion_is_one_line_with_description(words):
     lines = complete("fish", words).splitlines()

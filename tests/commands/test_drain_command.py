@@ -16,6 +16,7 @@ ZONE = "topology.kubernetes.io/zone"
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -101,6 +102,7 @@ def test_missing_or_comma_separated_node_names_exit_2_with_hint(run, arguments, 
     assert message in result.err
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("effects", ["in-flight", "immediate"])
 def test_json_report_records_effects_flag(run, effects):
     result = run("drain", "w1", "-c", "fixtures/release-shop/cluster.yaml", "--effects", effects, "-o", "json")

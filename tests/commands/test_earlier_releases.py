@@ -28,6 +28,7 @@ def test_flags_are_accepted(run):
         assert result.code == 0, f"{command}: {result.err}"
 
 
+@pytest.mark.slow(keep=1)
 def test_commands_read_stored_files(run):
     expected = record("commands.json")
     assert {line: run(*line.split()).code for line in expected} == expected
@@ -43,6 +44,7 @@ def test_saved_reports_open(run, output):
             assert result.code == 0, f"{path}: {result.err}"
 
 
+@pytest.mark.slow(keep=1)
 def test_documented_program_runs():
     result = subprocess.run([sys.executable, "library.py"], capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stderr

@@ -83,6 +83,7 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
     golden(STORED / f"explain-{name}.txt", result.out)
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("width", [60, 80, 160])
 @pytest.mark.parametrize("fixture", ["explain-nowhere", "explain-somewhere", "explain-tie", "quickstart"])
 @pytest.mark.parametrize("output", ["table", "wide"])
@@ -93,6 +94,7 @@ def test_tables_fit_terminal_width(run, monkeypatch, fixture, output, width):
     assert all(line == line.rstrip() for line in lines)
 
 
+@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize(
     ("fixture", "code", "node"),
     [
@@ -110,6 +112,7 @@ def test_the_exit_code_is_the_same_in_every_format(run, fixture, code, node, out
         assert result.out == f"{node}\n"
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "fixture",
     ["explain-nowhere", "explain-somewhere", "explain-tie", "explain-gated", "explain-invalid", "dra"],

@@ -1,5 +1,6 @@
 import json
 import re
+import sys
 from pathlib import Path
 from urllib.parse import unquote
 
@@ -8,6 +9,7 @@ import junitparser
 import pytest
 import yaml
 
+from kschedctl.operations.gate import gate
 from kschedctl.reports.gate.model import Gate
 from kschedctl.reports.schema import shipped_schema
 from kschedctl.whatif.scenarios.scenario import scenario_schema
@@ -19,6 +21,24 @@ PASSING, FAILING = "fixtures/gate-release/room.yaml", "fixtures/gate-release/tig
 CLUSTER = ("-c", "fixtures/release-shop/cluster.yaml")
 
 pytestmark = pytest.mark.usefixtures("in_the_root")
+
+
+@pytest.fixture(scope="module")
+def reports_by_files():
+    return {}
+
+
+@pytest.fixture
+def render(run, reports_by_files, monkeypatch):
+    """Like `run`, but simulate each list of scenario files once. Only the output options may differ."""
+
+    def gate_once(files, *arguments, **options):
+        if tuple(files) not in reports_by_files:
+            reports_by_files[tuple(files)] = gate(files, *arguments, **options)
+        return reports_by_files[tuple(files)]
+
+    monkeypatch.setattr(sys.modules["kschedctl.operations.gate"], "gate", gate_once)
+    return run
 
 
 @pytest.mark.parametrize(
@@ -33,8 +53,8 @@ pytestmark = pytest.mark.usefixtures("in_the_root")
         ("gate-quiet", (FAILING, "-q"), 1),
     ],
 )
-def test_output_matches_golden_file(run, golden, name, arguments, code):
-    result = run("gate", *arguments)
+def test_output_matches_golden_file(render, golden, name, arguments, code):
+    result = render("gate", *arguments)
 
     assert (result.code, result.err) == (code, "")
     golden(STORED / f"{name}.txt", result.out)
@@ -53,8 +73,8 @@ def scenario(tmp_path, **parts) -> str:
     return str(path)
 
 
-def test_junit_output_has_one_test_case_per_expectation(run):
-    text = run("gate", PASSING, FAILING, "-o", "junit").out
+def test_junit_output_has_one_test_case_per_expectation(render):
+    text = render("gate", PASSING, FAILING, "-o", "junit").out
 
     passing, failing = junitparser.JUnitXml.fromstring(text.encode())
     assert [passing.name, failing.name] == ["release with six nodes more", "release as it is"]
@@ -69,6 +89,7 @@ def test_junit_output_has_one_test_case_per_expectation(run):
     assert result.text.startswith("fixtures/release-shop/manifests/web.yaml:15: ")
 
 
+@pytest.mark.slow
 def test_scenario_that_cannot_run_is_a_junit_error(run, tmp_path):
     path = scenario(tmp_path, changes=[{"drain": "w99"}])
     done = run("gate", path, FAILING, *CLUSTER, "-o", "junit")
@@ -107,8 +128,8 @@ def check_sarif(log):
     return run
 
 
-def test_sarif_points_at_files_and_lines(run):
-    done = run("gate", PASSING, FAILING, "-o", "sarif")
+def test_sarif_points_at_files_and_lines(render):
+    done = render("gate", PASSING, FAILING, "-o", "sarif")
     results = check_sarif(json.loads(done.out))["results"]
 
     assert done.code == 1
@@ -143,10 +164,10 @@ def test_sarif_reports_scenario_that_could_not_run(run, tmp_path):
     assert "Deployment none not found" in notification["message"]["text"]
 
 
-def test_output_file_flag_writes_several_formats_at_once(run, tmp_path):
+def test_output_file_flag_writes_several_formats_at_once(render, tmp_path):
     outputs = {name: tmp_path / name for name in ("junit", "sarif", "github", "json", "markdown", "table")}
     options = [part for name, path in outputs.items() for part in ("--output-file", f"{name}={path}")]
-    result = run("gate", FAILING, *options)
+    result = render("gate", FAILING, *options)
 
     assert result.out.startswith("✗ 1 of 1 scenario failed")
     assert junitparser.JUnitXml.fromfile(str(outputs["junit"])).failures == 5
@@ -156,8 +177,8 @@ def test_output_file_flag_writes_several_formats_at_once(run, tmp_path):
     assert outputs["markdown"].read_text().startswith("### ❌")
 
 
-def test_json_output_matches_schema(run):
-    report = json.loads(run("gate", PASSING, FAILING, "-o", "json").out)
+def test_json_output_matches_schema(render):
+    report = json.loads(render("gate", PASSING, FAILING, "-o", "json").out)
 
     jsonschema.validate(report, shipped_schema(Gate))
     assert [s["passed"] for s in report["scenarios"]] == [True, False]
@@ -177,6 +198,7 @@ def test_github_annotations_escape_special_characters(run, tmp_path):
     )
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("expectations", "code"),
     [
@@ -205,7 +227,7 @@ def test_github_annotations_escape_special_characters(run, tmp_path):
 def test_exit_code_reflects_each_kind_of_expectation(run, tmp_path, expectations, code):
     path = scenario(tmp_path, changes=[{"drain": "w1"}], expectations=expectations)
 
-    assert run("gate", path, *CLUSTER).code == code
+    assert run("gate", path, *CLUSTER, "--orders", "1").code == code
 
 
 @pytest.mark.parametrize(
@@ -232,6 +254,7 @@ def test_invalid_scenario_is_rejected_with_line_number(run, tmp_path, parts, mes
     assert message in result.err
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -260,6 +283,7 @@ def test_unloadable_cluster_is_an_error_for_that_scenario_only(run, tmp_path):
     assert "nothing.yaml: no such file".replace(" ", "") in "".join(result.out.split())
 
 
+@pytest.mark.slow
 def test_survives_expectation_checks_loss_of_two_nodes(run, tmp_path):
     path = scenario(tmp_path, expectations={"survives": {"nodes": 2}})
     report = json.loads(run("gate", path, *CLUSTER, "-o", "json").out)

@@ -121,6 +121,7 @@ def tight(replicas=4, cpu=1200, image="app:1"):
     return m.deployment("web", replicas, m.pod_spec(cpu, image=image), **NO_SURGE)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("expect", "base", "head", "expected"),
     [
@@ -163,6 +164,7 @@ def test_pending_pod_is_compared_by_size_and_reason(gate, head, change):
     assert changes(gate([STUCK], [head], running=[])[1]) == [change]
 
 
+@pytest.mark.slow
 def test_new_blocker_is_found_behind_many_existing_ones(gate):
     base = [obj for i in range(22) for obj in (app(f"a{i}", 1, 10), m.pdb(f"a{i}", minAvailable=1))]
     head = [*base, app("z", 1, 10, nodeSelector={m.HOSTNAME: "b1"}), m.pdb("z", minAvailable=1)]
@@ -265,6 +267,7 @@ def test_impact_lists_only_what_changes(gate):
     jsonschema.validate(json.loads(Path("report.json").read_text()), shipped_schema(Gate))
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("base", "head", "expected"),
     [
@@ -300,6 +303,7 @@ def test_changed_quota_is_an_effect(gate):
     assert "ResourceQuota/team" in done.out
 
 
+@pytest.mark.slow
 def test_comment_and_screen_stay_within_their_limits(gate, run):
     head = [
         app(f"w{i}", 1, 10, nodeSelector={f"{'k' * 50}{i}": "v" * 60}, **{f"{'x' * 900}{i}": 1}) for i in range(70)
@@ -402,6 +406,7 @@ def test_stale_snapshot_warns_or_fails(run, in_tmp_path, taken_at, flags, code, 
     assert (done.code, "warning" in done.err) == (code, warns)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 @pytest.mark.parametrize(
     ("name", "flags", "is_guessed"),

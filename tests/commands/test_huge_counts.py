@@ -76,6 +76,7 @@ def run_bounded(run, *arguments):
     return result
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("workload", WORKLOADS, ids=lambda w: f"{w['kind']} {len(w['spec'])}")
 @pytest.mark.parametrize("change", [(), ("--effects", "immediate"), ("--rollout", "rolling")], ids=str)
 @pytest.mark.usefixtures("fewer_generated_pods")
@@ -94,6 +95,7 @@ def test_billion_replica_workload_fills_nodes_and_counts_the_rest(run, workload,
     assert part["placed"] == (0 if without_room else 4)
 
 
+@pytest.mark.slow
 def test_text_output_reports_full_pending_pod_count(run):
     Path("w.json").write_text(json.dumps(WORKLOADS[0]))
     output = run_bounded(run, "simulate", "-f", "w.json", "-c", "cluster.json").out
@@ -126,6 +128,7 @@ def test_gate_counts_all_pending_replicas(run):
     assert "999,999,996 pods stay pending, expected at most 2000" in " ".join(result.out.split())
 
 
+@pytest.mark.slow
 def test_sweep_counts_all_replicas(run):
     """Trials with the same placements are equal, however many of the unschedulable pods are materialized."""
     Path("w.json").write_text(json.dumps(WORKLOADS[0]))
@@ -148,6 +151,7 @@ def test_sweep_counts_all_replicas(run):
     assert trials[0]["placements"] == trials[2]["placements"] != trials[1]["placements"]
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("workload", WORKLOADS, ids=lambda w: f"{w['kind']} {len(w['spec'])}")
 @pytest.mark.parametrize(
     ("change", "code", "more"),
@@ -181,6 +185,7 @@ def test_workload_over_simulation_pod_limit_is_rejected(run, pods):
     assert "Deployment d/w requests 1,000,000,000 pods; at most 200,000 can be simulated" in result.err
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("workload", WORKLOADS, ids=lambda w: f"{w['kind']} {len(w['spec'])}")
 @pytest.mark.parametrize("verb", ["explain", "capacity", "preempt"])
 def test_single_pod_commands_finish_on_billion_replica_workload(run, verb, workload):
@@ -188,6 +193,7 @@ def test_single_pod_commands_finish_on_billion_replica_workload(run, verb, workl
     assert run_bounded(run, verb, "w.json", "-c", "cluster.json").code in (0, 1, 2)
 
 
+@pytest.mark.slow
 def test_pod_limit_applies_to_the_sum_of_workloads(run):
     Path("cluster.json").write_text(json.dumps(node("n1", pods="1000000")))
     several = [
@@ -223,6 +229,7 @@ def test_huge_capacity_target_reports_shortfall(run, target):
     assert f"{target - 4} short of the target of {target}" in " ".join(result.out.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "sets"),
     [

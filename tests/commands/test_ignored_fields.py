@@ -142,6 +142,7 @@ def without_varying_keys(fields):
     return {key: value for key, value in fields.items() if key not in VARYING_KEYS}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("name", POD_SPECS)
 def test_ignored_fields_change_no_report(run, name):
     rng, minimal = random.Random(name), inputs(POD_SPECS[name])

@@ -49,6 +49,7 @@ def test_manifest_namespace_must_match_namespace_flag(run, verb):
     assert run(verb, "-f", "pod.yaml", "-c", "cluster.yaml", "-n", "shop").code == 0
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     "arguments",
     [

@@ -78,9 +78,10 @@ def schema(package, *path):
 
 
 @pytest.mark.parametrize("name", RUNS)
-@pytest.mark.parametrize("output", ["json", "yaml"])
+@pytest.mark.parametrize("output", ["json", pytest.param("yaml", marks=pytest.mark.slow(keep=3))])
 def test_every_report_matches_its_schema(run, name, output):
     kind, *arguments = RUNS[name]
+    arguments += ["--orders", "1"] if arguments[0] in ("simulate", "drain", "compare", "plan", "sweep", "gate") else []
     result = run(*arguments, "-o", output)
     assert result.code in (0, 1)
     report = yaml.load(result.out, Loader=yaml.CSafeLoader)

@@ -41,6 +41,7 @@ def cluster(tmp_path, monkeypatch):
     Path("cluster.yaml").write_text(yaml.safe_dump_all([node("n1"), deployment, *pods]))
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", ["explain", "preempt", "capacity"])
 @pytest.mark.parametrize(
     ("short", "full"),
@@ -147,6 +148,7 @@ SCENARIO = {
 }
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "command",
     [

@@ -26,6 +26,7 @@ def test_boolean_flags_accept_true_and_false(run, spelt, plain):
     assert run(*POD, *spelt) == run(*POD, *plain)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", ["--preemption=false", "--no-preemption=true"])
 def test_preemption_false_equals_no_preemption(run, value):
     simulation = ("simulate", "-c", "fixtures/release-shop/cluster.yaml", "-q")
@@ -60,6 +61,7 @@ def test_arguments_after_double_dash_are_not_flags(run):
 SHOP = ("-n", "shop", "-c", "fixtures/release-shop/cluster.yaml")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", ["explain", "preempt", "capacity"])
 @pytest.mark.parametrize("words", [("deploy", "web"), ("Deployments", "web"), ("deployment.apps", "web")])
 def test_kind_and_name_may_be_separate_arguments(run, verb, words):

@@ -37,11 +37,13 @@ def renamed(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("verb", VERBS)
 def test_output_with_long_node_names_matches_golden_file(run, golden, verb):
     golden(STORED / f"long-names-{verb}.txt", run(*VERBS[verb], "-c", "cluster.yaml").out)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "command"),
     [
@@ -57,12 +59,13 @@ def test_snapshot_and_version_reports_match_golden_files(run, golden, name, comm
     golden(STORED / f"long-names-{name}.txt", out)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("width", [70, 80, 100, 120, 160])
 @pytest.mark.parametrize("output", ["table", "wide"])
 @pytest.mark.parametrize("verb", VERBS)
 def test_node_names_are_whole_or_unambiguously_shortened(run, monkeypatch, verb, output, width):
     monkeypatch.setenv("COLUMNS", str(width))
-    out = run(*VERBS[verb], "-c", "cluster.yaml", "-o", output).out
+    out = run(*VERBS[verb], "-c", "cluster.yaml", "-o", output, "--orders", "1").out
 
     assert max(map(len, out.splitlines())) <= (160 if (verb, output) == ("preempt", "wide") else width)
     joined = re.sub(r"(\(gke-\S+-)\n +(\S+-new-1\))", r"\1\2", out)  # too long for one line

@@ -36,6 +36,7 @@ def run(*arguments, cwd):
     )
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -58,6 +59,7 @@ def test_commands_work_without_libraries_they_do_not_need(tmp_path, arguments):
     assert result.stderr == ""
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("arguments", "library"),
     [

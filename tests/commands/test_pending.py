@@ -73,6 +73,7 @@ def without_name(report):
     return json.loads(text) | {"pod": None, "rooms": []}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("drawn", [(), ("--tie-break", "random"), ("--sampling", "upstream")], ids=" ".join)
 @pytest.mark.parametrize("version", ["1.36", "1.34"])
@@ -102,6 +103,7 @@ def test_random_tie_break_reports_equivalent_pods_separately(asked):
     assert len({item["selectedNode"] for item in drawn}) > 1
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("quiet", [(), ("-q",)], ids=["whole", "quiet"])
 @pytest.mark.parametrize("output", ["json", "yaml"])
@@ -122,6 +124,7 @@ def test_quiet_json_omits_per_node_details(asked):
     assert brief == whole
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("output", ["table", "json", "name"])
 @pytest.mark.parametrize(
     ("pods", "explain", "preempt"),

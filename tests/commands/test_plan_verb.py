@@ -20,6 +20,8 @@ ONE = ("--catalogue", "fixtures/plan/one-shape.yaml")
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
+@pytest.mark.all_orders
+@pytest.mark.slow("plan-too-dear", "plan-markdown", "shrink")
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -45,6 +47,7 @@ def test_what_is_printed(run, golden, name, arguments, code):
     golden(STORED / f"{name}.txt", result.out)
 
 
+@pytest.mark.slow
 def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path, monkeypatch):
     """Verify the example of 18 workloads and one node type, which needs 16 nodes including the existing one."""
     monkeypatch.setattr("kschedctl.advice.remedy._MAX_CYCLES", 0)  # only the verdicts count, and fixes are slow
@@ -62,7 +65,7 @@ def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path, monkeypatch
             node = {"metadata": {"name": name, "labels": labels}, "status": {"allocatable": allocatable}}
             path.write_text(json.dumps({"apiVersion": "v1", "kind": "Node"} | node))
             added += ["--add-node", f"{path}={count}"]
-        return run("simulate", *RELEASE, *added).code
+        return run("simulate", *RELEASE, *added, "--orders", "1").code
 
     assert simulated(zones) == 0
     for there in range(15):  # one node fewer is not enough, in any split across zones
@@ -101,6 +104,7 @@ def test_invalid_flag_combinations_exit_2(run, arguments, message):
     assert message in result.err
 
 
+@pytest.mark.slow
 def test_nodes_removed_by_shrink_can_be_drained(run):
     report = json.loads(run("plan", *RUNNING, *PRICES, "-o", "json").out)
     jsonschema.validate(report, shipped_schema(Consolidation))
@@ -149,6 +153,7 @@ def test_plan_handles_rare_or_huge_extended_resources(run, tmp_path, monkeypatch
     assert result.code == 0, result.err
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("option", ["--catalogue", "--instance-types"])
 def test_ec2_instance_types_without_prices_minimize_node_count(run, tmp_path, monkeypatch, option):
     monkeypatch.chdir(tmp_path)

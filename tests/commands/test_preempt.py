@@ -88,6 +88,7 @@ def test_quiet_prints_only_the_verdict(run):
     assert result.out == "! default/trainer fits after preempting 4 pods on a\n"
 
 
+@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("width", [60, 80, 120])
 @pytest.mark.parametrize("case", CASES)
 def test_tables_fit_terminal_width(run, monkeypatch, case, width):
@@ -96,6 +97,7 @@ def test_tables_fit_terminal_width(run, monkeypatch, case, width):
     assert max(map(len, lines)) <= width
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("case", CASES)
 def test_json_output_matches_schema(run, case):
     result = run(*preempt_args(case, "-o", "json"))

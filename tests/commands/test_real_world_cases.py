@@ -162,6 +162,7 @@ def _arguments(folder, question):
     ]
 
 
+@pytest.mark.slow(keep=37)
 @pytest.mark.parametrize(
     ("folder", "question", "facts"),
     [

@@ -25,6 +25,7 @@ class Names:
         return tokens.sub(lambda match: self.originals[match[0]], text)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("cluster", "words"),
     [

@@ -18,6 +18,7 @@ ZONE = "topology.kubernetes.io/zone"
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
+@pytest.mark.slow("simulate-wide", "simulate-markdown", "simulate-zone-loss")
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -48,9 +49,10 @@ def test_kubelet_rejects_pods_with_node_name_that_do_not_fit(run, golden):
     golden(STORED / "simulate-named-node.txt", result.out)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", [(), ("--detail",), ("--timeline",)])
 def test_json_output_matches_schema(run, more):
-    result = run("simulate", *CLUSTER, *RELEASE, "--drain", "w6", "-o", "json", *more)
+    result = run("simulate", *CLUSTER, *RELEASE, "--drain", "w6", "-o", "json", "--orders", "1", *more)
 
     report = json.loads(result.out)
     jsonschema.validate(report, shipped_schema(Simulation))
@@ -60,7 +62,8 @@ def test_json_output_matches_schema(run, more):
 
 def test_detail_flag_does_not_change_placements(run):
     plain, detailed = (
-        json.loads(run("simulate", *CLUSTER, *RELEASE, "-o", "json", *more).out) for more in ((), ("--detail",))
+        json.loads(run("simulate", *CLUSTER, *RELEASE, "-o", "json", "--orders", "1", *more).out)
+        for more in ((), ("--detail",))
     )
 
     assert [(p["name"], p["node"]) for p in plain["pods"]] == [(p["name"], p["node"]) for p in detailed["pods"]]

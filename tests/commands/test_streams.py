@@ -56,6 +56,7 @@ def plain(arguments):
     return shell('"$@"', *arguments)
 
 
+@pytest.mark.slow(keep=1)
 def test_broken_pipe_or_closed_stream_keeps_exit_code(arguments, plain):
     assert plain.returncode in (0, 1)
     left = shell('{ "$@"; echo $? >&2; } | true', *arguments)
@@ -64,6 +65,7 @@ def test_broken_pipe_or_closed_stream_keeps_exit_code(arguments, plain):
     assert (closed.returncode, closed.stdout) == (plain.returncode, plain.stdout)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("where", "reason"), [(">&-", "Bad file descriptor"), (">/dev/full", "No space left on device")]
 )

@@ -9,6 +9,7 @@ from builders import node, pod
 from tests.simulation.files import catalogue, scenario
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     "command",
     [

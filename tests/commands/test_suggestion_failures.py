@@ -28,6 +28,7 @@ def without_suggestions(text):
     return json.loads(text, object_hook=lambda fields: fields | {"suggestions": [], "helps": []})
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.filterwarnings("default::kschedctl.errors.SuggestionWarning")
 @pytest.mark.parametrize("command", COMMANDS)
 def test_suggestion_search_crash_still_prints_verdict_with_warning(run, monkeypatch, command):

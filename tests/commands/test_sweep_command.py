@@ -47,6 +47,7 @@ def trials_of(done):
     return json.loads(done.out)["trials"]
 
 
+@pytest.mark.slow("sweep-plan")
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [
@@ -64,18 +65,16 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
     golden(STORED / f"{name}.txt", result.out)
 
 
-def test_json_output_matches_schema(run):
-    jsonschema.validate(json.loads(run("sweep", FILE, "-j", "1", "-o", "json").out), shipped_schema(SweepReport))
-
-
-def test_scenario_results_match_simulate(run):
-    report = json.loads(run("sweep", FILE, "-j", "1", "-o", "json").out)
+def test_json_output_matches_schema_and_results_of_simulate(run, monkeypatch):
+    monkeypatch.setattr("kschedctl.advice.remedy._MAX_CYCLES", 0)  # only the verdicts count, and fixes are slow
+    report = json.loads(run("sweep", FILE, "-j", "1", "-o", "json", "--orders", "1").out)
+    jsonschema.validate(report, shipped_schema(SweepReport))
     cluster = ("-c", "fixtures/release-shop/cluster.yaml", "-c", "fixtures/gate-release/csi-nodes.yaml")
     for trial in report["trials"][::4]:
         lost, more = trial["values"]
         changes = ["--add-node", f"like=w1={more}"] if more != "0" else []
         changes += ["--remove-node", lost] if lost != "none" else []
-        result = run("simulate", "fixtures/release-shop/manifests", *cluster, *changes, "-o", "json")
+        result = run("simulate", "fixtures/release-shop/manifests", *cluster, *changes, "-o", "json", "--orders", "1")
         simulated = json.loads(result.out)
         for name in ("wanted", "placed", "seconds"):
             assert trial[name] == simulated[name], (trial["values"], name)
@@ -86,8 +85,9 @@ def test_scenario_results_match_simulate(run):
         assert trial["load"]["cpu"] == pytest.approx(cpu, abs=1e-6)
 
 
+@pytest.mark.slow
 def test_parallel_and_serial_runs_give_same_output(run):
-    alone, two = (run("sweep", FILE, "-j", jobs, "-o", "json") for jobs in ("1", "2"))
+    alone, two = (run("sweep", FILE, "-j", jobs, "-o", "json", "--orders", "1") for jobs in ("1", "2"))
     assert alone.out == two.out
 
 
@@ -238,7 +238,7 @@ def test_worker_crash_exits_2_with_message(sweep_of, monkeypatch):
 
 
 def test_html_output_has_heat_map_cells(run):
-    page = run("sweep", FILE, "-j", "1", "-o", "html").out
+    page = run("sweep", FILE, "-j", "1", "-o", "html", "--orders", "1").out
     assert re.search(r'<td class="number heat-4 no">6</td>', page)
 
 

@@ -23,9 +23,10 @@ FORMATS = {"gate": ("table", "markdown", "html", "junit", "github")}
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
+@pytest.mark.slow("explain", "drain", "capacity")
 @pytest.mark.parametrize("verb", VERBS)
 def test_saved_report_renders_like_the_original_in_every_format(run, verb):
-    direct = cache(lambda form: run(verb.split()[0], *VERBS[verb], "-o", form).out)
+    direct = cache(lambda form: run(verb.split()[0], *VERBS[verb], "--orders", "1", "-o", form).out)
     for saved in ("json", "yaml", "html"):
         for form in FORMATS.get(verb, ("table", "wide", "name", "markdown", "html", "json")):
             viewed = run("view", "-", "-o", form, stdin=direct(saved).encode())
@@ -107,6 +108,7 @@ def _odd_time(report):
     report["snapshots"] = [{**report["snapshots"][0], "takenAt": "yesterday"}]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "damage", "told"),
     [
@@ -147,6 +149,7 @@ def test_html_report_round_trips_names_with_script_tags(run, tmp_path, monkeypat
     assert run("view", "-", "-o", "json", stdin=page).out == run(*command, "-o", "json").out
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("opens", [True, False])
 @pytest.mark.parametrize("verb", ["view", "drain"])
 def test_open_flag_opens_html_report_in_browser(run, monkeypatch, tmp_path, verb, opens):

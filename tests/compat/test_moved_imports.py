@@ -76,6 +76,7 @@ def test_star_import_from_old_module_works_with_warning():
     assert {"Cluster", "scheduler_of"} <= set(namespace)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("first", ["pass", "from kschedctl import explain, preempt"])
 def test_old_modules_do_not_replace_the_functions_of_the_same_names(first):
     run_python(f"""

@@ -50,6 +50,7 @@ def test_old_path_of_a_module_does_not_replace_the_function_of_the_same_name() -
     run_python("-c", f"import {package}.inconsistencies; assert callable({package}.inconsistencies)")
 
 
+@pytest.mark.slow
 def test_documented_paths_keep_their_types(tmp_path: Path) -> None:
     pytest.importorskip("mypy")
     program = tmp_path / "program.py"
@@ -92,6 +93,7 @@ def test_warning_for_a_moved_name_shows_the_released_path() -> None:
         pkgutil.resolve_name("kschedctl.framework.default_plugins:ExtensionPoint")
 
 
+@pytest.mark.slow
 def test_current_code_imports_no_old_path() -> None:
     old_imports = tuple(f"from kschedctl.{old}{end}" for old in MOVED_PACKAGES for end in ". ")
     sources = [*ROOT.glob("kschedctl/**/*.py"), *ROOT.glob("commands/*.py")]

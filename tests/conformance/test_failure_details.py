@@ -36,6 +36,7 @@ def events(scenario, *, every_failure):
     return [(d.outcome, d.event) for d in decisions(scenario, every_failure=every_failure)]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("file", WITH_DEVICES, ids=lambda file: file.category)
 def test_collecting_all_failures_does_not_change_outcome_or_event(file, sample):
     for case in sample(decided(file)):
@@ -47,6 +48,7 @@ STOPS_AT_ITS_FIRST_REASON = {"InterPodAffinity", "PodTopologySpread"}
 """These plugins give one reason, and their details list the other problems with a node."""
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.category)
 def test_failure_details_match_the_reported_filter_reasons(file, sample):
     for case in sample(decided(file)):

@@ -1,4 +1,4 @@
-"""Compares decisions with kube-scheduler's: always the shipped cases, and the full corpus if it is available."""
+"""Compares decisions with kube-scheduler's: always the shipped cases, and with `--full` the whole corpus."""
 
 from pathlib import Path
 
@@ -29,6 +29,7 @@ def test_bundled_cases_match_kube_scheduler_decisions(file):
     assert result.total.agreeing == result.total.pods, "".join(table_pieces([result.report(3)], DisplayOptions()))
 
 
+@pytest.mark.slow
 @pytest.mark.corpus
 @pytest.mark.skipif(not CORPUS.is_dir(), reason="the full corpus is not at hand")
 @pytest.mark.parametrize(

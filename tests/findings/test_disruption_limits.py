@@ -56,6 +56,7 @@ def test_nodes_without_a_pool_are_no_evidence(run):
     assert outcome(run, "upgradable", [*nodes, *REST, *replicas(["a1"], nodeSelector={"disk": "ssd"})]) == (0, set())
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("survives", "workload", "is_lost"),
     [

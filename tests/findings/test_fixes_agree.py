@@ -51,6 +51,7 @@ def test_explain_asks_for_the_quota_that_completes_a_rollout():
     assert (rollout["updated"], rollout["old"]) == (2, 1)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize(
     ("live", "manifest"),

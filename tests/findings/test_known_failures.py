@@ -110,6 +110,7 @@ def weights(report, code):
     return {finding["weight"] for finding in report["findings"] if finding["code"] == code}
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("code", BLOCKERS)
 def test_blocker_is_a_no_until_it_is_accepted(ask, report_of, command, code):
     failing = BLOCKERS[code][0]
@@ -124,6 +125,7 @@ def test_blocker_is_a_no_until_it_is_accepted(ask, report_of, command, code):
     assert [finding["accepted"] for finding in report["findings"] if finding["code"] == code] == [True]
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("code", BLOCKERS)
 def test_healthy_twin_passes_in_strict_mode(report_of, command, code):
     exit_code, report = report_of(command, BLOCKERS[code][1], "--strict-caveats")
@@ -159,6 +161,7 @@ def test_no_from_the_simulation_is_a_finding_too(report_of, command):
     assert (report["verdict"], report["findings"][0]["weight"]) == ("no", "blocker")
 
 
+@pytest.mark.slow(keep=1)
 def test_unknown_never_has_a_check_mark(ask, report_of, command):
     typo = Input([], [m.pod("probe", SPEC | {"nodeSelecter": {}})])
     exit_code, out = ask(command, typo)

@@ -48,6 +48,7 @@ def critical_quota(name, namespace):
     return m.manifest("v1", "ResourceQuota", name, namespace, spec={"hard": {"pods": "9"}, "scopeSelector": selector})
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", ["explain", "simulate", "gate", "capacity"])
 def test_gke_needs_a_quota_for_system_priorities(run, question):
     release = [m.deployment("agent", 1, SPEC | {"priorityClassName": "system-node-critical"})]

@@ -63,6 +63,7 @@ def recorded(out):
     return [finding for finding in json.loads(out)["findings"] if finding["code"].startswith("recorded-")]
 
 
+@pytest.mark.slow(keep=9)
 @pytest.mark.parametrize("name", CONTRADICTED)
 def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run, command, name):
     objects, manifest, stage, quote = CONTRADICTED[name]
@@ -72,6 +73,7 @@ def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run, comm
     assert quote in finding["message"]
 
 
+@pytest.mark.slow(keep=10)
 @pytest.mark.parametrize("command", ["gate", "explain"])
 @pytest.mark.parametrize("name", HEALTHY)
 def test_prediction_outside_its_scope_passes(run, command, name):
@@ -105,6 +107,7 @@ DECLINED = s.event(WAITING, "NotTriggerScaleUp", "1 Insufficient ephemeral-stora
 TRIGGERED = s.event(WAITING, "TriggeredScaleUp", "", 1, "cluster-autoscaler", "Normal")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate", "gate", "explain"])
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),
@@ -124,10 +127,11 @@ TRIGGERED = s.event(WAITING, "TriggeredScaleUp", "", 1, "cluster-autoscaler", "N
 def test_pool_that_the_autoscaler_did_not_grow(run, command, autoscaler, records, is_unknown):
     objects = [obj for obj in yaml.safe_load_all((FIXTURES / f"{autoscaler}.yaml").read_text()) if obj]
     large = m.deployment("large", 9, LARGE)
-    _, out = run(command, [*objects, *records], [large], "--autoscale", "-o", "json")
+    _, out = run(command, [*objects, *records], [large], "--autoscale", "-o", "json", "--orders", "1")
     assert [finding["code"] for finding in recorded(out)] == ["recorded-scale-up-failure"] * is_unknown
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("autoscaler", "refusal"),
     [

@@ -31,6 +31,7 @@ def exit_code(*arguments):
     return int(exit_.value.code or 0)
 
 
+@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize(
     ("question", "convert"),
     [

@@ -35,5 +35,6 @@ def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run, comm
     assert [(f["weight"], f["stage"]) for f in report["findings"] if f["code"] == "toy"] == [(weight, "start")]
 
 
+@pytest.mark.slow(keep=6)
 def test_check_leaves_other_pods_alone(run, command, weight):
     assert run(command, NODES, [m.pod("web", m.pod_spec(1000))], "--strict-caveats")[0] == 0

@@ -22,6 +22,7 @@ def _without_time_limits(monkeypatch, retry_clock):
         monkeypatch.setattr(f"{__package__}.{module}.limited", lambda seconds: max_calls(10_000_000))
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("name", generators())
 def test_fuzzed_inputs_cause_no_crash_or_invariant_violation(tmp_path, monkeypatch, sample_size, name):
     monkeypatch.chdir(tmp_path)
@@ -32,6 +33,7 @@ def test_fuzzed_inputs_cause_no_crash_or_invariant_violation(tmp_path, monkeypat
     assert tally.findings == []
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", ["typed", "damaged"])
 def test_enough_fuzzed_inputs_pass_validation(tmp_path, monkeypatch, name):
     """What is refused at the door tries little. These inputs are the last ones, which the quick sample omits."""

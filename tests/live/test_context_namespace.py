@@ -38,6 +38,7 @@ def cli(configure, server, tmp_path, monkeypatch, capsys):
     return output
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("arguments", "namespaces"),
     [

@@ -6,12 +6,15 @@ import sys
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
 import kschedctl.live
 
 ROOT = Path(__file__).parents[2]
 INTERPRETERS = 200
 
 
+@pytest.mark.slow
 def test_concurrent_first_decodes_do_not_crash_the_interpreter():
     """One interpreter in ten used to crash with SIGSEGV."""
     command = [sys.executable, str(Path(__file__).with_name("first_decodes.py")), str(INTERPRETERS)]

@@ -3,8 +3,9 @@
 import re
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
+from profiles import examples
 
 from kschedctl.objects.go_regex import RegexError, find, find_all, pattern_error
 
@@ -33,7 +34,7 @@ PIECES = st.one_of(
 PATTERNS = st.lists(PIECES, min_size=1, max_size=5).map("".join)
 
 
-@settings(max_examples=400)
+@examples(400)
 @given(PATTERNS, st.text("ab1 A\n", max_size=9))
 def test_find_matches_python_re_on_random_patterns(pattern, text):
     result = re.search(pattern.replace("$", r"\Z").replace(r"\z", r"\Z"), text, re.ASCII)

@@ -15,11 +15,12 @@ from .state import State
 from .world import World
 
 VERBS = ["simulate", "drain", "preempt", "capacity", "plan", "gate", "shrink"]
+ONE_ORDER = ["--orders", "1"]
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _run_in_this_process():
+def _run_in_this_process(without_fixes):
     """Avoid starting an interpreter for each command. The checker still sees only the printed report."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("KUBECONFIG", "/nowhere")
@@ -27,6 +28,7 @@ def _run_in_this_process():
         yield
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", [1000, 1001])
 def test_reports_on_random_clusters_pass_independent_checker(tmp_path, seed):
@@ -147,13 +149,13 @@ def test_checker_finds_untolerated_taints(toleration, told):
 @pytest.fixture(scope="module")
 def simulated(tmp_path_factory):
     """Return a cluster and its simulation report."""
-    return _asked_of(tmp_path_factory, lambda made: ["simulate", "release.json", "--timeline", *RECREATE])
+    return _asked_of(tmp_path_factory, lambda made: ["simulate", "release.json", "--timeline", *RECREATE, *ONE_ORDER])
 
 
 @pytest.fixture(scope="module")
 def drained(tmp_path_factory):
     """Return a cluster and the report of a drain in which PDBs delay evictions."""
-    return _asked_of(tmp_path_factory, lambda made: ["drain", *made.nodes[:12], "--timeline", "--force"])
+    return _asked_of(tmp_path_factory, lambda made: ["drain", *made.nodes[:12], "--timeline", "--force", *ONE_ORDER])
 
 
 def _asked_of(factory, arguments):
@@ -214,6 +216,7 @@ def test_checker_rejects_tampered_simulate_report(simulated, tamper, told):
     assert any(told in text for text in result), result
 
 
+@pytest.mark.slow
 def test_checker_detects_pdb_violation_in_tampered_drain_report(drained):
     made, report = drained
     assert list(drain(World(made.objects), report)) == []

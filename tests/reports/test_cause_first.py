@@ -73,6 +73,7 @@ def report(in_tmp_path, monkeypatch):
     return run
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_output_with_cloud_node_names_fits_80_columns(report, golden, command):
     out = report(command, cpu="2", replicas=4).stdout
@@ -109,6 +110,7 @@ def test_a_quota_and_its_fix_precede_every_table(report, command):
     assert summary.index("ResourceQuota default/team") < summary.lower().index("raise ")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["table", "markdown", "html", "github", "junit", "sarif"])
 def test_a_failing_gate_shows_cause_and_fix(report, output):
     text = " ".join(report("gate", "-o", output, cpu="3").stdout.split())

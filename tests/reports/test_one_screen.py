@@ -85,6 +85,7 @@ def run(in_tmp_path, monkeypatch):
     return run_command
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "causes"),
     [
@@ -109,6 +110,7 @@ def test_a_no_has_its_causes_and_next_step_on_one_screen(run, command, causes):
     assert [cause for cause in causes if cause not in " ".join(result.stdout.split())] == []
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "command", ["simulate good.json", "gate -f good.json", "plan good.json --catalogue catalogue.json"]
 )
@@ -132,6 +134,7 @@ def test_a_pod_that_no_node_could_hold_is_not_grouped_with_pods_that_lack_free_m
     assert re.search(r"Same\s+cause:\s+shop/ReplicaSet/b\s+\(", causes)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("tone", [Tone.YES, Tone.NO])
 @pytest.mark.parametrize("count", [1, 4, 9, 60])
 def test_entries_are_shown_whole_or_counted(tone, count):

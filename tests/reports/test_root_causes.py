@@ -101,6 +101,7 @@ def test_stuck_pod_is_deleted_only_if_its_replacement_fits(command, cpu, partiti
     assert [edit["deleted"] for edit in edits] == [True] * is_old
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_daemon_set_pod_on_a_full_node_gets_a_priority(command):
     cluster = [
@@ -173,6 +174,7 @@ def test_success_keeps_its_scores_among_many_notes(monkeypatch):
     assert any("TOTAL" in line for line in lines)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["explain", "preempt"])
 @pytest.mark.parametrize("in_cluster", [True, False])
 def test_many_causes_fit_one_screen(monkeypatch, command, in_cluster):

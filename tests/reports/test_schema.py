@@ -25,6 +25,7 @@ def test_every_shipped_schema_belongs_to_a_report_type():
     assert shipped == {f"{report.__name__.lower()}.schema.json" for report in REPORTS}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("report", REPORTS)
 def test_shipped_schemas_are_valid_json_schema(report):
     jsonschema.Draft202012Validator.check_schema(shipped_schema(report))

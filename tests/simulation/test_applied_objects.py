@@ -29,6 +29,7 @@ def pv(storage_class, **spec):
     return manifest("PersistentVolume", name="v", spec=spec)
 
 
+@pytest.mark.slow(keep=40)
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity --target 1"])
 @pytest.mark.parametrize(
     ("cluster", "applied", "code"),

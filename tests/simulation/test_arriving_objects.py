@@ -21,6 +21,7 @@ def replay(ask, *entries):
     )
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("objects", "code"),
     [

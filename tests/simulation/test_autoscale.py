@@ -56,6 +56,7 @@ def counting_caveats(report):
     return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "nodes"),
     [(SIMULATE, 2), ("explain web.json -c cluster.json", 1), ("drain na -c cluster.json", 1)],
@@ -70,6 +71,7 @@ def test_new_nodes_are_previewed_but_count_only_with_autoscale(ask, cluster, com
     assert (code, summary(counted)) == (0, summary(preview))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
 def test_every_output_format_shows_the_scale_up_verdict(ask, cluster, output):
     ask(SIMULATE, cluster=cluster(), web=web(8))
@@ -81,6 +83,7 @@ def test_pod_that_fits_triggers_no_scale_up(ask, cluster):
     assert summary(ask(f"{SIMULATE} --autoscale")[1]) == ("fits-now", 0)
 
 
+@pytest.mark.slow(keep=1)
 def test_pool_limit_is_reported_with_the_value_that_would_be_enough(ask, cluster):
     code, report = ask(f"{SIMULATE} --autoscale", cluster=cluster(spare=1), web=web(12))
     assert (code, summary(report)) == (1, ("does-not-fit", 1))
@@ -121,11 +124,13 @@ def test_autoscale_flag_without_an_autoscaler_is_a_caveat(ask):
     assert "no-autoscaler" in counting_caveats(report)
 
 
+@pytest.mark.slow
 def test_replicas_beyond_the_pod_limits_of_current_nodes_are_created(ask, cluster):
     code, report = ask(f"{SIMULATE} --autoscale", cluster=cluster(spare=1), web=web(225, 0))
     assert (code, report["placed"]) == (1, 219)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate -f", "capacity"])
 def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     line = f"{command} web.json -c cluster.json --autoscale --fail-domain {m.ZONE}=a"
@@ -133,6 +138,7 @@ def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     assert ask(line, web=web(1, nodeSelector={m.ZONE: "b"}))[0] == 0
 
 
+@pytest.mark.slow(keep=1)
 def test_survives_check_does_not_add_nodes_in_the_failed_zone(ask, cluster):
     scenario = own("Scenario", autoscale=True, expectations={"survives": {"nodes": 1, "zones": 1}})
     _, report = ask("gate s.json", s=scenario, cluster=cluster(zones="ab"))
@@ -154,6 +160,7 @@ def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
     assert (victim["fate"], summary(report)) == ("Moves", ("fits-with-new-nodes", 1))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("autoscale", [False, True])
 @pytest.mark.parametrize(("spare", "maximum", "code"), [(3, 2, 0), (3, 1, 1), (1, 2, 1)])
 def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, cluster, autoscale, spare, maximum, code):
@@ -161,6 +168,7 @@ def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, clust
     assert ask("gate s.json", s=scenario, cluster=cluster(spare), web=web(8))[0] == code
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["table", "github", "junit", "sarif"])
 def test_failed_gate_says_that_autoscaling_would_pass(ask, cluster, output):
     scenario = own("Scenario", expectations={"drainable": "na"})
@@ -269,6 +277,7 @@ def test_sweep_keeps_a_zone_failed_when_another_domain_covers_its_nodes(ask, clu
     assert [trial["passed"] for trial in report["trials"]] == [False, True, False, True]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("spare", "state"), [(3, "waiting for new nodes"), (0, "stuck")])
 def test_rollout_is_stuck_only_if_new_nodes_do_not_help(ask, cluster, spare, state):
     ask(SIMULATE, cluster=[*cluster(spare), *running(["na"])], web=deployment(1, cpu="2"))

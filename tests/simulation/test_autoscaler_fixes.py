@@ -46,6 +46,7 @@ def no_capacity(message):
     return s.event(CLAIM, "InsufficientCapacityError", message)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("old", "record", "new", "is_unknown"),
     [

@@ -40,6 +40,7 @@ def blockers(report):
     return {w["name"]: (w["blockedBy"]["code"], w["blockedBy"]["name"]) for w in report["workloads"] if w["blockedBy"]}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("form", [dict, as_pod])
 @pytest.mark.parametrize(
     ("events", "expected"),
@@ -49,6 +50,7 @@ def test_presync_hook_must_fit_alongside_the_old_pods(ask, form, events, expecte
     assert ask(SIMULATE, cluster=RUNNING, chart=[web(cpu="100m"), form(hook(events, "3"))])[0] == expected
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("events", ["Skip", "SyncFail", "PostDelete", "PreDelete", "presync"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate -f"])
 def test_hook_that_a_sync_does_not_run_is_ignored(ask, events, command):
@@ -166,6 +168,7 @@ def prune(ask):
     )
 
 
+@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize(
     ("annotations", "expected"),
     [
@@ -269,6 +272,7 @@ CHART = INSTANCE | {"app.kubernetes.io/managed-by": "Helm"}
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
 
 
+@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize(
     ("resource", "other", "is_rendered"),
     [

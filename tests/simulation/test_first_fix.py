@@ -32,6 +32,7 @@ def kinds(changes):
     return [change["kind"] for change in changes]
 
 
+@pytest.mark.slow(keep=1)
 @COMMANDS
 @pytest.mark.parametrize(
     ("spare", "tolerations", "kind"),

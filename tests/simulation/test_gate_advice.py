@@ -22,6 +22,7 @@ def printed(command):
     return " ".join(cli.run(*command.split()).stdout.split())
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("expectations", "workloads", "cause", "fix"),
     [
@@ -47,6 +48,7 @@ def test_failed_drain_or_upgrade_gate_prints_a_cause_and_a_fix(ask, expectations
     assert fix in printed(GATE)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("fields", "step"),
     [
@@ -85,6 +87,7 @@ def test_max_surge_is_not_suggested_on_eks(ask):
     assert "Next step: EKS has no maxSurge setting" in printed(GATE)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("mode", ["gone", "unreachable"])
 @pytest.mark.parametrize("unit", ["nodes", "zones"])
 def test_reported_simulate_flags_reproduce_the_survival_failure(ask, unit, mode):

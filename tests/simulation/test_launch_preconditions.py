@@ -95,6 +95,7 @@ def test_eks_is_detected_if_karpenter_owns_every_node(ask):
     assert ask(WITH_TYPES, c=objects, r=needing(GPU), t=EC2_TYPES)[0] == 0
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("on", "code"), [("a", 1), ("b", 0), ("ab", 0)])
 @pytest.mark.parametrize("image", [KARPENTER, "registry.k8s.io/autoscaling/cluster-autoscaler:v1.36.1"])
 def test_autoscaler_cannot_add_a_node_when_its_only_pod_is_evicted(ask, image, on, code):
@@ -192,6 +193,7 @@ DRIFT = {
 }
 
 
+@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize(("objects", "step", "has_caveat"), DRIFT.values(), ids=DRIFT)
 def test_upgrade_fails_if_karpenter_never_replaces_a_node(ask, objects, step, has_caveat):
     code, report = ask(UPGRADE, c=objects)
@@ -228,6 +230,7 @@ def test_scale_up_preview_does_not_repeat_the_surge_search(ask, monkeypatch):
     assert (report["cluster"]["scaleUp"]["verdict"], len(searches)) == ("fits-with-new-nodes", 1)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("flag", ["", "--autoscale"])
 @pytest.mark.parametrize("verb", ["explain", "simulate -f"])
 def test_version_comparison_shows_new_nodes(ask, verb, flag):

@@ -148,6 +148,7 @@ def totals(report):
     )
 
 
+@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize("name", SIZES)
 def test_custom_resources_expand_to_expected_pod_counts_and_requests(ask, name):
     report = ask(SIMULATE, cluster=CLUSTER, release=SIZES[name][0])[1]

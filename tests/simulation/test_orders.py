@@ -12,6 +12,8 @@ UNEVEN = [m.node("big", cpu=4000), m.node("little", cpu=1500)]
 ROOMY = [m.node("big", cpu=8000), m.node("little", cpu=1500)]
 STRICT = "--strict-caveats --allow-caveat no-pods --kubernetes-version 1.36"
 
+pytestmark = pytest.mark.all_orders
+
 
 def on_nodes(deployment, *nodes):
     name, spec = deployment["metadata"]["name"], deployment["spec"]["template"]["spec"]
@@ -65,6 +67,7 @@ def test_priority_does_not_protect_a_pod_that_cannot_preempt(ask):
     assert codes(ask("simulate -c c.json -f m.json", c=cluster, m=[urgent, SMALL])[1]) == {"order-dependent"}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "expectations"),
     [

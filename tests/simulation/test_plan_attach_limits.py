@@ -7,6 +7,7 @@ from tests.builders import node, pod
 TEMPLATE = {"node": {"status": {"allocatable": {"cpu": "4", "memory": "16Gi", "pods": "110"}}}}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("shape", "has_volume", "expected"),
     [(TEMPLATE, True, True), (TEMPLATE, False, False), ({"like": "a"}, True, False)],

@@ -127,6 +127,7 @@ COMMANDS = [
 ]
 
 
+@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(
     ("controller", "code"),
@@ -167,6 +168,7 @@ def test_hook_acts_on_both_sides_of_a_comparison(answer, register, controller, p
     assert repr(answer("compare pod.json --to-version 1.36")).count("'placed': 1") == placed
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("controller", [Holds, Refuses])
 @pytest.mark.parametrize("output", ["table", "markdown", "html"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity", "gate release.json -f"])

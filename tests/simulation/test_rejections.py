@@ -103,6 +103,7 @@ def test_pod_spec_passes_exactly_its_expected_pod_security_level(level):
         assert next(name for name in r.SECURITY_LEVELS if not security_violations({"spec": spec}, name)) == level
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("hard", r.STORAGE_QUOTAS)
 @pytest.mark.parametrize(
     "workload",
@@ -176,6 +177,7 @@ POD_LEVEL = r.SPEC | {"resources": {"limits": {"cpu": "1"}}}
 DEFAULTED = r.with_resources(requests={"cpu": "1"}, limits={"cpu": "1"})
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("template", "spec", "objects", "fails"),
     [
@@ -209,6 +211,7 @@ def test_replacement_pod_goes_through_admission_again(ask, template, spec, objec
         assert ask(f"{command} -c c.json", **files)[0] == fails, command
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("case", r.EVICTED_JOBS)
 def test_eviction_that_fails_a_job_is_a_caveat(ask, case):
     fields, fails = r.EVICTED_JOBS[case]
@@ -243,6 +246,7 @@ def test_job_fails_caveat_counts_all_evicted_pods_against_backoff_limit(ask, exp
         assert ("job-fails" in caveats(report["scenarios"][0]["simulation"])) == (limit < evicted)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["preempt m.json -c c.json", SIMULATE])
 @pytest.mark.parametrize("node", ["a1", "b1"], ids=["victim", "victim-of-a-replacement"])
 @pytest.mark.parametrize("limit", [0, 1])

@@ -55,6 +55,7 @@ def added_nodes(remedy):
     ]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "expectations", "count"),
     [
@@ -180,6 +181,7 @@ def test_a_rollout_that_lacks_only_its_surge_is_not_given_a_node_first(ask):
     assert [kinds(remedy) for remedy in remedies(report)][:2] == [["rollout"], ["new-node"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["-f {shop}/manifests --effects immediate", "--scale shop/StatefulSet/db=12"])
 def test_preempted_pods_and_replicas_with_new_claims_get_nodes(ask, change):
     _, report = ask(f"simulate -c {{shop}}/cluster.yaml {change}".format(shop=SHOP))

@@ -45,6 +45,7 @@ def cluster(cpu):
     return [node("n1", cpu=cpu), STORED, owned_replica_set("web-abc", deepcopy(STORED)), running]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("source", ["c.json", "snapshot.json"])
 @pytest.mark.parametrize(
     ("manifest", "code"),

@@ -33,6 +33,7 @@ def peak_of(text):
     return peak
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "text",
     [

@@ -98,6 +98,7 @@ def snapshot(folder, *arguments):
     return python(folder, "-m", "kschedctl", "snapshot", *arguments)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("form", ["snapshot", "list", "directory"])
 def test_both_kinds_survive_a_round_trip(folder, form):
     snapshot(folder, "convert", "cluster.json", "--to", form, "-o", form)

@@ -92,6 +92,7 @@ def filled(type_: inspect.Type, field: str = "", *, harmless: bool = False) -> A
             return 1
 
 
+@pytest.mark.slow(keep=13)
 @pytest.mark.parametrize("kind", STORED_KINDS, ids=lambda kind: kind.kind)
 def test_redaction_removes_every_private_string(kind):
     obj = filled(inspect.type_info(kind.type))

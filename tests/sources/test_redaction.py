@@ -68,10 +68,11 @@ def names_come_from_outside(category: str) -> bool:
 WITHIN = [category for category in CATEGORIES if not names_come_from_outside(category)]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("category", WITHIN)
 def test_redaction_does_not_change_scheduling_decisions(category, sample_size):
     compared = 0
-    for case in some_cases(category, sample_size(40)):
+    for case in some_cases(category, sample_size(40, at_least=14)):
         if is_about_names(case):
             continue
         other, originals = redacted_scenario(case.scenario)
@@ -82,6 +83,7 @@ def test_redaction_does_not_change_scheduling_decisions(category, sample_size):
     assert compared >= (1 if category == "bigseq" else 5)  # bigseq has only a few large cases
 
 
+@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize("category", CATEGORIES)
 def test_no_node_pod_or_pv_name_survives_redaction(category):
     for case in some_cases(category, 10):

@@ -3,8 +3,9 @@
 import gzip
 import io
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
+from profiles import examples
 
 from kschedctl.errors import InputErrors, KschedError
 from kschedctl.sources.load import load
@@ -32,7 +33,7 @@ def damaged(draw: st.DrawFn) -> bytes:
     return bytes(text)
 
 
-@settings(max_examples=300)
+@examples(300)
 @given(damaged() | st.binary(max_size=50))
 def test_corrupt_input_loads_or_fails_with_source_location(content):
     try:

@@ -122,6 +122,7 @@ def test_empty_cluster_round_trips():
     assert (loaded.objects, loaded.snapshots) == ([], (HEADER,))
 
 
+@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize("category", CATEGORIES)
 def test_conformance_clusters_round_trip(category):
     for case in some_cases(category, 10):
@@ -130,6 +131,7 @@ def test_conformance_clusters_round_trip(category):
         assert in_order(load(["s.json.gz"]).objects) == in_order(list(objects)), case.scenario.name
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("category", [c for c in CATEGORIES if c != "native"])
 def test_dropping_unused_fields_keeps_scheduling_decisions(category, sample_size):
     for case in some_cases(category, sample_size(12)):
@@ -137,6 +139,7 @@ def test_dropping_unused_fields_keeps_scheduling_decisions(category, sample_size
         assert replay(cut) == replay(case.scenario), case.scenario.name
 
 
+@pytest.mark.slow
 def test_a_snapshot_matches_its_schema():
     validator = jsonschema.Draft202012Validator(snapshot_schema())
     for category in CATEGORIES:

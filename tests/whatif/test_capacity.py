@@ -205,6 +205,7 @@ REPELS = {"topologyKey": "disk", "labelSelector": {}}
 REPELLING = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [REPELS]}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kinds", [1, 2, 3])
 @pytest.mark.parametrize(
     ("cluster", "most"),

@@ -59,6 +59,7 @@ def follow(session: Session, decision: Decision) -> None:
         assert place_pod(decision) is None
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("seed", range(8))
 @pytest.mark.parametrize("options", [SchedulingOptions(), SchedulingOptions(every_failure=True)])
 def test_unpickled_session_makes_the_same_decisions(seed, options):
@@ -116,6 +117,7 @@ DOMAINS = [
 ]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("path", DOMAINS, ids=lambda path: str(path.relative_to(BUNDLED_GOLDEN_DIR)))
 def test_volume_dra_and_affinity_decisions_survive_pickling(path):
     for case in read_cases(path):
@@ -148,6 +150,7 @@ def answers(cluster: Cluster, candidate: str) -> list[object]:
     return list(explain(cluster, candidate))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("folder", "objects", "candidate"), CASES)
 def test_unpickled_cluster_gives_the_same_explain_report(folder, objects, candidate):
     here = Cluster.load(str(FIXTURES / folder / objects))

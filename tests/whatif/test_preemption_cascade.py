@@ -5,8 +5,9 @@ from collections import Counter
 import numpy as np
 import pytest
 from builders import decide, node, pod, session
-from hypothesis import HealthCheck, assume, given, settings
+from hypothesis import HealthCheck, assume, given
 from hypothesis import strategies as st
+from profiles import examples
 
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.whatif.evaluation.preemption_cascade import simulate_cascade
@@ -152,7 +153,8 @@ def evicted(victims):
     return [v for victim in victims for v in (victim, *evicted(victim.victims))]
 
 
-@settings(max_examples=150, suppress_health_check=[HealthCheck.filter_too_much])
+@pytest.mark.slow
+@examples(150, suppress_health_check=[HealthCheck.filter_too_much])
 @given(full_clusters(), st.sampled_from(("1", "2", "3")))
 def test_every_cascade_terminates_and_leaves_the_cluster_unchanged(objects, cpu):
     loaded = session(objects)

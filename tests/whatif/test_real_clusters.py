@@ -76,6 +76,7 @@ def simulated_results(tasks: Sequence[TrackedPod], at_end: Session) -> Ends:
     return result
 
 
+@pytest.mark.slow(keep=12)
 @pytest.mark.skipif(not CASES, reason="what real clusters did is not at hand")
 @pytest.mark.parametrize(("path", "version"), CASES)
 def test_releases_and_drains_match_recordings_from_real_clusters(path, version):

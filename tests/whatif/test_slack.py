@@ -68,8 +68,9 @@ def compare_with_always_repeating(seeds, count=10):
     return skipped, repeated, can_fail
 
 
+@pytest.mark.slow
 def test_no_skipped_success_fails_in_another_order(sample_size):
-    skipped, repeated, can_fail = compare_with_always_repeating(range(sample_size(150)))
+    skipped, repeated, can_fail = compare_with_always_repeating(range(sample_size(150, at_least=50)))
     assert skipped
     assert can_fail
     assert can_fail <= repeated

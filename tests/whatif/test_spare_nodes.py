@@ -109,7 +109,7 @@ def random_cluster(rng):
 def test_settled_trials_pass_in_the_simulation(sample_size, monkeypatch):
     monkeypatch.setattr(spare_nodes, "ENOUGH_SLACK", 1)  # the one unchanged node that the proof needs
     settled_count = failed_count = 0
-    for seed in range(sample_size(240)):
+    for seed in range(sample_size(240, at_least=80)):
         rng = random.Random(seed)
         names, cluster = random_cluster(rng)
         simulator = settled(cluster)

@@ -13,8 +13,9 @@ import hypothesis.strategies as st
 import pytest
 import storage_builders as storage
 from builders import ZONE, Data, made, node, pod, session
-from hypothesis import given, settings
+from hypothesis import given
 from msgspec.structs import replace
+from profiles import examples
 from random_clusters import random_objects, random_pod
 
 from kschedctl.errors import InputError, UsageError
@@ -153,6 +154,7 @@ def test_pod_with_node_name_bypasses_the_scheduler() -> None:
         assert trial.place(pod("lost", "n9")).message == "NodeNotFound: node n9 is not in the cluster"
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(8))
 def test_placements_and_victims_match_a_simulation(seed: int) -> None:
     """Sequential placement with preemption selects the same nodes and the same victims."""
@@ -452,7 +454,7 @@ def loaded(seed: int) -> Session:
     return session([made(data) for data in random_objects(random.Random(seed), 5)], score_single=False)
 
 
-@settings(max_examples=60)
+@examples(60)
 @given(seed=st.integers(0, 20), steps=STEPS)
 def test_ending_a_transaction_restores_the_whole_cluster_state(seed: int, steps: list[tuple[str, int]]) -> None:
     asked = loaded(seed)
@@ -461,7 +463,7 @@ def test_ending_a_transaction_restores_the_whole_cluster_state(seed: int, steps:
     assert cluster_state(asked) == before
 
 
-@settings(max_examples=40)
+@examples(40)
 @given(seed=st.integers(0, 20), steps=STEPS)
 def test_transaction_decides_like_a_cluster_rebuilt_from_its_objects(seed: int, steps: list[tuple[str, int]]) -> None:
     """Compare feasible nodes and rejection reasons only. Ties may differ because node order may differ."""

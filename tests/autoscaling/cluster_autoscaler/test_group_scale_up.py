@@ -78,6 +78,7 @@ def test_group_grows_up_to_its_maximum(deploy):
     assert (result.fits, result.count, result.reasons) == (False, 9, ["limit: max node group size reached"])
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("autoscale", [True, False])
 @pytest.mark.parametrize(("small_cpu", "count", "orders_more"), [("1500m", 12, True), ("3", 18, False)])
 def test_node_count_is_a_range_if_small_pods_fragment_booting_nodes(ask, autoscale, small_cpu, count, orders_more):
@@ -103,6 +104,7 @@ def with_provider_id(provider_id):
     return node("n1", "a") | {"spec": {"providerID": provider_id}}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("name", "other", "existing"),
     [
@@ -230,6 +232,7 @@ def test_only_transient_taints_are_dropped_from_new_nodes(deploy, key, fits):
     assert deploy(cluster, 1).fits is fits
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("source", [{"hostPath": {"path": "/var/log"}}, {"emptyDir": {}}])
 def test_daemon_set_with_local_storage_runs_on_new_nodes(deploy, source):
     agent = workload("DaemonSet", "agent", cpu="2", pod={"volumes": [{"name": "logs", **source}]})
@@ -263,6 +266,7 @@ def test_zonal_pod_in_a_group_that_spans_zones_is_a_caveat(deploy):
     assert (result.zones, "cannot choose the zone" in result.caveats) == ({"c": 1}, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("maximum", "zones"), [(9, {"a": 4}), (10, {"a": 4, "b": 1})])
 def test_cloud_evens_out_the_zones_before_a_node_starts_where_the_pod_needs_it(deploy, maximum, zones):
     cluster = [
@@ -289,6 +293,7 @@ def test_pod_annotated_as_a_daemon_set_pod_is_part_of_the_template(deploy, owner
     assert deploy([*MAIN, agent], 1, cpu="3").count == (value == "false")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("created", "count"), [("2026-12-01T09:00:00Z", 0), ("2026-12-01T09:50:00Z", 1)])
 @pytest.mark.parametrize("taint", ["example.com/starting", "startup-taint.cluster-autoscaler.kubernetes.io/cni"])
 def test_nodes_with_a_startup_taint_count_as_unready_once_they_are_old(deploy, taint, created, count):
@@ -305,6 +310,7 @@ def test_scale_up_satisfies_zone_and_hostname_spread_constraints(deploy):
     assert deploy(ZONAL, 24, **spread(HOST)).fits
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("seed", "daemon_namespace", "key", "flags"),
     [
@@ -375,6 +381,7 @@ def test_drain_succeeds_with_autoscale_by_adding_a_node(ask):
     assert ask("drain n1 -c cluster.json --autoscale")[0] == 0
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "entry", [{"name": "main"}, {"name": asg("main")}, {"name": "mine", "nodeSelector": {EKS_POOL: "main"}}]
 )

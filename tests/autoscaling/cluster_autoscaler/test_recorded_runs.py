@@ -37,6 +37,7 @@ def records_with(key):
     return pytest.mark.parametrize("record", [r for r in RECORDS if key in r], ids=lambda record: record["name"])
 
 
+@pytest.mark.slow(keep=2)
 @records_with("outcomes")
 def test_scale_up_ends_as_the_real_one_does(ask, record):
     _, report = ask(f"simulate --autoscale -f release.json {INPUTS}", **record["files"])
@@ -47,6 +48,7 @@ def test_scale_up_ends_as_the_real_one_does(ask, record):
     assert (added, pending) in [(Counter(end["added"]), set(end["pending"])) for end in record["outcomes"]]
 
 
+@pytest.mark.slow(keep=2)
 @records_with("scaleDown")
 def test_each_node_has_the_blocker_that_keeps_it_in_the_real_one(ask, record):
     _, report = ask(f"drain {' '.join(record['scaleDown'])} {INPUTS}", **record["files"])

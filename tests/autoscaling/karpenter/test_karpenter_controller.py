@@ -49,6 +49,7 @@ def test_daemon_set_requests_reduce_the_capacity_of_new_nodes(simulate):
     assert (counts(report)[1], len(new_nodes(report))) == (0, 3)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("release", "expected"),
     [

@@ -63,6 +63,7 @@ def bare_pod(name, cpu, **more):
     return pod(name, cpu=cpu, labels={"name": name}, **more)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("pods", "told"),
     [

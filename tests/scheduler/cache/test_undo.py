@@ -7,7 +7,8 @@ import hypothesis.strategies as st
 import msgspec
 import pytest
 from builders import made, node, pod, session
-from hypothesis import given, settings
+from hypothesis import given
+from profiles import examples
 
 from kschedctl.scheduler.cache.pod_group_members import GroupMembers, pod_group_key
 from kschedctl.scheduler.cache.start_times import StartTimes
@@ -69,7 +70,7 @@ def apply(cluster, steps):
             cluster.advance_start(pod_id)
 
 
-@settings(max_examples=150)
+@examples(150)
 @given(before=STEPS, after=STEPS)
 def test_undo_restores_usage_ports_and_nominations(before, after):
     cluster = sample_session().cluster
@@ -80,7 +81,7 @@ def test_undo_restores_usage_ports_and_nominations(before, after):
     assert columns(cluster) == expected
 
 
-@settings(max_examples=75)
+@examples(75)
 @given(steps=STEPS)
 def test_node_usage_equals_the_sum_over_its_pods_after_any_changes(steps):
     """After any changes, the columns equal those of a cluster built directly in that state."""
@@ -96,7 +97,7 @@ def test_node_usage_equals_the_sum_over_its_pods_after_any_changes(steps):
         assert cluster.usage.pod_count[row] == len(listed)
 
 
-@settings(max_examples=75)
+@examples(75)
 @given(steps=STEPS)
 def test_replaying_the_change_log_gives_current_pod_counts(steps):
     """Caches that follow `changes` end up matching the columns, even after undone steps."""

@@ -129,6 +129,7 @@ def play(seed: int, options: SchedulingOptions, config: Data | None = None, node
         assert columns(masked) == before
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("reuse", [True, False], ids=["reused", "in full"])
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(10))
@@ -136,6 +137,7 @@ def test_masking_nodes_equals_rebuilding_the_cluster_without_them(seed: int, reu
     play(seed, SchedulingOptions(tie_break=TieBreak.UPSTREAM, reuse=reuse))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_masking_nodes_equals_rebuilding_with_node_sampling(seed: int) -> None:
     options = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)

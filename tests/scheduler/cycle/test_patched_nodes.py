@@ -12,8 +12,9 @@ import numpy as np
 import pytest
 import storage_builders as storage
 from builders import HOST, ZONE, Data, enter, made, node, pod, session, taint
-from hypothesis import given, settings
+from hypothesis import given
 from msgspec.structs import replace
+from profiles import examples
 from random_clusters import random_objects, random_pod
 
 from kschedctl.objects.dra import ResourceClaim
@@ -308,7 +309,7 @@ HOW: dict[str, dict[str, Any]] = {
 
 
 @pytest.mark.parametrize("how", HOW)
-@settings(max_examples=20)
+@examples(20)
 @given(seed=st.integers(0, 30), steps=STEPS)
 def test_patched_nodes_give_the_same_decisions_as_a_rebuilt_cluster(
     how: str, seed: int, steps: list[tuple[str, int, str]]
@@ -316,6 +317,7 @@ def test_patched_nodes_give_the_same_decisions_as_a_rebuilt_cluster(
     play(Twin(seed, how), steps)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("patch", sorted(PATCHES))
 @pytest.mark.parametrize("how", ["reused", "in full"])
 def test_every_kind_of_node_patch_invalidates_cached_decisions(how: str, patch: str) -> None:

@@ -216,17 +216,20 @@ def test_cached_decisions_match_full_cycles_after_random_changes(seed: int) -> N
     play(seed, ALL_NODES)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_full_cycles_with_node_sampling(seed: int) -> None:
     config = profile(percentageOfNodesToScore=20)
     play(seed, SAMPLED, config=config, nodes=130, steps=25)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_with_default_spread_constraints(seed: int) -> None:
     play(seed, ALL_NODES, config=profile("PodTopologySpread", LIST_DEFAULTS))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_with_tiny_cache_limits(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Entries evicted from the caches are recomputed."""
@@ -236,6 +239,7 @@ def test_cached_decisions_match_with_tiny_cache_limits(seed: int, monkeypatch: p
     play(seed, ALL_NODES)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_cached_decisions_match_with_full_nodes_and_preemption(seed: int) -> None:
     play(seed, ALL_NODES, nodes=4)

@@ -28,6 +28,7 @@ def binding(first, count, step="{0}+{0}"):
     return f"cel.bind(x0, {first}, {body})"
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "expression",
     [
@@ -53,6 +54,7 @@ def test_cost_is_charged_before_the_function_runs():
     function.assert_not_called()
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("loop", ["map(x, {})", "map(x, true, {})", "filter(x, {})", " map // a, b\n ((x), {})"])
 def test_loop_that_builds_a_list_stops_at_its_limit(monkeypatch, loop):
     calls = []

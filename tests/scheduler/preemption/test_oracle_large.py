@@ -2,6 +2,7 @@
 
 import random
 
+import pytest
 from builders import ZONE, decide, node, pod, session
 from preemption_oracle import actual_result, expected
 
@@ -37,6 +38,7 @@ def budget(i, allowed):
     }
 
 
+@pytest.mark.slow
 def test_victims_match_the_naive_reference_on_5000_nodes():
     budgets = [budget(i, i % 2) for i in range(4)]
     loaded = session(large_cluster(1), budgets)
@@ -47,6 +49,7 @@ def test_victims_match_the_naive_reference_on_5000_nodes():
     assert actual == expected(decision)
 
 
+@pytest.mark.slow
 def test_victims_match_the_naive_reference_with_topology_spread():
     spread = {
         "maxSkew": 2,

@@ -1,9 +1,10 @@
 """Compares vectorized preemption with a node-by-node oracle on small random clusters."""
 
 from builders import HOST, ZONE, decide, node, pod, session
-from hypothesis import HealthCheck, assume, given, settings
+from hypothesis import HealthCheck, assume, given
 from hypothesis import strategies as st
 from preemption_oracle import actual_result, expected
+from profiles import examples
 
 from kschedctl.scheduler.cycle.decision import Outcome
 
@@ -97,7 +98,7 @@ preemptors = st.builds(
 )
 
 
-@settings(max_examples=300, suppress_health_check=[HealthCheck.filter_too_much, HealthCheck.too_slow])
+@examples(300, suppress_health_check=[HealthCheck.filter_too_much, HealthCheck.too_slow])
 @given(clusters(), preemptors)
 def test_victims_match_the_naive_reference_on_random_clusters(objects, preemptor):
     decision = decide(session(objects), preemptor)

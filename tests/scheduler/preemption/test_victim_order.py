@@ -3,8 +3,9 @@
 import numpy as np
 import pytest
 from builders import node, pod, session
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
+from profiles import examples
 
 from kschedctl.objects.go_sort import go_sort
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
@@ -37,7 +38,7 @@ def as_go_sorts(pods, *, clock):
     return order
 
 
-@settings(max_examples=50)
+@examples(50)
 @given(rows=st.lists(pods_of_a_row, min_size=1, max_size=4))
 @pytest.mark.parametrize("version", [V1_36, V1_37], ids=str)
 def test_vectorized_victim_order_matches_go_sort_per_node(version, rows):

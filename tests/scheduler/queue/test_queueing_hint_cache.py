@@ -95,6 +95,7 @@ def random_story(seed):
     return story
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("seed", range(12))
 def test_cached_hints_give_the_same_run_with_fewer_evaluations(seed, monkeypatch):
     asked = count()

@@ -2,8 +2,9 @@
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
+from profiles import examples
 from storage_builders import attachment, claim, cluster, node, pod, pod_named, volume
 
 from kschedctl.scheduler.volumes.attached_volumes import AttachedVolumes
@@ -66,7 +67,7 @@ MOVES = st.lists(st.tuples(st.integers(0, 4), st.sampled_from([0, 1, -1])), max_
 
 
 @given(PODS, PLACES, RECORDED, MOVES, st.integers(0, 8))
-@settings(max_examples=60)
+@examples(60)
 def test_attachment_counts_follow_pod_adds_removals_and_undo(pods, places, recorded, moves, undo_at):
     records = [attachment(host, f"pv-{name}") for host, name in recorded]
     made = [pod(f"p{i}", *set(names), on=places[i]) for i, names in enumerate(pods)]
@@ -92,7 +93,7 @@ def move(state, which, target):
 
 
 @given(PODS, RECORDED, MOVES)
-@settings(max_examples=60)
+@examples(60)
 def test_hypothetical_attachment_counts_match_a_real_node(pods, recorded, moves):
     records = [attachment(host, f"pv-{name}") for host, name in recorded]
     made = [pod(f"p{i}", *set(names), on=HOSTS[0] if i % 2 else "") for i, names in enumerate(pods)]

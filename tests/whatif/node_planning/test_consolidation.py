@@ -111,6 +111,7 @@ def random_cluster(rng, count, *, full=0.7):
     return cluster
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("priced", [pytest.param(True, id="prices"), pytest.param(False, id="no prices")])
 @pytest.mark.parametrize("seed", range(3))
 def test_removed_nodes_drain_successfully_and_respect_the_lower_bound(seed, priced):
@@ -127,6 +128,7 @@ def test_removed_nodes_drain_successfully_and_respect_the_lower_bound(seed, pric
             assert not drain(left, OPTIONS, [name]).succeeds
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_walks_that_skip_nodes_leave_none_that_could_be_removed(seed, monkeypatch):
     # These nodes come first in every order, and their pods fit nowhere else.
@@ -143,6 +145,7 @@ def test_walks_that_skip_nodes_leave_none_that_could_be_removed(seed, monkeypatc
     assert {reason.code for reason in result.keep_reasons.values()} == {KeepReasonCode.NO_CAPACITY}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
 def test_savings_match_an_exhaustive_search_over_six_nodes(seed):
     """Compare with every subset of six nodes, each drained from scratch."""

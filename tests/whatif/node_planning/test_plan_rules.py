@@ -110,6 +110,7 @@ def random_problem(rng):
     return cluster, release
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(25))
 def test_lower_bound_never_exceeds_the_cost_of_a_feasible_plan(seed):
     rng = random.Random(seed)

@@ -70,4 +70,5 @@ def arguments(name):
     """Return an example's command line with `-o html`."""
     words = name.split()
     verb = words[:2] if words[0] in _OF_TWO_WORDS else words[:1]
-    return (*verb, *VERBS[name], "-o", "html")
+    orders = ("--orders", "1") if verb[0] in ("simulate", "drain", "compare", "plan", "sweep", "gate") else ()
+    return (*verb, *VERBS[name], *orders, "-o", "html")

@@ -13,7 +13,10 @@ from hostile_builders import write_hostile_inputs
 
 from commands import main
 
-pytestmark = pytest.mark.skipif(PROGRAM is None or which("npm") is None, reason="needs chromium and npm")
+pytestmark = [
+    pytest.mark.skipif(PROGRAM is None or which("npm") is None, reason="needs chromium and npm"),
+    pytest.mark.slow,
+]
 EVIL = """</title></script><script>hacked=1</script><img src=x onerror=hacked=1>"' onmouseover='hacked=1' &lt;\u202e"""
 PHONE, DESK = (390, 844), (1280, 800)
 
@@ -45,19 +48,14 @@ def explain(page):
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_page_is_accessible_offline_and_starts_with_its_summary(browser, page, verb, request):
-    # The audit is slow, so by default the pages take turns between the two views.
-    audited = (
-        ("dark", "light") if request.config.getoption("--full") else [("dark", "light")[list(VERBS).index(verb) % 2]]
-    )
+def test_page_is_accessible_offline_and_starts_with_its_summary(browser, page, verb):
     url = page(*arguments(verb))
     for (width, height), scheme in ((PHONE, "dark"), (DESK, "light")):
         browser.show_as(width, height, scheme)
         browser.open(url)
         assert browser.run("document.querySelectorAll('h1').length") >= 1
         assert browser.run("document.documentElement.scrollWidth") <= width
-        if scheme in audited:
-            assert accessibility_violations(browser) == []
+        assert accessibility_violations(browser) == []
         assert browser.faults == []
         assert browser.requests == [url]
     assert browser.run("document.querySelector('.summary')?.lastElementChild?.offsetTop ?? 0") < DESK[1] - 40
@@ -83,6 +81,7 @@ def test_many_causes_leave_the_fix_and_the_pools_on_the_first_screen(browser, pa
         assert browser.run("document.querySelectorAll('tbody tr:not(.who, [hidden])').length") > 0
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "command",
     [

@@ -43,6 +43,7 @@ def with_lower_bound(cpu):
     return data
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("autoscaler", "expected"),
     [

@@ -11,6 +11,7 @@ SIMULATE = "simulate -c c.json -f m.json"
 KEDA_OWNED = {"ownerReferences": [{"kind": "ScaledObject", "name": "web", "controller": True}]}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("autoscaler", [hpa(20, 30), scaled_object(minReplicaCount=20)], ids=["HPA", "KEDA"])
 @pytest.mark.parametrize("location", ["c", "m"])
 def test_simulate_fails_if_hpa_or_keda_min_replicas_do_not_fit(ask, autoscaler, location):
@@ -21,6 +22,7 @@ def test_simulate_fails_if_hpa_or_keda_min_replicas_do_not_fit(ask, autoscaler, 
     assert ask("gate g.json -c c.json", g=scenario({"schedulable": "all"}, manifests=["m.json"]))[0] == 1
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("before", "replicas", "autoscalers", "mode", "expected"),
     [

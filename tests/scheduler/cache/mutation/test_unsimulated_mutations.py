@@ -55,6 +55,7 @@ def unknown(ask, command=RELEASE, **files):
     return text
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "fields"), INJECTED.items(), ids=INJECTED)
 def test_webhook_injected_scheduling_constraint_is_a_caveat(ask, name, fields):
     cluster = [*nodes(), HIGH, *running(**fields)]
@@ -102,6 +103,7 @@ AZURE_POLICY = deployment(0) | {"metadata": {"name": "azure-policy", "namespace"
 AUTOMATIC = [*nodes(AKS), node("aks-hostedpool-16652789-vms1"), *running()]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("cluster", "name"),
     [

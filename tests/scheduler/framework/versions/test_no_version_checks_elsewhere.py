@@ -48,9 +48,9 @@ def _is_version(side: ast.expr) -> bool:
     return False
 
 
-@pytest.mark.parametrize("path", SOURCES, ids=lambda path: path.relative_to(ROOT).as_posix())
-def test_no_code_outside_the_versions_package_compares_versions(path: Path) -> None:
-    assert list(version_checks(ast.parse(path.read_text()))) == []
+def test_no_code_outside_the_versions_package_compares_versions() -> None:
+    checks = [(path, check) for path in SOURCES for check in version_checks(ast.parse(path.read_text()))]
+    assert checks == []
 
 
 @pytest.mark.parametrize(
