@@ -11,10 +11,11 @@ from msgspec.structs import replace
 
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import UNREACHABLE_TAINT, ZONE
 from kschedctl.simulation.node_edits import has_simulated_cordon
-from kschedctl.whatif.node_planning.own_node_types import node_pool, own_node_types, selectable_zones
+from kschedctl.whatif.node_planning.own_node_types import own_node_types, selectable_zones
 
 if TYPE_CHECKING:
     from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog

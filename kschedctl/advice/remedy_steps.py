@@ -23,6 +23,7 @@ from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod_requests import host_ports
 from kschedctl.objects.units import format_quantity
@@ -34,7 +35,7 @@ from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
-from kschedctl.whatif.node_planning.own_node_types import node_pool, own_node_types, selectable_zones
+from kschedctl.whatif.node_planning.own_node_types import own_node_types, selectable_zones
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.scale_up.pool_limits import raise_limits, with_limits

@@ -16,7 +16,8 @@ AKS_POOL: Final = ("kubernetes.azure.com/agentpool", "agentpool")
 _EKS_POOL: Final = "eks.amazonaws.com/nodegroup"
 _EKSCTL_POOL: Final = "alpha.eksctl.io/nodegroup-name"
 _KOPS_POOL: Final = "kops.k8s.io/instancegroup"
-POOL_LABELS: Final = (_EKS_POOL, _EKSCTL_POOL, _KOPS_POOL, GKE_POOL, *AKS_POOL)
+CLOUD_GROUP_LABELS: Final = (_EKS_POOL, _EKSCTL_POOL, _KOPS_POOL, GKE_POOL, *AKS_POOL)
+"""The pool labels that a provider sets. A label such as `pool` does not prove that a cloud group exists."""
 _CAPI_OWNER: Final = "cluster.x-k8s.io/owner-name"
 _CAPI_MACHINE: Final = "cluster.x-k8s.io/machine"
 _OPENSHIFT_MACHINE: Final = "machine.openshift.io/machine"
@@ -102,7 +103,7 @@ def _node_lookup_keys(node: Node) -> Iterator[tuple[str | None, ...]]:
     machine_owner_name = annotations.get(_CAPI_OWNER) or _without_suffix(machine_name)
     yield "machines", machine_owner_name
     yield "machine-deployment", _without_suffix(machine_owner_name)
-    for pool_label in POOL_LABELS:  # a group that was created by hand may have just the name of its pool
+    for pool_label in CLOUD_GROUP_LABELS:  # a group that was created by hand may have just the name of its pool
         yield "scale-set", labels.get(pool_label)
 
 

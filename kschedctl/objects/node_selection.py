@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from difflib import get_close_matches
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import POOL_LABELS
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import Requirement
-from kschedctl.objects.well_known import BETA_ZONE, ZONE
+from kschedctl.objects.well_known import BETA_ZONE, INSTANCE_TYPE, ZONE
 
 ALL_NODES = "*"
 
@@ -26,10 +26,10 @@ _NODE_PREFIX = re.compile(r"^(?:nodes?|no)/", re.IGNORECASE)
 _DNS_SUFFIX = re.compile(r"\..*?(?=-new-\d+$|$)")
 """What reports drop from a node's name. A simulated copy, `NODE-new-1`, keeps its number."""
 _MAX_CANDIDATES = 10
-_GROUP_LABELS = {
-    "pool": ("karpenter.sh/nodepool", *POOL_LABELS, "pool", "nodepool", "node-pool"),
-    "zone": (ZONE, BETA_ZONE),
-    "type": ("node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type"),
+_GROUPINGS: dict[str, Callable[[Node], str | None]] = {
+    "pool": node_pool,
+    "zone": lambda node: node.metadata.first_label((ZONE, BETA_ZONE)),
+    "type": lambda node: node.metadata.first_label((INSTANCE_TYPE, "beta.kubernetes.io/instance-type")),
 }
 _GROUP_BY_PREFIX = {"pool": "pool", "nodepool": "pool", "nodegroup": "pool", "zone": "zone", "type": "type"}
 
@@ -124,9 +124,9 @@ def _groups_named(nodes: Sequence[Node], target: str) -> dict[str, list[Node]]:
     prefix, _, name = target.rpartition("/")
     return {
         f"{group}/{name}": members
-        for group, label_keys in _GROUP_LABELS.items()
+        for group, group_of in _GROUPINGS.items()
         if not prefix or _GROUP_BY_PREFIX.get(prefix.lower()) == group
-        if (members := [node for node in nodes if node.metadata.first_label(label_keys) == name])
+        if (members := [node for node in nodes if group_of(node) == name])
     }
 
 

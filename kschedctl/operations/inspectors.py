@@ -224,7 +224,7 @@ def fixes_for_pod(
 def _undoes_question(fix: Suggestion, result: SimulationResult, open_nodes: Sequence[Node]) -> bool:
     """Return whether a fix adds a node to a zone that was failed, or to a pool of several nodes that was emptied."""
     from kschedctl.advice.fix_step import ObjectCreation
-    from kschedctl.whatif.node_planning.own_node_types import node_pool
+    from kschedctl.objects.node_pools import node_pool
 
     creations = (edit for step in fix.changes for edit in step.edits if isinstance(edit, ObjectCreation))
     pool_sizes = Counter(map(node_pool, result.api_state.loaded.all(Node)))

@@ -53,6 +53,8 @@ def test_upgrade_depends_on_a_label_that_differs_in_the_pool(run, first, second,
 
 def test_nodes_without_a_pool_are_no_evidence(run):
     nodes = [labeled("a1", {"disk": "ssd"}), labeled("a2", {})]
+    for node in nodes:
+        del node["metadata"]["labels"]["pool"]
     assert outcome(run, "upgradable", [*nodes, *REST, *replicas(["a1"], nodeSelector={"disk": "ssd"})]) == (0, set())
 
 

@@ -50,7 +50,7 @@ def test_cordoned_and_not_ready_nodes_are_excluded_from_totals(closed: Data, why
     result = Utilization.from_cluster(session(*CLUSTER, closed, replica("p4", "n4", cpu="3")).cluster)
 
     assert cpu(result.total()) == ((4000, 12000) if why else (7000, 16000))
-    assert cpu(result.by_label(["topology.kubernetes.io/zone"])["b"]) == ((1000, 4000) if why else (4000, 8000))
+    assert cpu(result.by_zone()["b"]) == ((1000, 4000) if why else (4000, 8000))
     assert result.unschedulable_nodes == ({"n4": why} if why else {})
     assert result.requested_fractions("cpu")["n4"] == 0.75
 

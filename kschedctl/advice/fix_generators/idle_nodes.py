@@ -18,11 +18,11 @@ from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
 from kschedctl.advice.json_patch import add_labels, remove_op
 from kschedctl.advice.risk import Risk
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.well_known import HOSTNAME, TOPOLOGY_LABELS
+from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME as SPREAD_PLUGIN
-from kschedctl.whatif.node_planning.own_node_types import INSTANCE_TYPE, node_pool
 from kschedctl.workloads import WORKLOAD_TYPES, Workload
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.workload import pod_template

@@ -18,10 +18,11 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import CsiNode
-from kschedctl.objects.well_known import HOSTNAME, TOPOLOGY_LABELS, UNREACHABLE_TAINT, ZONE
+from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, UNREACHABLE_TAINT, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.plugins.node_affinity import required_node_mask
@@ -31,7 +32,6 @@ from kschedctl.scheduler.volumes.topology import affinity_terms
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.nodes import add_nodes
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
-from kschedctl.whatif.node_planning.own_node_types import INSTANCE_TYPE, node_pool
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_NODE_TYPES: Final = 4

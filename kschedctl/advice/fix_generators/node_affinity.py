@@ -17,11 +17,11 @@ from kschedctl.advice.risk import Risk
 from kschedctl.advice.typos import closest_name
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.selectors import Requirement, lenient_node_terms
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.plugins.node_affinity import required_node_mask
-from kschedctl.whatif.changes.utilization import POOL_KEYS
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_NODES: Final = 24
@@ -65,7 +65,7 @@ def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSte
             labeled_count += 1
             step = label_node_step(node, node_row, missing_labels)
             # A managed pool replaces its nodes, and the label goes with them.
-            is_managed = any(key in node.metadata.labels for key in POOL_KEYS if not key.endswith("instance-type"))
+            is_managed = node_pool(node) is not None
             yield (replace(step, risk=Risk.DISRUPTIVE) if has_pool or is_managed else step,)
 
 

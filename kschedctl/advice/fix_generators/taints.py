@@ -17,12 +17,12 @@ from kschedctl.advice.lost_groups import retired_pools
 from kschedctl.advice.risk import Risk
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.plugins.node_affinity import required_node_mask
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
-from kschedctl.whatif.node_planning.own_node_types import node_pool
 
 _MAX_NODES: Final = 3
 _MAX_TAINTS: Final = 8

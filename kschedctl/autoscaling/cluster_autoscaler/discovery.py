@@ -22,7 +22,7 @@ from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.autoscaler_flags import FLAG_FIELDS, AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, NodeGroupStatus, resolve_priorities
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_group_members import AKS_POOL, GKE_POOL, POOL_LABELS, GroupMatcher, short_group_name
+from kschedctl.objects.node_group_members import AKS_POOL, CLOUD_GROUP_LABELS, GKE_POOL, GroupMatcher, short_group_name
 from kschedctl.objects.node_selection import match_node_name
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.scheduler.framework.versions import Version
@@ -142,7 +142,9 @@ class _GroupFinder:
     def _node_selector(self, name: str) -> Mapping[str, str] | None:
         if self._entry_by_group[name].node_selector is not None or name in self._status_by_group:
             return self._entry_by_group[name].node_selector
-        pool_label_keys = (key for key in POOL_LABELS for node in self._nodes if node.metadata.labels.get(key) == name)
+        pool_label_keys = (
+            key for key in CLOUD_GROUP_LABELS for node in self._nodes if node.metadata.labels.get(key) == name
+        )
         return next(({key: name} for key in pool_label_keys), None)
 
     def _priorities(self, group_names: Sequence[str]) -> dict[str, int]:

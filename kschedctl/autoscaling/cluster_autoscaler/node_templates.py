@@ -20,7 +20,7 @@ from kschedctl.autoscaling.results import AutoscalerName, NewNode
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus, Taint
-from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION, POOL_LABELS
+from kschedctl.objects.node_group_members import CLOUD_GROUP_LABELS, NODE_GROUP_ANNOTATION
 from kschedctl.objects.well_known import HOSTNAME
 
 _CONDITION_TAINT_NAMES: Final = (
@@ -96,7 +96,9 @@ def _sample_sort_key(node: Node) -> tuple[int, int, int, int, int, str]:
 
 
 def _new_node(group_entry: GroupEntry, sample_node: Node, labels: dict[str, str], flags: AutoscalerFlags) -> Node:
-    pool = next((labels[key] for key in POOL_LABELS if key in labels and not group_entry.like), group_entry.name)
+    pool = next(
+        (labels[key] for key in CLOUD_GROUP_LABELS if key in labels and not group_entry.like), group_entry.name
+    )
     name = re.sub("[^a-z0-9]+", "-", pool.rpartition("/")[2].lower())[:_MAX_NAME_LENGTH].strip("-") or "node"
     taints = sample_node.spec.taints if group_entry.template.taints is None else group_entry.template.taints
     return Node(

@@ -12,10 +12,11 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import UpgradedPools
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
 from kschedctl.products.node_upgrades import is_platform_label
 from kschedctl.simulation.stages import Stage
-from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.workloads.controllers import is_recreated
 from kschedctl.workloads.daemon_set import matches_node
 
@@ -85,7 +86,7 @@ def labels_set_by_hand(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
         # Karpenter chooses the labels of each node for its pods.
         if not pool.name or NODE_POOL in pool.nodes[0].metadata.labels:
             continue
-        peers = [node for node in upgrade.api_state.nodes if node.metadata.first_label(POOL_KEYS) == pool.name]
+        peers = [node for node in upgrade.api_state.nodes if node_pool(node) == pool.name]
         if not (uneven_keys := _uneven_labels([*pool.nodes, *peers])):
             continue
         required_keys: set[str] = set()

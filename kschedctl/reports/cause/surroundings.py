@@ -13,6 +13,7 @@ from kschedctl.advice.typos import closest_name
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.tolerations import is_tolerated
@@ -34,7 +35,6 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.node_edits import has_simulated_cordon
-from kschedctl.whatif.node_planning.own_node_types import node_pool
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 

@@ -17,7 +17,7 @@ from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.bulk.pod_limit import max_pods_to_create
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
-from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS, Utilization
+from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod
@@ -187,8 +187,8 @@ def _side_report(side: ComparedSide, side_label: str) -> Side:
 def _resource_balance(final_utilization: Utilization) -> list[Balance]:
     cluster_usage, usage_by_zone, usage_by_pool = (
         final_utilization.total(),
-        final_utilization.by_label(ZONE_KEYS),
-        final_utilization.by_label(POOL_KEYS),
+        final_utilization.by_zone(),
+        final_utilization.by_pool(),
     )
     resource_balances = []
     for resource_column, resource_name in enumerate(final_utilization.resources):

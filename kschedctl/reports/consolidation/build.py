@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import accumulate
 
 from kschedctl.admission.defaults import default_node
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode, StayingNodes
 from kschedctl.reports.drain.scale_down import ScaleDownReport
@@ -20,7 +21,7 @@ from kschedctl.reports.lower_bound import round_lower_bound
 from kschedctl.reports.simulate.build import not_created_groups, pending_groups
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.whatif.changes.utilization import PODS, POOL_KEYS, ZONE_KEYS
+from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult, NodeRemoval
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason
 
@@ -95,7 +96,7 @@ def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> Rem
         name=removal.node.name,
         shape=None if removal.node_type is None else removal.node_type.name,
         zone=removal.node.metadata.first_label(ZONE_KEYS),
-        pool=removal.node.metadata.first_label(POOL_KEYS),
+        pool=pool_or_instance_type(removal.node),
         round=removal.round,
         price_per_hour=removal.price,
         saved=round(cumulative_savings, 6),

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from weakref import WeakKeyDictionary
 
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.reports.explain.model import Failure, NodeReport, NodeVerdict, PluginScore
 from kschedctl.reports.explain.node_rejections import examined_rows, group_node_rejections
 from kschedctl.scheduler.cache.node_table import NodeTable
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.framework.scoring import ScorePhase
-from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
 
 _Locations = dict[str, tuple[str | None, str | None]]
 _LOCATION_CACHE: WeakKeyDictionary[NodeTable, _Locations] = WeakKeyDictionary()
@@ -85,7 +86,6 @@ def _pool_and_zone_by_node(nodes: NodeTable) -> _Locations:
     """Map node names to pool and zone. Cached because every pending pod's report needs it."""
     if nodes not in _LOCATION_CACHE:
         _LOCATION_CACHE[nodes] = {
-            node.name: (node.metadata.first_label(POOL_KEYS), node.metadata.first_label(ZONE_KEYS))
-            for node in nodes.objects
+            node.name: (pool_or_instance_type(node), node.metadata.first_label(ZONE_KEYS)) for node in nodes.objects
         }
     return _LOCATION_CACHE[nodes]

@@ -6,10 +6,11 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.changes.largest_pods import largest_pods
-from kschedctl.whatif.changes.utilization import POOL_KEYS, RACK_KEYS, ZONE_KEYS, Utilization, unschedulable_reason
+from kschedctl.whatif.changes.utilization import RACK_KEYS, ZONE_KEYS, Utilization, unschedulable_reason
 
 _MAX_LARGEST_PODS: Final = 3
 
@@ -77,12 +78,12 @@ def _build_node_capacity(
     requested_after: dict[str, int] | None,
     largest_pod_names: list[str],
 ) -> NodeRoom:
-    zone, pool, rack = (node.metadata.first_label(label_keys) for label_keys in (ZONE_KEYS, POOL_KEYS, RACK_KEYS))
+    zone, rack = (node.metadata.first_label(label_keys) for label_keys in (ZONE_KEYS, RACK_KEYS))
     closed_reason = unschedulable_reason(node)
     return NodeRoom(
         name=node.name,
         zone=zone,
-        pool=pool,
+        pool=pool_or_instance_type(node),
         rack=rack,
         closed=None if closed_reason is None else closed_reason.value,
         allocatable=dict(allocatable),

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Literal
 
 from kschedctl.reports.simulate.model import ClosedNode, FullestNode, Load, LoadChange, ResourceLoad
-from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS, ResourceUsage, UnschedulableReason, Utilization
+from kschedctl.whatif.changes.utilization import ResourceUsage, UnschedulableReason, Utilization
 
 MAX_FULLEST_NODES = 10
 
@@ -14,8 +14,8 @@ MAX_FULLEST_NODES = 10
 def utilization_changes(usage_before: Utilization, usage_after: Utilization) -> list[ResourceLoad]:
     """Return each resource's utilization in total, by zone and by pool."""
     cluster_usage_pair = (usage_before.total(), usage_after.total())
-    zone_usage_pair = (usage_before.by_label(ZONE_KEYS), usage_after.by_label(ZONE_KEYS))
-    pool_usage_pair = (usage_before.by_label(POOL_KEYS), usage_after.by_label(POOL_KEYS))
+    zone_usage_pair = (usage_before.by_zone(), usage_after.by_zone())
+    pool_usage_pair = (usage_before.by_pool(), usage_after.by_pool())
     resource_names = [
         *usage_after.resources,
         *(resource_name for resource_name in usage_before.resources if resource_name not in usage_after.resources),

@@ -18,23 +18,13 @@ from msgspec import Struct
 
 from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.objects.well_known import BETA_ZONE, CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT, ZONE
 from kschedctl.scheduler.cache.state import ClusterState
 
 PODS = "pods"
 ZONE_KEYS = (ZONE, BETA_ZONE)
-POOL_KEYS = (
-    "karpenter.sh/nodepool",
-    "eks.amazonaws.com/nodegroup",
-    "cloud.google.com/gke-nodepool",
-    "kubernetes.azure.com/agentpool",
-    "agentpool",
-    "alpha.eksctl.io/nodegroup-name",
-    "kops.k8s.io/instancegroup",
-    "node.kubernetes.io/instance-type",
-)
-"""Node pool labels, in order of precedence."""
 RACK_KEYS = (
     "topology.kubernetes.io/rack",
     "cloud.provider.com/topology-rack",
@@ -137,19 +127,18 @@ class Utilization(Struct, frozen=True):
         """Return the usage of each resource on all schedulable nodes, or on the named ones among them."""
         return self._sum_usage(np.array([node_names is None or node.name in node_names for node in self.nodes], bool))
 
-    def by_label(self, label_keys: Sequence[str]) -> Mapping[str, Mapping[str, ResourceUsage]]:
-        """Return usage grouped by the first of `label_keys` that each node has.
+    def by_zone(self) -> Mapping[str, Mapping[str, ResourceUsage]]:
+        """Return the usage of each zone. Nodes without one are omitted."""
+        return self._by_group([node.metadata.first_label(ZONE_KEYS) for node in self.nodes])
 
-        Nodes with none of them are omitted.
-        """
-        label_values = [node.metadata.first_label(label_keys) for node in self.nodes]
+    def by_pool(self) -> Mapping[str, Mapping[str, ResourceUsage]]:
+        """Return the usage of each pool, or else instance type. Nodes with neither are omitted."""
+        return self._by_group([pool_or_instance_type(node) for node in self.nodes])
+
+    def _by_group(self, node_groups: Sequence[str | None]) -> Mapping[str, Mapping[str, ResourceUsage]]:
         return {
-            label_value: self._sum_usage(
-                np.array([node_label_value == label_value for node_label_value in label_values], bool)
-            )
-            for label_value in sorted(
-                {node_label_value for node_label_value in label_values if node_label_value is not None}
-            )
+            group: self._sum_usage(np.array([each == group for each in node_groups], bool))
+            for group in sorted({each for each in node_groups if each is not None})
         }
 
     def by_node(self) -> Mapping[str, Mapping[str, ResourceUsage]]:

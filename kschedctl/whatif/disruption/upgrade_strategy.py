@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, zip_longest
 from typing import Final
 
@@ -12,11 +12,11 @@ from msgspec import Struct
 from kschedctl.errors import UsageError
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.products.node_upgrades import GENERIC_STRATEGY, UPGRADE_STRATEGIES, UpgradeStrategy
-from kschedctl.whatif.changes.utilization import POOL_KEYS, ZONE_KEYS
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
 
-_POOL_KEYS: Final = tuple(key for key in POOL_KEYS if not key.endswith("/instance-type"))
 _COUNT_OR_PERCENT: Final = re.compile(r"[0-9]{1,9}|(?:100|[0-9]{1,2})%")
 
 
@@ -79,13 +79,13 @@ class UpgradePool(Struct, frozen=True):
     @property
     def surge_layouts(self) -> int:
         """How many values of `first_zone` give different temporary surge nodes."""
-        zones = range(len(_group_by_label(self.nodes, ZONE_KEYS)))
+        zones = range(len(_group_by(self.nodes, _zone)))
         distinct_layouts = {frozenset(node.name for node in self.surge_templates(zone)) for zone in zones}
         return len(zones) if len(distinct_layouts) > 1 else 1
 
     def batches(self, nodes: Sequence[Node]) -> Iterator[Sequence[Node]]:
         """Split nodes into the groups that are drained together."""
-        for node_group in _group_by_label(nodes, ZONE_KEYS if self.strategy.by_zone else ()).values():
+        for node_group in _group_by(nodes, _zone if self.strategy.by_zone else lambda _: None).values():
             for batch_start in range(0, len(node_group), self.batch_size):
                 yield node_group[batch_start : batch_start + self.batch_size]
 
@@ -93,7 +93,7 @@ class UpgradePool(Struct, frozen=True):
         """Return the nodes to copy as temporary surge nodes: one from each zone in turn, smallest first."""
         if not self.strategy.temporary_surge:
             return []
-        zones = list(_group_by_label(sorted(self.nodes, key=_node_size), ZONE_KEYS).values())
+        zones = list(_group_by(sorted(self.nodes, key=_node_size), _zone).values())
         first_zone_index = first_zone % len(zones)
         round_robin_nodes = zip_longest(*zones[first_zone_index:], *zones[:first_zone_index])
         return [node for node in chain.from_iterable(round_robin_nodes) if node is not None][: self.max_surge]
@@ -105,7 +105,7 @@ def upgrade_pools(nodes: Iterable[Node], platform: str, settings: UpgradeSetting
         (strategy for strategy in UPGRADE_STRATEGIES if strategy.name == platform), GENERIC_STRATEGY
     )
     pools = []
-    for pool_name, pool_nodes in _group_by_label(sorted(nodes, key=lambda node: node.name), _POOL_KEYS).items():
+    for pool_name, pool_nodes in _group_by(sorted(nodes, key=lambda node: node.name), node_pool).items():
         # The platform does not upgrade Karpenter's nodes.
         strategy = GENERIC_STRATEGY if "karpenter.sh/nodepool" in pool_nodes[0].metadata.labels else platform_strategy
         max_surge = _resolve_count(settings.max_surge, len(pool_nodes))
@@ -120,7 +120,7 @@ def upgrade_pools(nodes: Iterable[Node], platform: str, settings: UpgradeSetting
 
 def _default_surge(strategy: UpgradeStrategy, nodes: Sequence[Node], max_unavailable: int) -> int:
     if strategy.surge_per_zone:
-        return max(len(_group_by_label(nodes, ZONE_KEYS)), max_unavailable)
+        return max(len(_group_by(nodes, _zone)), max_unavailable)
     if strategy.in_place and max_unavailable:  # in place, the two settings are alternatives
         return 0
     return _resolve_count(strategy.max_surge, len(nodes)) or 1
@@ -144,8 +144,12 @@ def _node_size(node: Node) -> list[int]:
     return [parse_quantity(resources.get(resource_name, "0")).nano for resource_name in ("cpu", "memory")]
 
 
-def _group_by_label(nodes: Iterable[Node], label_keys: Sequence[str]) -> dict[str, list[Node]]:
-    nodes_by_label: dict[str, list[Node]] = {}
+def _zone(node: Node) -> str | None:
+    return node.metadata.first_label(ZONE_KEYS)
+
+
+def _group_by(nodes: Iterable[Node], group_of: Callable[[Node], str | None]) -> dict[str, list[Node]]:
+    nodes_by_group: dict[str, list[Node]] = {}
     for node in nodes:
-        nodes_by_label.setdefault(node.metadata.first_label(label_keys) or "", []).append(node)
-    return dict(sorted(nodes_by_label.items()))
+        nodes_by_group.setdefault(group_of(node) or "", []).append(node)
+    return dict(sorted(nodes_by_group.items()))

@@ -4,30 +4,23 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from kschedctl.errors import Place
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.well_known import HOSTNAME, TOPOLOGY_LABELS, ZONE
+from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.platforms import EKS_COMPUTE_TYPE, FARGATE, is_fault_domain
 from kschedctl.simulation.nodes import lasting_taints
-from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES, POOL_KEYS, is_tainted_control_plane
+from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES, is_tainted_control_plane
 
 if TYPE_CHECKING:
     from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
-
-INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
-_POOL_LABELS: Final = (*(key for key in POOL_KEYS if key != INSTANCE_TYPE), "pool", "nodepool", "node-pool")
-
-
-def node_pool(node: Node) -> str | None:
-    """Return the name of a node's pool, if a label gives it."""
-    return node.metadata.first_label(_POOL_LABELS)
 
 
 def own_node_types(nodes: Sequence[Node], pods: Iterable[Pod], *, may_waste_devices: bool = True) -> NodeTypeCatalog:
@@ -74,7 +67,7 @@ def selectable_zones(nodes: Iterable[Node]) -> set[str]:
 
 
 def _type_name(node: Node) -> str:
-    return node_pool(node) or node.metadata.labels.get(INSTANCE_TYPE) or f"like-{node.name}"
+    return pool_or_instance_type(node) or f"like-{node.name}"
 
 
 def _can_be_copied(node: Node) -> bool:

@@ -9,13 +9,13 @@ from typing import Final
 import numpy as np
 
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.observer import Observer
 from kschedctl.scheduler.cache.resource_index import CPU
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
-from kschedctl.whatif.changes.utilization import POOL_KEYS
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure, unscheduled_after_node_loss
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.consolidation_bound import KeptNodesBound, kept_nodes_lower_bound
@@ -359,7 +359,7 @@ class RemovalSearch:
         node = nodes.objects[row := nodes.row_of[node_name]]
         return (
             nodes.allocatable[row].tobytes(),
-            node.metadata.first_label(POOL_KEYS),
+            pool_or_instance_type(node),
             zone_from_labels(node.metadata.labels),
         )
 

@@ -16,10 +16,11 @@ from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import host_ports, pod_requests, to_saturated_units
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.whatif.changes.utilization import POOL_KEYS, ResourceUsage, is_tainted_control_plane
+from kschedctl.whatif.changes.utilization import ResourceUsage, is_tainted_control_plane
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, expand, workload_key
 from kschedctl.workloads.replica_sets import is_same_template
@@ -215,5 +216,5 @@ def _pool_usage(result: SimulationResult) -> dict[str, PoolTotals]:
     names_by_pool: dict[str, set[str]] = {}
     for node, is_schedulable in zip(utilization.nodes, utilization.is_schedulable, strict=True):
         if is_schedulable and not is_tainted_control_plane(node):
-            names_by_pool.setdefault(node.metadata.first_label(POOL_KEYS) or "", set()).add(node.name)
+            names_by_pool.setdefault(pool_or_instance_type(node) or "", set()).add(node.name)
     return {pool: PoolTotals(len(names), utilization.total(names)) for pool, names in names_by_pool.items()}

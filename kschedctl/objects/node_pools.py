@@ -1,0 +1,23 @@
+"""The pool that a node belongs to."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_group_members import CLOUD_GROUP_LABELS
+from kschedctl.objects.well_known import INSTANCE_TYPE
+
+_POOL_LABELS: Final = (NODE_POOL, *CLOUD_GROUP_LABELS, "pool", "nodepool", "node-pool")
+"""In order of precedence."""
+
+
+def node_pool(node: Node) -> str | None:
+    """Return the name of a node's pool, if a label gives it."""
+    return node.metadata.first_label(_POOL_LABELS)
+
+
+def pool_or_instance_type(node: Node) -> str | None:
+    """Return the name under which a table groups a node."""
+    return node_pool(node) or node.metadata.labels.get(INSTANCE_TYPE)
