@@ -62,7 +62,14 @@ class ChangeOptions(Struct, frozen=True):
     priority: Annotated[
         Texts, _change_option("priority", "Change the priority of a pod or a workload's pods in place.")
     ] = None
-    delete: Annotated[Texts, _change_option("delete", "Delete an object and, for a workload, its pods.")] = None
+    delete: Annotated[
+        Texts,
+        _change_option(
+            "delete",
+            "Delete an object and, for a workload, its pods. "
+            "If it is in both the cluster and the manifests, it is deleted first and then created again.",
+        ),
+    ] = None
     taint: Annotated[Texts, _change_option("taint", "Add a node taint, or remove it with a trailing -.")] = None
     label: Annotated[Texts, _change_option("label", "Set a node label, or remove it with a trailing -.")] = None
     patch: Annotated[

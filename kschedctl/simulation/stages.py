@@ -8,6 +8,8 @@ from msgspec import Struct
 
 from kschedctl.workloads import WorkloadKey
 
+RECREATED_NOTE = "is deleted first, and then created from its manifest"
+DELETED_NOTE = "is only in the manifests, so it is applied and then deleted"
 UNCHANGED_TEMPLATE_NOTE = "no rollout, as its pod template is unchanged"
 
 

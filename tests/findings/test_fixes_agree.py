@@ -96,9 +96,19 @@ def test_object_that_is_deleted_and_applied_is_created_again(command, kind, cpu,
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_object_that_only_the_manifests_have_cannot_be_deleted(kind):
-    with pytest.raises(cli.NoAnswerError, match="not in the cluster"):
-        run(f"simulate --delete shop/{kind}/app", [], [KINDS[kind](m.pod_spec(900_000))])
+@pytest.mark.parametrize("wave", ["0", "1"])
+def test_object_that_only_the_manifests_have_is_applied_and_then_deleted(kind, wave):
+    app = KINDS[kind](m.pod_spec(900_000))
+    app["metadata"]["annotations"] = {"argocd.argoproj.io/sync-wave": wave}
+    result = run(f"simulate --delete shop/{kind}/app -o json", [], [app, m.deployment("web", 1, s.SPEC)])
+    assert (result.passed, result.report["placed"]) == (True, 1)
+    assert any("only in the manifests" in note for note in result.report["notes"])
+
+
+@pytest.mark.parametrize("command", ["simulate", "gate"])
+def test_default_report_says_that_an_object_is_created_again(command):
+    app = KINDS["deployment"](s.SPEC)
+    assert "deleted first" in " ".join(run(f"{command} --delete shop/deploy/app", [app], [app]).stdout.split())
 
 
 def test_recreated_quota_still_applies():

@@ -34,7 +34,7 @@ from kschedctl.reports.output_media import UNLIMITED, OutputMedium
 from kschedctl.reports.simulate.sentences import background_notes
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.verdicts import caveat_blocks, caveat_facts
-from kschedctl.simulation.stages import UNCHANGED_TEMPLATE_NOTE
+from kschedctl.simulation.stages import DELETED_NOTE, RECREATED_NOTE, UNCHANGED_TEMPLATE_NOTE
 
 _NO_CONTEXT = DocumentContext()
 
@@ -91,6 +91,9 @@ def summary_table(report: Gate) -> Table:
 def _scenario_facts(scenario: ScenarioResult, *, is_brief: bool = False) -> list[Fact]:
     """Return the facts other than next steps, which lead the report."""
     rows = [*sentences.margin_rows(scenario), *sentences.advice_rows(scenario), *sentences.scope_rows(scenario)]
+    notes = scenario.simulation.notes if scenario.simulation else []
+    deletion_rows = [("note", note) for note in notes if note.endswith((RECREATED_NOTE, DELETED_NOTE))]
+    rows += [row for row in deletion_rows if row not in rows]  # a failed scenario has all its notes
     if is_brief and scenario.impact:  # the table of workloads says what changes
         rows = [row for row in rows if not row[1].endswith(UNCHANGED_TEMPLATE_NOTE)]
     return [fact for fact in FactList.from_pairs(rows).facts if fact.label != NEXT_STEP_LABEL]

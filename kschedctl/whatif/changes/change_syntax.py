@@ -42,7 +42,12 @@ CHANGE_SYNTAXES: Final[Mapping[str, ChangeSyntax]] = MappingProxyType(
             "deployment/web=urgent",
             "Set the priority of a pod or workload without restarting pods.",
         ),
-        "delete": ChangeSyntax("KIND/NAME", "deployment/web", "Delete an object, including a workload's pods."),
+        "delete": ChangeSyntax(
+            "KIND/NAME",
+            "deployment/web",
+            "Delete an object, including a workload's pods. "
+            "If it is in both the cluster and the manifests, it is deleted first and then created again.",
+        ),
         "taint": ChangeSyntax(
             "'NODE|SELECTOR KEY[=VALUE]:EFFECT[-]'",
             "n4 dedicated=gpu:NoSchedule",

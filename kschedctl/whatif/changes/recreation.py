@@ -3,17 +3,35 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.stages import DELETED_NOTE, RECREATED_NOTE
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.targets import find_object
 from kschedctl.workloads.release import Release
 from kschedctl.workloads.workload import user_facing_key, workload_key
+
+
+@dataclass(frozen=True, slots=True)
+class _DeleteNewObject(Change):
+    """Delete an object that only the manifests have, even if a step of the release has yet to apply it."""
+
+    deletion: Delete
+    manifest: TopLevel
+
+    def apply(self, world: ApiState) -> None:
+        for step in world.release_steps:
+            for objects in (step.objects, step.awaited, step.finishing):
+                objects[:] = [obj for obj in objects if obj is not self.manifest]
+        if _find(world, self.deletion.reference) is not None:
+            self.deletion.apply(world)
+        world.notes.append(f"{self.manifest.kind} {self.manifest.name} {DELETED_NOTE}")
 
 
 def deleted_manifests(manifests: Sequence[TopLevel], changes: Iterable[Change]) -> dict[Change, TopLevel]:
@@ -29,8 +47,7 @@ def deleted_manifests(manifests: Sequence[TopLevel], changes: Iterable[Change]) 
 def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], changes: Sequence[Change]) -> list[Change]:
     """Apply the deletions of objects that the manifests create again, and return the other changes.
 
-    Raises:
-        UsageError: Only the manifests have such an object. Deleting it afterward would leave it unchecked.
+    An object that only the manifests have cannot be deleted first, so its deletion is among the other changes.
     """
     manifest_by_change, other_changes = deleted_manifests(manifests, changes), []
     for change in changes:
@@ -40,10 +57,8 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
         if any(manifest is each for each in api_state.recreated):
             continue
         if (live := _find(api_state, change.reference)) is None:
-            raise UsageError(
-                f"cannot delete {change.reference}: it is in the manifests, but not in the cluster",
-                hint="To create it, omit the deletion. To leave it out, remove its manifest.",
-            )
+            other_changes.append(_DeleteNewObject(change, manifest))
+            continue
         if workload_key(live) != workload_key(manifest) and user_facing_key(live) != user_facing_key(manifest):
             other_changes.append(change)  # a short name that means another object in the cluster
             continue
@@ -52,7 +67,7 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
         else:
             change.apply(api_state)
         api_state.recreated.append(manifest)
-        api_state.notes.append(f"{live.kind} {live.name} is deleted first, and then created from its manifest")
+        api_state.notes.append(f"{live.kind} {live.name} {RECREATED_NOTE}")
     return other_changes
 
 
