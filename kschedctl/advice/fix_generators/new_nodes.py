@@ -32,6 +32,7 @@ from kschedctl.scheduler.volumes.topology import affinity_terms
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.nodes import add_nodes
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
+from kschedctl.whatif.node_planning.shared_faults import shared_faults
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_NODE_TYPES: Final = 4
@@ -171,6 +172,8 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
         suitable_mask &= np.array([node.name not in gpu_node_names for node in nodes], bool)
     if retired := retired_pools(nodes):
         suitable_mask &= np.array([node_pool(node) not in retired for node in nodes], bool)
+    if faults := shared_faults(nodes):
+        suitable_mask &= np.array([node.name not in faults for node in nodes], bool)
     constraint_masks = [mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"]
     node_rows, distance_from_fit = (
         node_rows[suitable_mask[node_rows]],

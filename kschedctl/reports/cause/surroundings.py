@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from textwrap import shorten
 from typing import Final
 
 from msgspec.structs import replace
@@ -18,7 +19,7 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.objects.well_known import HOSTNAME, ZONE
+from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, ZONE
 from kschedctl.reports.cause.changes import growth, pinned_cause, zone_share
 from kschedctl.reports.cause.cordon_deadlock import cordon_deadlock
 from kschedctl.reports.cause.diagnosis import SELECTING_CAUSES, DiagnosedOrigins, narrow, root_cause
@@ -35,11 +36,13 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.node_edits import has_simulated_cordon
+from kschedctl.whatif.node_planning.shared_faults import shared_faults
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 _RESERVING_TAINTS: Final = (*STATUS_TAINTS, "node-role.", "CriticalAddonsOnly")
 """Nodes with these taints are no spare capacity, however empty."""
+_MAX_QUOTE_LENGTH: Final = 200
 _MIN_SHARE_OF_ONE_NODE: Final = 0.25
 _MIN_FRAGMENTED_SHARE: Final = 0.25
 """Every full pool has leftovers. They are the cause only if this much of the pool is free."""
@@ -66,7 +69,7 @@ def with_surroundings(
     origin = _with_lost_node(origins.by_cause.get(reason.cause, Origin()), decision)
     is_minor_shortage = reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE and len(nodes) < len(eligible_nodes)
     is_shortage = reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE and not origins.daemon_set
-    additions = list[Origin]()
+    additions = list(_shared_fault(reason, nodes, decision))
     if not origins.daemon_set:
         additions += list(emptiest_domains(reason, reasons, decision)) or zone_share(reasons, decision)
     additions += growth(reason.cause.key, eligible_nodes, decision) if is_shortage and not obstacles[1:] else []
@@ -101,6 +104,17 @@ def with_surroundings(
         extended={reason.cause: origin},
         has_mislabeled_nodes=bool(idle and idle.field and reason.cause.code != CauseCode.NODE_SELECTOR),
     )
+
+
+def _shared_fault(reason: ReasonGroup, nodes: Sequence[str], decision: Decision) -> Iterator[Origin]:
+    """Quote the reason for which all of the pod's nodes are NotReady."""
+    faults = shared_faults(decision.cluster.nodes.objects) if reason.cause.key == NOT_READY_TAINT else {}
+    if all(node in faults for node in nodes):
+        message = shorten(faults[nodes[0]], _MAX_QUOTE_LENGTH, placeholder="...")
+        yield Origin(
+            remark=f'{"their kubelets report" if nodes[1:] else "its kubelet reports"} "{message}"',
+            next_step=f"Repair that fault (kubectl describe node {nodes[0]}). A new node would be NotReady too",
+        )
 
 
 def _stuck_drain(

@@ -18,6 +18,7 @@ from kschedctl.products.accelerators import names_accelerator
 from kschedctl.products.platforms import EKS_COMPUTE_TYPE, FARGATE, is_fault_domain
 from kschedctl.simulation.nodes import lasting_taints
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES, is_tainted_control_plane
+from kschedctl.whatif.node_planning.shared_faults import shared_faults
 
 if TYPE_CHECKING:
     from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
@@ -35,6 +36,8 @@ def own_node_types(nodes: Sequence[Node], pods: Iterable[Pod], *, may_waste_devi
     pod_specs = msgspec.json.encode([pod.spec for pod in pods]).decode()
     workers = [node for node in nodes if _can_be_copied(node)]
     workers = [node for node in workers if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)] or workers
+    faults = shared_faults(nodes)
+    workers = [node for node in workers if node.name not in faults]
     if not (names_accelerator(pod_specs) or '"resourceClaims"' in pod_specs):
         workers = [node for node in workers if not _has_accelerator(node)] or (workers if may_waste_devices else [])
     label_keys = {key for node in workers for key in node.metadata.labels} - {HOSTNAME, *TOPOLOGY_LABELS}
