@@ -17,6 +17,11 @@ def uses_on_delete_strategy(stateful_set: StatefulSet) -> bool:
     return strategy is not None and strategy.type == "OnDelete"
 
 
+def keeps_pending_pods(stateful_set: StatefulSet) -> bool:
+    """Return whether a pending pod outlives a change of the template. OrderedReady waits until all pods are ready."""
+    return creates_in_order(stateful_set) or uses_on_delete_strategy(stateful_set)
+
+
 def update_partition(stateful_set: StatefulSet) -> int:
     """Return how many of the lowest replicas a rolling update leaves at the old revision (0 for OnDelete)."""
     strategy = stateful_set.spec.update_strategy

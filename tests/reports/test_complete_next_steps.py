@@ -5,7 +5,7 @@ from builders import made
 
 from kschedctl.whatif.node_planning.own_node_types import own_node_types
 from tests.consistency import manifests as m
-from tests.reports.test_root_causes import result, run
+from tests.reports.test_root_causes import owned, result, run
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 both_commands = pytest.mark.parametrize("command", ["explain", "simulate"])
@@ -48,3 +48,38 @@ def test_shared_fault_is_quoted_and_no_node_is_added(command):
 def test_one_not_ready_node_still_allows_a_new_one():
     report = result("explain", [not_ready("n1"), m.node("n2", cpu=500)], m.pod("web", m.pod_spec(1000)))
     assert "new-node" in {change["kind"] for fix in report["suggestions"] for change in fix["changes"]}
+
+
+def pending_replica(spec, **fields):
+    pod = owned("db-0", spec, "StatefulSet", "db", **{"controller-revision-hash": "db-1"})
+    pod["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    return [m.stateful_set("db", 1, spec, **fields) | {"status": {"updateRevision": "db-1"}}, pod]
+
+
+ELSEWHERE = m.pod_spec(100, nodeSelector={m.ZONE: "nowhere"})
+ON_DELETE = {"updateStrategy": {"type": "OnDelete"}}
+PARALLEL = {"podManagementPolicy": "Parallel"}
+
+
+@both_commands
+@pytest.mark.parametrize(
+    ("objects", "is_deleted"),
+    [
+        (pending_replica(ELSEWHERE), True),
+        (pending_replica(m.pod_spec(64_000)), True),
+        (pending_replica(ELSEWHERE, **PARALLEL, **ON_DELETE), True),
+        (pending_replica(ELSEWHERE, **PARALLEL), False),
+        ([*pending_replica(m.pod_spec(3000)), m.pod("other", m.pod_spec(3000, nodeName="a1"))], False),
+        ([owned("web-1", ELSEWHERE, "ReplicaSet", "web")], False),
+    ],
+)
+def test_template_change_comes_with_the_deletion_that_it_needs(command, objects, is_deleted):
+    step = result(command, [m.node("a1"), *objects])["cause"]["nextStep"]
+    assert ("delete the pending pod" in step) == is_deleted
+
+
+@both_commands
+def test_step_lists_the_zones_with_usable_nodes(command):
+    nodes = [m.node("a1", "north"), m.node("b1", "south"), m.node("c1", "west", tainted=True)]
+    step = result(command, nodes, m.stateful_set("db", 1, ELSEWHERE))["cause"]["nextStep"]
+    assert [word for word in ("north", "south", "west", "delete") if word in step] == ["north", "south"]

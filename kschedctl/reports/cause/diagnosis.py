@@ -13,6 +13,7 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.cause.origins import Origin, Origins
 from kschedctl.reports.cause.wording import (
+    DELETE_POD_STEP,
     LOCAL_VOLUME_STEPS,
     STATUS_TAINTS,
     UNCORDON_STEP,
@@ -49,6 +50,19 @@ _COMPLETE_CLAUSES: Final = (
     CauseCode.UNTOLERATED_TAINT,
     "",
 )
+_TEMPLATE_CAUSES: Final = (
+    CauseCode.NODE_NAME,
+    CauseCode.NODE_SELECTOR,
+    CauseCode.NODE_AFFINITY,
+    CauseCode.PROFILE_NODE_AFFINITY,
+    CauseCode.HOST_PORT,
+    CauseCode.POD_AFFINITY,
+    CauseCode.SPREAD_SKEW,
+    CauseCode.SPREAD_MIN_DOMAINS,
+    CauseCode.SPREAD_LABEL,
+    "MislabeledNodes",
+)
+_MAX_ZONES: Final = 6
 _SPLIT_VOLUMES: Final = "no node can reach all volumes of the pod"
 _MAX_CLAUSES: Final = 3
 _UNTRACED: Final = Origins()
@@ -80,8 +94,25 @@ def root_cause(
     """
     if not reasons:
         return None
-    if isinstance(origins, DiagnosedOrigins):
-        return origins.cause
+    cause = origins.cause if isinstance(origins, DiagnosedOrigins) else _diagnose(reasons, origins, with_cordons)
+    if origins.outlives_template and cause.next_step and _may_change_template(cause, main_reason(reasons), origins):
+        return replace(cause, next_step=f"{cause.next_step}. {DELETE_POD_STEP}")
+    return cause
+
+
+def _may_change_template(cause: RootCause, reason: ReasonGroup, origins: Origins) -> bool:
+    """Return whether a cause's step changes the pod template, at least as one of its alternatives."""
+    if cause.code == CauseCode.INSUFFICIENT_RESOURCE:
+        has_default_request = bool(origins.by_cause.get(reason.cause, Origin()).next_step)
+        is_too_large = reason.too_large and reason.max_allocatable != 0
+        return cause.object is None and (has_default_request or is_too_large)  # a LimitRange's step deletes the pod
+    if cause.code == CauseCode.UNTOLERATED_TAINT:
+        has_wrong_effect = cause.decisive
+        return has_wrong_effect or not reason.cause.key.startswith((*STATUS_TAINTS, "node-role."))
+    return cause.code in _TEMPLATE_CAUSES
+
+
+def _diagnose(reasons: Sequence[ReasonGroup], origins: Origins, with_cordons: bool) -> RootCause:
     all_nodes, nodes, limits, obstacles = narrow(reasons)
     reason = obstacles[0][0]
     if origins.daemon_set is not None:
@@ -100,6 +131,7 @@ def root_cause(
     ]
     origin, (summary, step) = origin_of(reason), wording_of(reason)
     values = placeholders(reason) | {"requirement": origin.requirement, "first": obstacles[0][1][0]}
+    values["zones"] = f" ({format_names(origin.zones, _MAX_ZONES)})" if origin.zones else ""
     if reason.too_large and origin.setters:
         values |= request_placeholders(reason, origin.setters, origin.overhead)
     generic = {"any": "any eligible node", "nodes": "every eligible node", "holder": "", "claim": "a PVC"}

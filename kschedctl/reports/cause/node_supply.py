@@ -13,12 +13,14 @@ from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolumeClaim,
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.cause.wording import DELETE_POD_STEP
 from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.model import NamedObject
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.scheduler.volumes.provisioning import volume_limit
+from kschedctl.workloads.stateful_set_update import keeps_pending_pods
 
 
 def storage_cause(objects: ObjectStore, reason: ReasonGroup, nodes: Sequence[Node]) -> RootCause | None:
@@ -100,6 +102,8 @@ def domains_cause(
             return None
         rule, field = "a spread constraint's minDomains", "topologySpreadConstraints"
         text, step = f"needs {minimum} values of {key}", f"Lower minDomains to {len(values)}, or {new_node}"
+        if isinstance(workload, StatefulSet) and keeps_pending_pods(workload):
+            step += f". {DELETE_POD_STEP}"
     elif replicas > len(values) and _repels_itself(workload, spec, key):
         rule, field = "required pod anti-affinity", "affinity.podAntiAffinity"
         text = f"needs a different {key} for each of {plural(replicas, 'replica')}"

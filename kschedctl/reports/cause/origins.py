@@ -28,6 +28,7 @@ from kschedctl.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION, claim_c
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.replacement_pods import controller_template_spec
+from kschedctl.workloads.stateful_set_update import keeps_pending_pods
 
 NO_PROVISIONER = "kubernetes.io/no-provisioner"
 _LIMIT_RANGER = "kubernetes.io/limit-ranger"
@@ -51,6 +52,7 @@ class Origin(Struct, frozen=True):
         overhead: The part of that request that the RuntimeClass adds.
         is_static_binding: Whether a PVC waits for one of the PVs that an administrator creates, on any node.
         recurs: Whether the setting would affect other pods too.
+        zones: The zones that a requirement on the zone could select instead.
     """
 
     requirement: str = ""
@@ -66,6 +68,7 @@ class Origin(Struct, frozen=True):
     overhead: int = 0
     is_static_binding: bool = False
     recurs: bool = False
+    zones: tuple[str, ...] = ()
 
 
 class Origins(Struct, frozen=True):
@@ -77,6 +80,8 @@ class Origins(Struct, frozen=True):
     """Replacements for entries of `by_cause` that also describe the pod's surroundings."""
     has_mislabeled_nodes: bool = False
     """Whether empty nodes would take the pod if they had the label that they nearly have."""
+    outlives_template: bool = False
+    """Whether the pod exists, and its StatefulSet would not replace it after a change of the template."""
 
 
 def trace_origins(reasons: Iterable[ReasonGroup], pod: AdmittedPod, objects: ObjectStore) -> Origins:
@@ -88,7 +93,16 @@ def trace_origins(reasons: Iterable[ReasonGroup], pod: AdmittedPod, objects: Obj
         NamedObject(kind="DaemonSet", namespace=pod.namespace, name=controller.name)
         if controller and is_pinned
         else None,
+        outlives_template=_outlives_template(pod, objects),
     )
+
+
+def _outlives_template(pod: AdmittedPod, objects: ObjectStore) -> bool:
+    owner = pod.metadata.controller
+    if owner is None or owner.kind != "StatefulSet" or pod.node_name or not pod.metadata.creation_timestamp:
+        return False
+    stateful_set = objects.find(StatefulSet, owner.name, pod.namespace)
+    return stateful_set is None or keeps_pending_pods(stateful_set)  # it does by default
 
 
 def _trace(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:

@@ -64,9 +64,11 @@ def with_surroundings(
         or _unready_nodes(reasons, obstacles[0][0], origins, decision)
         or _stuck_drain(*obstacles[0], reasons, decision)
     ):
-        return DiagnosedOrigins(origins.by_cause, cause=cause)
+        return DiagnosedOrigins(origins.by_cause, outlives_template=origins.outlives_template, cause=cause)
     reason, nodes = obstacles[0]
     origin = _with_lost_node(origins.by_cause.get(reason.cause, Origin()), decision)
+    if reason.cause.code in SELECTING_CAUSES and reason.cause.key == ZONE:
+        origin = replace(origin, zones=_open_zones(nodes, reasons, decision))
     is_minor_shortage = reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE and len(nodes) < len(eligible_nodes)
     is_shortage = reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE and not origins.daemon_set
     additions = list(_shared_fault(reason, nodes, decision))
@@ -104,6 +106,14 @@ def with_surroundings(
         extended={reason.cause: origin},
         has_mislabeled_nodes=bool(idle and idle.field and reason.cause.code != CauseCode.NODE_SELECTOR),
     )
+
+
+def _open_zones(nodes: Sequence[str], reasons: Sequence[ReasonGroup], decision: Decision) -> tuple[str, ...]:
+    """Return the zones of those `nodes` that no taint or cordon closes to the pod."""
+    table, closing = decision.cluster.nodes, (CauseCode.UNTOLERATED_TAINT, CauseCode.CORDONED)
+    closed = {node for each in reasons if each.cause.code in closing for node in each.nodes}
+    zones = {table.labels(table.row_of[node]).get(ZONE, "") for node in nodes if node not in closed}
+    return tuple(sorted(zones - {""}))
 
 
 def _shared_fault(reason: ReasonGroup, nodes: Sequence[str], decision: Decision) -> Iterator[Origin]:

@@ -26,6 +26,7 @@ _NODE_DOWN_STEP: Final = (
     "or copy or replicate its data first and then give the pod a new PVC"
 )
 UNCORDON_STEP: Final = "Uncordon {first} once work on it is finished. The volume is there, so other nodes do not help"
+DELETE_POD_STEP: Final = "After changing the template, delete the pending pod: its StatefulSet does not replace it"
 LOCAL_VOLUME_STEPS: Final[Mapping[str, str]] = {
     CauseCode.CORDONED: _NODE_DOWN_STEP,
     CauseCode.VOLUME_TOPOLOGY: _NODE_DOWN_STEP,
@@ -64,7 +65,7 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
     CauseCode.NODE_NAME: ("spec.nodeName rules out {nodes}", "Correct or remove spec.nodeName"),
     CauseCode.NODE_SELECTOR: _SELECTION,
     CauseCode.NODE_AFFINITY: _SELECTION,
-    "Zone": (_SELECTION[0], "Change {requirement} to allow a zone that has nodes"),
+    "Zone": (_SELECTION[0], "Change {requirement} to allow a zone that has nodes{zones}"),
     CauseCode.VOLUME_TOPOLOGY: (
         "no node can reach {requirement}",
         "The volume cannot move: the pod is down until a node can reach it again. To run elsewhere, replicate or "
