@@ -5,7 +5,7 @@ from builders import made
 
 from kschedctl.whatif.node_planning.own_node_types import own_node_types
 from tests.consistency import manifests as m
-from tests.reports.test_root_causes import owned, result, run
+from tests.reports.test_root_causes import bound_claim, owned, result, run
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 both_commands = pytest.mark.parametrize("command", ["explain", "simulate"])
@@ -83,3 +83,31 @@ def test_step_lists_the_zones_with_usable_nodes(command):
     nodes = [m.node("a1", "north"), m.node("b1", "south"), m.node("c1", "west", tainted=True)]
     step = result(command, nodes, m.stateful_set("db", 1, ELSEWHERE))["cause"]["nextStep"]
     assert [word for word in ("north", "south", "west", "delete") if word in step] == ["north", "south"]
+
+
+def replica_with_volumes(**zones):
+    """A pending StatefulSet pod with one bound PVC for each keyword, in that zone."""
+    objects = [m.storage_class()]
+    for name, zone in zones.items():
+        claim = bound_claim(zone)[0]
+        claim["metadata"] |= {"name": name, "uid": name}
+        claim["spec"]["volumeName"] = f"pvc-{name}"
+        objects += [claim, m.zonal_volume(claim, zone)]
+    volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in zones]
+    return [*objects, *pending_replica(m.pod_spec(100, volumes=volumes))]
+
+
+@both_commands
+def test_all_claims_in_a_lost_zone_are_named(command):
+    cause = result(command, [m.node("a1"), *replica_with_volumes(wal="c", blobs="c")])["cause"]
+    assert all(name in cause[key] for name in ("wal", "blobs") for key in ("text", "nextStep"))
+
+
+def test_claim_in_a_working_zone_is_not_to_be_deleted():
+    cluster = [m.node("a1"), *replica_with_volumes(wal="c", blobs="a")]
+    assert "blobs" not in result("explain", cluster)["cause"]["nextStep"]
+
+
+def test_step_for_a_zone_that_stays_down_follows_the_new_node():
+    text = " ".join(run("explain", [m.node("a1"), *replica_with_volumes(wal="c")]).stdout.split())
+    assert text.index("Add 1 node") < text.index("restore PVC wal")

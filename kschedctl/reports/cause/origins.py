@@ -46,7 +46,7 @@ class Origin(Struct, frozen=True):
         field: Its path in that object.
         next_step: How to change it there.
         is_on_one_host: Whether it is a volume that no new node can reach.
-        bound_claim: The PVC, if the requirement is that of its bound volume.
+        bound_claim: The PVC, if the requirement is that of its bound volume, and the pod's other PVCs in that place.
         immediate_class: The StorageClass that placed that volume without regard to its pod, if one did.
         setters: The containers that determine a request.
         overhead: The part of that request that the RuntimeClass adds.
@@ -141,7 +141,7 @@ def _trace(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Ori
         case CauseCode.VOLUME_TOPOLOGY | CauseCode.PVC_UNUSABLE:
             if claim := objects.find(PersistentVolumeClaim, cause.name, cause.namespace):
                 remark = _ignored_template_remark(claim, pod, objects) if cause.code == CauseCode.PVC_UNUSABLE else ""
-                for origin in _claim_origin(cause, claim, objects):
+                for origin in _claim_origin(cause, claim, spec, objects):
                     yield replace(origin, remark=origin.remark or remark)
             elif cause.name:
                 yield Origin(
@@ -220,7 +220,7 @@ def _ignored_template_remark(claim: PersistentVolumeClaim, pod: AdmittedPod, obj
     return ""
 
 
-def _claim_origin(cause: Cause, claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:
+def _claim_origin(cause: Cause, claim: PersistentVolumeClaim, spec: PodSpec, objects: ObjectStore) -> Iterator[Origin]:
     storage_class = objects.find(StorageClass, claim_class_name(claim))
     is_immediate = storage_class is not None and storage_class.volume_binding_mode != "WaitForFirstConsumer"
     if cause.code == CauseCode.PVC_UNUSABLE:
@@ -232,22 +232,22 @@ def _claim_origin(cause: Cause, claim: PersistentVolumeClaim, objects: ObjectSto
             yield Origin(owner=_named(volume), field=field, next_step=step, clause=clause, is_static_binding=True)
         yield from _unusable_claim(claim, storage_class, objects)
     elif volume := objects.find(PersistentVolume, claim.spec.volume_name):
-        labels = ", ".join(f"zone {value}" for key, value in volume.metadata.labels.items() if key.endswith("/zone"))
-        location = _terms_text(volume.spec.node_affinity.required if volume.spec.node_affinity else None) or labels
-        remark = ""
+        location, remark = _location(volume), ""
+        others = [name for name in _claims_in(location, spec, claim.namespace, objects) if name != claim.name]
         if storage_class and is_immediate and storage_class.provisioner != NO_PROVISIONER:
             remark = (
                 f"StorageClass {storage_class.name} has volumeBindingMode: Immediate, so it places volumes without "
                 "regard to their pods (WaitForFirstConsumer avoids that)"
             )
+        pinned_too = f"PVC {' and '.join(others)} {'are' if others[1:] else 'is'} there too" if others else ""
         requirement, is_local = f"PV {volume.name} of PVC {claim.name} ({location})", f"{HOSTNAME}=" in location
         yield Origin(
             requirement,
-            remark,
+            "; ".join(filter(None, (pinned_too, remark))),
             _named(volume),
             "spec.nodeAffinity",
             is_on_one_host=is_local,
-            bound_claim=claim.name,
+            bound_claim=" and ".join([claim.name, *others]),
             immediate_class=claim_class_name(claim) if remark else "",
         )
     elif node := claim.metadata.annotations.get(SELECTED_NODE_ANNOTATION):
@@ -259,6 +259,21 @@ def _claim_origin(cause: Cause, claim: PersistentVolumeClaim, objects: ObjectSto
         step = f"Use a StorageClass whose allowedTopologies include the pod's nodes for PVC {claim.name}"
         requirement = f"allowedTopologies of StorageClass {storage_class.name}"
         yield Origin(requirement, "", _named(storage_class), "allowedTopologies", step)
+
+
+def _location(volume: PersistentVolume) -> str:
+    labels = ", ".join(f"zone {value}" for key, value in volume.metadata.labels.items() if key.endswith("/zone"))
+    return _terms_text(volume.spec.node_affinity.required if volume.spec.node_affinity else None) or labels
+
+
+def _claims_in(location: str, spec: PodSpec, namespace: str, objects: ObjectStore) -> Iterator[str]:
+    """Yield a pod's PVCs that are bound in one place. The scheduler stops at the first, but each pins the pod."""
+    sources = (each.persistent_volume_claim for each in spec.volumes)
+    for name in dict.fromkeys(source.claim_name for source in sources if source):
+        claim = objects.find(PersistentVolumeClaim, name, namespace)
+        volume = objects.find(PersistentVolume, claim.spec.volume_name) if claim else None
+        if volume and location and _location(volume) == location:
+            yield name
 
 
 def _unusable_claim(

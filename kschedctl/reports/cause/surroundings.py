@@ -36,6 +36,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.node_edits import has_simulated_cordon
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
@@ -67,6 +68,7 @@ def with_surroundings(
         return DiagnosedOrigins(origins.by_cause, outlives_template=origins.outlives_template, cause=cause)
     reason, nodes = obstacles[0]
     origin = _with_lost_node(origins.by_cause.get(reason.cause, Origin()), decision)
+    origin = _with_lost_zone(origin, decision)
     if reason.cause.code in SELECTING_CAUSES and reason.cause.key == ZONE:
         origin = replace(origin, zones=_open_zones(nodes, reasons, decision))
     is_minor_shortage = reason.cause.code == CauseCode.INSUFFICIENT_RESOURCE and len(nodes) < len(eligible_nodes)
@@ -174,12 +176,7 @@ def _with_lost_node(origin: Origin, decision: Decision) -> Origin:
         return origin
     if not _was_rejected(decision):
         return origin  # the question may have removed the node, and then its data can still be copied
-    volume = decision.cluster.objects.find(PersistentVolume, origin.owner.name)
-    required = volume.spec.node_affinity.required if volume and volume.spec.node_affinity else None
-    expressions = (
-        each for term in (required.node_selector_terms if required else ()) for each in term.match_expressions
-    )
-    hosts = sorted({host for each in expressions if each.key == HOSTNAME for host in each.values})
+    hosts = _volume_domains(origin.owner.name, HOSTNAME, decision)
     if not hosts or any(node.metadata.labels.get(HOSTNAME) in hosts for node in table.objects):
         return origin
     return replace(
@@ -188,6 +185,33 @@ def _with_lost_node(origin: Origin, decision: Decision) -> Origin:
         next_step="Restore that node if its disk still exists. Otherwise, confirm that another replica or a backup "
         f"has the data, then delete PVC {origin.bound_claim} and the pod, and rebuild the data on a new volume",
     )
+
+
+def _with_lost_zone(origin: Origin, decision: Decision) -> Origin:
+    """Say how to do without the zone of a bound volume, if that zone has no node."""
+    if origin.is_on_one_host or not (origin.bound_claim and origin.owner):
+        return origin
+    zones = _volume_domains(origin.owner.name, "/zone", decision)
+    if not zones or any(
+        node.metadata.first_label(ZONE_KEYS) in (None, *zones) for node in decision.cluster.nodes.objects
+    ):
+        return origin  # a node without a zone label may be there
+    step = f"If {format_names(zones)} stays down, restore PVC {origin.bound_claim} from a backup in another zone"
+    if (owner := decision.pod.pod.metadata.controller) and owner.kind == "StatefulSet":
+        step += (
+            f". If another replica has the data, you can instead delete PVC {origin.bound_claim} and then the pod, "
+            "which loses this replica's data"
+        )
+    return replace(origin, next_step=step)
+
+
+def _volume_domains(name: str, key_suffix: str, decision: Decision) -> list[str]:
+    """Return the values that a PV's node affinity allows for the labels with this suffix."""
+    volume = decision.cluster.objects.find(PersistentVolume, name)
+    required = volume.spec.node_affinity.required if volume and volume.spec.node_affinity else None
+    terms = required.node_selector_terms if required else ()
+    expressions = (each for term in terms for each in term.match_expressions if each.operator == "In")
+    return sorted({value for each in expressions if each.key.endswith(key_suffix) for value in each.values})
 
 
 def _wrong_effect(reasons: Sequence[ReasonGroup], decision: Decision) -> RootCause | None:

@@ -8,6 +8,7 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.document import Block, FactList, Section, TextLines
 from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_NAMES = 3
 _REPAIR_KINDS = frozenset({"pool-limit", "priority", "profile"})
@@ -26,7 +27,10 @@ def action_rows(cause: RootCause | None, fixes: Sequence[SuggestionReport]) -> l
     if comes_first(cause, fixes[0].changes[0].kind):
         return after_own_step(cause, rows[:1])
     kinds = {change.kind for fix in fixes if fix.risk != "disruptive" for change in fix.changes}
-    if kinds.isdisjoint(_REPAIR_KINDS) and (cause.decisive or cause.recurs or kinds <= _LAST_RESORT_KINDS):
+    # A new node beside a volume is no safe fix if its zone may be down.
+    needs_fallback = cause.code == CauseCode.VOLUME_TOPOLOGY and kinds == {"new-node"} and fixes[0].risk != "safe"
+    needs_own_step = cause.decisive or cause.recurs or needs_fallback or kinds <= _LAST_RESORT_KINDS
+    if kinds.isdisjoint(_REPAIR_KINDS) and needs_own_step:
         rows.append(("", f"or {cause.next_step[0].lower()}{cause.next_step[1:]}"))
     return rows
 
