@@ -25,6 +25,8 @@ class Platform(ProductFact, frozen=True):
         schedulers: The scheduler names that it serves in addition to `default-scheduler`.
         tolerates_extended_resources: Whether it enables the ExtendedResourceToleration admission plugin.
         selector_annotation: The namespace annotation that admission merges into the nodeSelector of new pods.
+        default_selector_setting: The setting whose selector applies in namespaces without that annotation. An empty
+            annotation turns it off.
     """
 
     name: str
@@ -33,6 +35,7 @@ class Platform(ProductFact, frozen=True):
     schedulers: tuple[str, ...] = ()
     tolerates_extended_resources: bool = False
     selector_annotation: str = ""
+    default_selector_setting: str = ""
 
 
 UNDETECTED: Final = Platform("auto")
@@ -40,7 +43,8 @@ OPENSHIFT: Final = Platform(
     "openshift",
     node_labels=("node.openshift.io/os_id",),
     selector_annotation="openshift.io/node-selector",
-    source="OpenShift documentation",
+    default_selector_setting="spec.defaultNodeSelector of Scheduler cluster",
+    source="OpenShift documentation: Creating daemon sets",
 )
 EKS: Final = Platform(
     "eks",

@@ -111,3 +111,31 @@ def test_claim_in_a_working_zone_is_not_to_be_deleted():
 def test_step_for_a_zone_that_stays_down_follows_the_new_node():
     text = " ".join(run("explain", [m.node("a1"), *replica_with_volumes(wal="c")]).stdout.split())
     assert text.index("Add 1 node") < text.index("restore PVC wal")
+
+
+def openshift(annotations):
+    """A cluster whose default node selector leaves out one node."""
+    worker, namespace = m.node("worker"), m.manifest("v1", "Namespace", m.NAMESPACE)
+    worker["metadata"]["labels"]["role"] = "app"
+    namespace["metadata"]["annotations"] = annotations
+    scheduler = m.manifest("config.openshift.io/v1", "Scheduler", "cluster", spec={"defaultNodeSelector": "role=app"})
+    return [worker, m.node("infra"), namespace, scheduler]
+
+
+@both_commands
+def test_default_node_selector_is_turned_off_at_the_namespace(command):
+    agent = m.workload("DaemonSet", "agent", m.pod_spec(10))
+    cause = result(command, openshift({}), agent)["cause"]
+    assert (cause["object"]["kind"], cause["field"]) == ("Namespace", "metadata.annotations")
+    assert 'openshift.io/node-selector=""' in cause["nextStep"]
+    assert "label-node" not in run(command, openshift({}), agent, flags=("-o", "json")).stdout
+    assert run(command, openshift({"openshift.io/node-selector": ""}), agent).passed
+
+
+@pytest.mark.parametrize(
+    ("annotations", "fields"),
+    [({"openshift.io/node-selector": "role=app"}, {}), ({}, {"nodeSelector": {"role": "app"}})],
+)
+def test_selector_that_someone_chose_is_not_blamed_on_the_default(annotations, fields):
+    cluster = [each for each in openshift(annotations) if each["metadata"]["name"] != "worker"]
+    assert result("explain", cluster, m.deployment("web", 1, m.pod_spec(10, **fields)))["cause"]["object"] is None

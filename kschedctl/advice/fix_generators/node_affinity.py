@@ -21,6 +21,7 @@ from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.selectors import Requirement, lenient_node_terms
 from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.mutation.platform_admission import platform_with_default_label
 from kschedctl.scheduler.plugins.node_affinity import required_node_mask
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
@@ -61,7 +62,12 @@ def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSte
                 seen_fix_texts.add(fix_text)
                 yield steps
         missing_labels = {} if typo_steps else _missing_labels(context.spec, node)
-        if missing_labels and labeled_count < _MAX_LABELED and not any(map(is_managed_label, missing_labels)):
+        # The label of a default node selector would open the node to the pods of every namespace.
+        is_off_limits = any(
+            is_managed_label(key) or platform_with_default_label(key, value, context.cluster.objects)
+            for key, value in missing_labels.items()
+        )
+        if missing_labels and labeled_count < _MAX_LABELED and not is_off_limits:
             labeled_count += 1
             step = label_node_step(node, node_row, missing_labels)
             # A managed pool replaces its nodes, and the label goes with them.

@@ -109,13 +109,18 @@ def _may_change_template(cause: RootCause, reason: ReasonGroup, origins: Origins
     if cause.code == CauseCode.UNTOLERATED_TAINT:
         has_wrong_effect = cause.decisive
         return has_wrong_effect or not reason.cause.key.startswith((*STATUS_TAINTS, "node-role."))
-    return cause.code in _TEMPLATE_CAUSES
+    return cause.code in _TEMPLATE_CAUSES and not (cause.object and cause.object.kind == "Namespace")
 
 
 def _diagnose(reasons: Sequence[ReasonGroup], origins: Origins, with_cordons: bool) -> RootCause:
     all_nodes, nodes, limits, obstacles = narrow(reasons)
     reason = obstacles[0][0]
     if origins.daemon_set is not None:
+        # The affinity that pins the pod is never the cause, if another reason rejects the pod's own node.
+        own_nodes = set(all_nodes).difference(reason.nodes)
+        if reason.cause.code == CauseCode.NODE_AFFINITY and len(own_nodes) == 1:
+            on_own_node = [replace(each, nodes=[*own_nodes]) for each in reasons if own_nodes.issubset(each.nodes)]
+            return _diagnose(on_own_node, origins, with_cordons)
         limits = [limit for limit in limits if limit.cause.code != CauseCode.NODE_AFFINITY]
 
     def origin_of(each: ReasonGroup) -> Origin:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.core import LimitRange, RuntimeClass
+from kschedctl.objects.core import LimitRange, Namespace, RuntimeClass
 from kschedctl.objects.meta import NodeSelector, TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodSpec
@@ -22,6 +22,7 @@ from kschedctl.reports.cause.static_binding import missing_default_texts, named_
 from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.explain.request_breakdown import request_parts_text, request_setters
 from kschedctl.reports.model import NamedObject
+from kschedctl.scheduler.cache.mutation.platform_admission import platform_with_default_label
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION, claim_class_name
@@ -121,6 +122,7 @@ def _trace(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Ori
                 name = f"RuntimeClass {runtime_class.name}"
                 step = f"Add nodes that run {name} and have its label, or use another runtimeClassName"
                 yield Origin(f"{selector} of {name}", "", _named(runtime_class), "scheduling.nodeSelector", step)
+            yield from _default_selector(cause.key, selector, pod, objects)
             yield Origin(selector, next_step=_PINNED_STEP if cause.key == HOSTNAME else "")
         case CauseCode.UNTOLERATED_TAINT if "/" in cause.key and not cause.key.startswith("node"):
             if names_accelerator(cause.key) and cause.key not in pod_requests(spec):
@@ -148,6 +150,26 @@ def _trace(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Ori
                     clause=f"PVC {cause.namespace}/{cause.name} is not in the input",
                     next_step=f"Create PVC {cause.name}, or correct claimName. If it exists, add it to the input",
                 )
+
+
+def _default_selector(key: str, requirement: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield the platform's default node selector, if neither the template nor the namespace asks for the label."""
+    platform = platform_with_default_label(key, (pod.spec.node_selector or {}).get(key, ""), objects)
+    if platform is None or pod.source is None:
+        return
+    written = controller_template_spec(pod.source, objects.find) or pod.source.spec
+    namespace, annotation = objects.find(Namespace, pod.namespace), platform.selector_annotation
+    if key in (written.node_selector or {}) or (namespace and annotation in namespace.metadata.annotations):
+        return
+    yield Origin(
+        requirement,
+        f"that selector comes from {platform.default_selector_setting}",
+        NamedObject(kind="Namespace", namespace=None, name=pod.namespace),
+        "metadata.annotations",
+        f'Annotate namespace {pod.namespace} with {annotation}=""'
+        + ", and delete the pending pods" * bool(pod.metadata.creation_timestamp)
+        + ". That turns the default selector off for all its new pods",
+    )
 
 
 def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:

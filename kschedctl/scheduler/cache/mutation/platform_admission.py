@@ -80,10 +80,7 @@ def merge_namespace_selector(
 ) -> AdmissionRejection | None:
     """Follow PodNodeSelector or OpenShift's project node selector. Return the rejection if they conflict."""
     annotations = applied_namespace(draft.pod, store, loaded_store).annotations
-    scheduler = store.find(OpenShiftScheduler, "cluster") if platform == OPENSHIFT else None
-    selector_text = annotations.get(
-        platform.selector_annotation, scheduler.spec.default_node_selector if scheduler else ""
-    )
+    selector_text = annotations.get(platform.selector_annotation, _default_selector(platform, store))
     namespace_selector, pod_selector = selector_labels(selector_text), draft.spec.node_selector or {}
     if any(
         pod_selector.get(label_key, label_value) != label_value
@@ -96,5 +93,20 @@ def merge_namespace_selector(
         )
     if not namespace_selector.keys() <= pod_selector.keys():
         draft.spec = replace(draft.spec, node_selector=pod_selector | namespace_selector)
-        draft.note(f"added nodeSelector {selector_text} (set for namespace {draft.pod.namespace} on {platform.name})")
+        is_own = platform.selector_annotation in annotations
+        source = f"for namespace {draft.pod.namespace}" if is_own else f"by {platform.default_selector_setting}"
+        draft.note(f"added nodeSelector {selector_text} (set {source} on {platform.name})")
     return None
+
+
+def platform_with_default_label(key: str, value: str, store: ObjectStore) -> Platform | None:
+    """Return the platform whose default node selector asks for a label, if the cluster has one."""
+    for platform in PLATFORMS.values():
+        if selector_labels(_default_selector(platform, store)).get(key) == value:
+            return platform
+    return None
+
+
+def _default_selector(platform: Platform, store: ObjectStore) -> str:
+    scheduler = store.find(OpenShiftScheduler, "cluster") if platform.default_selector_setting else None
+    return scheduler.spec.default_node_selector if scheduler else ""
