@@ -92,3 +92,14 @@ def test_spread_fails_the_gate_and_the_note_does_not_lead(run):
     (note,) = (finding for finding in json.loads(out)["findings"] if finding["code"] == "all-replicas-lost")
     assert code == 1
     assert note["nextStep"] not in run(*question, expectations=expectations)[1]
+
+
+@pytest.mark.parametrize("label", ["pod-template-hash", "rollouts-pod-template-hash", "other"])
+def test_advised_constraint_counts_only_the_pods_of_one_revision(run, label):
+    owner, *pods = replicas(["a1", "a1"])
+    for pod in pods:
+        pod["metadata"]["labels"] = pod["metadata"]["labels"] | {label: "1"}
+    cluster, manifests = [m.node("a1"), m.node("a2"), *REST, owner, *pods], [PROBE | {"spec": m.pod_spec(10)}]
+    out = run("gate", cluster, manifests, "-o", "json", expectations={"survives": {"nodes": 1}})[1]
+    (note,) = (finding for finding in json.loads(out)["findings"] if finding["code"] == "all-replicas-lost")
+    assert (f"matchLabelKeys: [{label}]" in note["nextStep"]) == (label != "other")

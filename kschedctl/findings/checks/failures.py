@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING, Final
 
 from kschedctl.findings.finding import Finding, Weight
@@ -12,6 +12,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.utilization import ZONE_KEYS, is_tainted_control_plane
+from kschedctl.workloads.replica_sets import HASH_LABEL
 
 if TYPE_CHECKING:
     from kschedctl.objects.node import Node
@@ -89,9 +90,18 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
             f"expect spread: [{{workload: {first}, over: {key}, minDomains: {count + 1}}}]",
             texts,
             next_step=f"Spread the replicas over at least {count + 1} {unit}s with a topology spread constraint on "
-            f"{key} (maxSkew: 1, DoNotSchedule, nodeTaintsPolicy: Honor)",
+            f"{key} (maxSkew: 1, DoNotSchedule, nodeTaintsPolicy: Honor{_match_label_keys(disruptions, texts)})",
         )
         replica_nodes = {workload: nodes for workload, nodes in replica_nodes.items() if workload not in texts}
+
+
+def _match_label_keys(disruptions: Disruptions, workloads: Container[WorkloadKey]) -> str:
+    """Limit a constraint to one revision. If its rollout counts the old pods, all new ones can land together."""
+    api_state = disruptions.result.api_state
+    pods = (pod for record in disruptions.displaced if (pod := record.pod.source))
+    labels = {key for pod in pods if api_state.workload_of(pod) in workloads for key in pod.metadata.labels}
+    keys = sorted(key for key in labels if key.endswith(HASH_LABEL))
+    return f", matchLabelKeys: [{', '.join(keys)}]" if keys else ""
 
 
 def _replica_nodes(disruptions: Disruptions) -> dict[WorkloadKey, list[Node]]:
