@@ -66,7 +66,6 @@ PARALLEL = {"podManagementPolicy": "Parallel"}
     ("objects", "is_deleted"),
     [
         (pending_replica(ELSEWHERE), True),
-        (pending_replica(m.pod_spec(64_000)), True),
         (pending_replica(ELSEWHERE, **PARALLEL, **ON_DELETE), True),
         (pending_replica(ELSEWHERE, **PARALLEL), False),
         ([*pending_replica(m.pod_spec(3000)), m.pod("other", m.pod_spec(3000, nodeName="a1"))], False),

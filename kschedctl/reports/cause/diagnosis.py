@@ -101,11 +101,10 @@ def root_cause(
 
 
 def _may_change_template(cause: RootCause, reason: ReasonGroup, origins: Origins) -> bool:
-    """Return whether a cause's step changes the pod template, at least as one of its alternatives."""
+    """Return whether a cause's step changes the pod template."""
     if cause.code == CauseCode.INSUFFICIENT_RESOURCE:
         has_default_request = bool(origins.by_cause.get(reason.cause, Origin()).next_step)
-        is_too_large = reason.too_large and reason.max_allocatable != 0
-        return cause.object is None and (has_default_request or is_too_large)  # a LimitRange's step deletes the pod
+        return cause.object is None and has_default_request  # a LimitRange's step deletes the pod
     if cause.code == CauseCode.UNTOLERATED_TAINT:
         has_wrong_effect = cause.decisive
         return has_wrong_effect or not reason.cause.key.startswith((*STATUS_TAINTS, "node-role."))
