@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from io import BytesIO
 from typing import TYPE_CHECKING, Annotated, Any, TypedDict
 
 import typer
@@ -75,6 +76,15 @@ class ChangeOptions(Struct, frozen=True):
     patch: Annotated[
         Texts, _change_option("patch", "Apply JSON merge patches, matched by kind and metadata.name.")
     ] = None
+    change_files: Annotated[
+        Texts,
+        typer.Option(
+            "--changes",
+            metavar="FILE",
+            help="Make the changes in a file, such as one from --save-fix, after all others; repeatable.",
+            show_default=False,
+        ),
+    ] = None
     fail_mode: Annotated[
         FailMode | None,
         typer.Option(
@@ -100,34 +110,33 @@ class ChangeOptions(Struct, frozen=True):
         }
         return [(_change_kind(name), text) for name, text in interleave_values(values_by_option, flag_order)]
 
-    def parse(self, change_args: Sequence[tuple[str, str]], namespace: str | None = None) -> list[Change]:
-        """Parse the changes, using `namespace` for references that have none.
+    def parse(
+        self, change_args: Sequence[tuple[str, str]], namespace: str | None = None
+    ) -> tuple[list[Change], list[str]]:
+        """Return the changes and their descriptions, using `namespace` for references that have none.
 
         Raises:
             UsageError: A value is malformed.
             InputError: A file that a change names is invalid.
         """
-        from kschedctl.whatif.changes.change_text import parse_change
+        from kschedctl.whatif.changes.change_text import describe_change_argument, parse_change
 
         context = self._context(namespace)
-        return [change for change_type, text in change_args for change in parse_change(change_type, text, context)]
+        changes = [change for change_type, text in change_args for change in parse_change(change_type, text, context)]
+        texts = [describe_change_argument(change_type, text, context) for change_type, text in change_args]
+        for path in self.change_files or ():
+            from kschedctl.whatif.scenarios.changes_file import load_changes  # slow to import
 
-    def change_texts(self, change_args: Sequence[tuple[str, str]]) -> list[str]:
-        """Describe the changes for the report."""
-        from kschedctl.whatif.changes.change_text import describe_change_argument
-
-        return [describe_change_argument(change_type, text, self._context(None)) for change_type, text in change_args]
+            loaded = load_changes(path, context)
+            changes, texts = [*changes, *loaded.changes], [*texts, *loaded.texts]
+        return changes, texts
 
     def change_set(
         self, change_args: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
     ) -> ChangeSetFields:
         """Return the request fields that every simulating command has. See `parse` for the errors."""
-        return {
-            "manifests": paths,
-            "namespace": namespace,
-            "changes": self.parse(change_args, namespace),
-            "change_texts": self.change_texts(change_args),
-        }
+        changes, texts = self.parse(change_args, namespace)
+        return {"manifests": paths, "namespace": namespace, "changes": changes, "change_texts": texts}
 
     def simulation(
         self, change_args: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
@@ -161,20 +170,25 @@ class PreparedChanges(Struct, frozen=True):
         """Collect the changes in command-line order."""
         return cls(options, options.ordered_values(flag_order))
 
-    def apply_to(self, cluster: Cluster, namespace: str | None, *, has_manifests: bool = False) -> Cluster:
+    def apply_to(
+        self, cluster: Cluster, namespace: str | None, manifest_paths: Sequence[str] = (), stdin: bytes = b""
+    ) -> Cluster:
         """Return the cluster with the changes applied.
 
-        Set `has_manifests` if manifests are read later, because a change may name an object in them.
+        A change may name an object in `manifest_paths`, which are read later. `stdin` is the content of `-`.
 
         Raises:
             UsageError: A value is malformed or names an object that does not exist.
             InputError: A file that a change names is invalid.
         """
-        if not self.texts:
+        if not (self.texts or self.options.change_files):
             return cluster
         from kschedctl.operations.apply_changes import with_changes_applied
+        from kschedctl.whatif.manifests import load_manifests
 
-        changes = self.options.parse(self.texts, namespace)
+        changes, texts = self.options.parse(self.texts, namespace)
+        paths = manifest_paths if self.options.change_files else ()  # only a file can hold a patch for a manifest
+        release = load_manifests(paths, namespace=namespace, pod_templates=cluster.pod_templates, stdin=BytesIO(stdin))
         return with_changes_applied(
-            cluster, changes, self.options.change_texts(self.texts), may_target_manifests=has_manifests
+            cluster, changes, texts, may_target_manifests=bool(manifest_paths), manifests=release.objects
         )

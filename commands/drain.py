@@ -26,6 +26,7 @@ from .options import (
     TimingOptions,
     output_formats,
 )
+from .save_fix import SaveFix, check_fix_path, save_first_fix
 
 WRITERS = REPORT_KINDS["Drain"].writers
 
@@ -102,6 +103,7 @@ def drain(
     preemption: AllowPreemption = True,
     effects: Effects = EffectsModel.IN_FLIGHT,
     timeline: Timeline = False,
+    save_fix: SaveFix = None,
     always: Annotated[
         bool,
         typer.Option(
@@ -135,6 +137,7 @@ def drain(
         raise UsageError("a node name or selector is required", hint="Use drain NODE or drain -l KEY=VALUE.")
     if not replace and (max_surge, max_unavailable) != (None, None):
         raise UsageError("--max-surge and --max-unavailable require --replace")
+    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     upgrade_settings = UpgradeSettings(max_surge, max_unavailable) if replace else None
     write_report = writer_for(WRITERS, report.output)
     change_args = changes.ordered_values(option_order(context))
@@ -155,5 +158,6 @@ def drain(
             upgrade=upgrade_settings,
         )
         drain_report = run_request(loaded_cluster, request, observer=observer)
+    save_first_fix(save_fix, drain_report.fixes)
     emit_chunks(write_report([drain_report], display_options(report)), report)
     return exit_code(drain_report, report)

@@ -34,6 +34,7 @@ from .options import (
     SchedulerOptions,
     output_formats,
 )
+from .save_fix import SaveFix, check_fix_path, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
@@ -116,6 +117,7 @@ def gate(
         ),
     ] = 1,
     ignore_pending: IgnorePending = False,
+    save_fix: SaveFix = None,
 ) -> int:
     """Check that a release fits, or the expectations in scenario files, typically in CI.
 
@@ -143,6 +145,7 @@ def gate(
     manifests = ManifestOptions(filename, kustomize, recursive).paths()
     base_manifests = ManifestOptions(base, base_kustomize, recursive).paths()
     files = scenario_files or []
+    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     check_stdin(cluster, scheduler, [*files, *manifests, *base_manifests])
     with progress_observer(report) as observer:
 
@@ -168,6 +171,7 @@ def gate(
             observer=observer,
             workers=Workers(jobs, folder=os.environ.get(JOBLIB_FOLDER_VARIABLE, "")),
         )
+    save_first_fix(save_fix, gate_report.fixes, has_other_scenarios=len(gate_report.scenarios) > 1)
     for file_writer, path in file_outputs:
         _write_report_file(
             path,

@@ -238,6 +238,7 @@ def scheduling_options(options: SchedulerOptions, *, every_failure: bool = False
         seed=options.seed,
         every_failure=every_failure,
         orders=options.orders,
+        fixes=not options.no_fixes,
     )
 
 

@@ -283,6 +283,14 @@ class SchedulerOptions(Struct, frozen=True):
             show_default=False,
         ),
     ] = None
+    no_fixes: Annotated[
+        bool,
+        typer.Option(
+            "--no-fixes",
+            help="Do not search for fixes, which is faster if the answer is no.",
+            rich_help_panel="Options",
+        ),
+    ] = False
     sampling: Annotated[
         Sampling,
         typer.Option(

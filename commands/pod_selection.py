@@ -127,7 +127,8 @@ def select_pods(
         timings=timings,
         allowed=allowed,
     )
-    loaded_cluster = changes.apply_to(loaded_cluster, manifest_options.namespace, has_manifests=bool(manifest_paths))
+    stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths and changes.options.change_files else b""
+    loaded_cluster = changes.apply_to(loaded_cluster, manifest_options.namespace, manifest_paths, stdin_bytes)
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     if selector:
         return _selection_for_pods(loaded_cluster, _select_by_label(loaded_cluster, selector, manifest_options))
@@ -142,9 +143,8 @@ def select_pods(
         ):
             raise namespace_error
         return SelectedPods(pending_requests, pending=True, stuck=stuck, resizes=resize_requests)
-    return SelectedPods(
-        _pod_requests(loaded_cluster, manifest_paths, object_references, namespace, sys.stdin.buffer, observer)
-    )
+    stdin = BytesIO(stdin_bytes) if stdin_bytes else sys.stdin.buffer
+    return SelectedPods(_pod_requests(loaded_cluster, manifest_paths, object_references, namespace, stdin, observer))
 
 
 def _stuck_workloads(cluster: Cluster, namespace: str | None) -> StuckWorkloads:
@@ -182,8 +182,9 @@ def explain_with_versions(
         namespace=_fallback_namespace(manifest_options),
         allowed=allowed,
     )
+    stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
     first_version_cluster, second_version_cluster = (
-        changes.apply_to(version_cluster, manifest_options.namespace, has_manifests=bool(manifest_paths))
+        changes.apply_to(version_cluster, manifest_options.namespace, manifest_paths, stdin_bytes)
         for version_cluster in (first_version_cluster, second_version_cluster)
     )
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
@@ -201,7 +202,6 @@ def explain_with_versions(
         ):
             raise namespace_error
         return explain_in_versions(pending_requests)
-    stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
     requests = [
         _pod_requests(
             version_cluster, manifest_paths, object_references, namespace, BytesIO(stdin_bytes), version_observer

@@ -30,6 +30,7 @@ from .options import (
     TimingOptions,
     output_formats,
 )
+from .save_fix import SaveFix, check_fix_path, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.operations.simulate import SimulationQuestion
@@ -122,6 +123,7 @@ def simulate(
             show_default=False,
         ),
     ] = None,
+    save_fix: SaveFix = None,
 ) -> int:
     """Apply manifests and changes, then schedule all pending pods.
 
@@ -149,6 +151,7 @@ def simulate(
 
         report = replace(report, allow_caveat=[*(report.allow_caveat or ()), *allowed_by(loaded_scenario)])
     versions = parse_version_pair(scheduler.kubernetes_version)
+    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
     with collect_timings(timing) as timings, progress_observer(report) as observer:
         loaded_clusters = load_clusters(
             _cluster_options(cluster, loaded_scenario),
@@ -174,6 +177,7 @@ def simulate(
         simulation_report = run_request(loaded_clusters[0], request, stdin=sys.stdin.buffer, observer=observer)
         if timings is not None:
             timings.pending = pending_by_queue(simulation_report)
+    save_first_fix(save_fix, simulation_report.fixes)
     emit_chunks(write_report([simulation_report], display_options(report)), report)
     return exit_code(simulation_report, report)
 

@@ -42,12 +42,14 @@ if TYPE_CHECKING:
     from kschedctl.scheduler.plugins.registry import IN_TREE
     from kschedctl.simulation.modes import EffectsModel, FailMode, RolloutMode
     from kschedctl.whatif.capacity.headroom import Headroom
+    from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes, SetPoolLimit
     from kschedctl.whatif.changes.changes import (
         AddNode,
         Change,
         Cordon,
         Delete,
         DrainNodes,
+        EvictPod,
         FailDomain,
         LabelNodes,
         Patch,
@@ -56,24 +58,29 @@ if TYPE_CHECKING:
         Scale,
         TaintNodes,
     )
+    from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
 __all__ = [
     "IN_TREE",
     "AddNode",
+    "AddObject",
     "CapacityQuestion",
     "Change",
     "Cluster",
     "ComparisonQuestion",
     "ConsolidationQuestion",
     "Cordon",
+    "CountNewNodes",
     "Delete",
     "DrainNodes",
     "DrainQuestion",
     "EffectsModel",
+    "EvictPod",
     "FailDomain",
     "FailMode",
     "Headroom",
+    "JsonPatch",
     "KschedError",
     "LabelNodes",
     "Observer",
@@ -86,6 +93,7 @@ __all__ = [
     "Sampling",
     "Scale",
     "SchedulingOptions",
+    "SetPoolLimit",
     "SimulationQuestion",
     "SuggestionWarning",
     "SweepQuestion",
@@ -150,6 +158,7 @@ _EXPORTS: Final = {
         "Cordon",
         "Delete",
         "DrainNodes",
+        "EvictPod",
         "FailDomain",
         "LabelNodes",
         "Patch",
@@ -158,6 +167,8 @@ _EXPORTS: Final = {
         "Scale",
         "TaintNodes",
     ),
+    "whatif.changes.autoscaler_changes": ("CountNewNodes", "SetPoolLimit"),
+    "whatif.changes.object_changes": ("AddObject", "JsonPatch"),
 }
 """Module -> the public names that it defines."""
 

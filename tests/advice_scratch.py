@@ -19,8 +19,8 @@ from kschedctl.advice.fix_step import (
     Reference,
 )
 from kschedctl.advice.group_search import GroupAdvice
-from kschedctl.advice.json_patch import apply_patch
 from kschedctl.advice.search import Suggestion
+from kschedctl.objects.json_patch import apply_patch
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel

@@ -11,8 +11,8 @@ from kschedctl.advice.fix_commands import PatchTarget
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.pvc_helpers import claim_name_patch, volume_index
 from kschedctl.advice.fix_step import FixStep, PodPatch
-from kschedctl.advice.json_patch import Operation, apply_patch, remove_op, replace_op, to_document
 from kschedctl.advice.search import Suggestion
+from kschedctl.objects.json_patch import Operation, apply_patch, remove_op, replace_op, to_document
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.scheduler.volumes.claims import ClaimUse, claim_uses

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import wraps
 from typing import ParamSpec, TypeVar
 
-from kschedctl.errors import SuggestionWarning
+from kschedctl.errors import EndlessError, KschedError, SuggestionWarning, UnsupportedError
+from kschedctl.workloads.limits import TooManyPodsError
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -34,3 +36,19 @@ def best_effort(suggestion_search: Callable[_P, list[_T]]) -> Callable[_P, list[
             return []
 
     return guarded_search
+
+
+@contextmanager
+def candidate_errors() -> Iterator[None]:
+    """Give up one candidate for a fix, with a `SuggestionWarning` if it cannot be applied."""
+    try:
+        yield
+    except (EndlessError, TooManyPodsError, UnsupportedError):
+        pass  # the trial's result: with this candidate, the cluster does not settle or cannot be simulated
+    except KschedError as error:
+        warnings.warn(
+            f"internal error in the suggestion search ({error.code}): a candidate could not be applied; "
+            "the verdict is not affected, but a fix may be missing",
+            SuggestionWarning,
+            stacklevel=1,
+        )

@@ -9,11 +9,11 @@ from msgspec import Struct
 
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import as_unbound_pod
-from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectPatch, Reference, pod_patches
-from kschedctl.advice.json_patch import Operation, pointer, to_document
+from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectPatch, PodPatch, Reference, pod_patches
 from kschedctl.advice.manifests import ManifestFiles
 from kschedctl.advice.search import Suggestion
 from kschedctl.advice.template_patches import template_document, translate_patches
+from kschedctl.objects.json_patch import Operation, pointer, to_document
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -29,7 +29,7 @@ _GITOPS_SOURCES: Final = {
     "meta.helm.sh/release-name": "the values of Helm release",
 }
 _CLAIM_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim")
-_IMMUTABLE_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate")
+IMMUTABLE_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate")
 """Kinds that must be recreated to change their spec."""
 
 
@@ -91,7 +91,7 @@ class PatchTarget(Struct, frozen=True):
         operations = (operation for patch in pod_patches(suggestion.changes) for operation in patch)
         if self.target.kind in ("Job", "CronJob") and not self.target.group:
             return any(operations)
-        return self.target.kind == "Pod" and not all(map(_is_allowed_pod_update, operations))
+        return self.target.kind == "Pod" and not all(map(is_allowed_pod_update, operations))
 
     def commands(self, suggestion: Suggestion, target: Reference, operations: list[Operation]) -> Iterator[str]:
         """Yield the commands that patch or recreate a pod or workload in the cluster."""
@@ -168,6 +168,15 @@ def deployment_source(obj: TopLevel) -> str:
     return ""
 
 
+def is_manual(step: FixStep) -> bool:
+    """Return whether a change only stands for something that a person has to find out or repair."""
+    is_patch = any(
+        isinstance(edit, PodPatch) or (isinstance(edit, ObjectPatch) and edit.target.kind in IMMUTABLE_KINDS)
+        for edit in step.edits
+    )
+    return step.kind == "gate" or not (step.command or is_patch)
+
+
 def fix_commands(suggestion: Suggestion, patch_target: PatchTarget) -> list[str]:
     """Return the commands of a fix, in order. Changes that kubectl cannot make have none."""
     if suggestion.changes[0].kind == "gate":
@@ -185,7 +194,7 @@ def fix_commands(suggestion: Suggestion, patch_target: PatchTarget) -> list[str]
             commands += [
                 kubectl.recreate(object_patch.target, object_patch.operations)
                 for object_patch in patches
-                if object_patch.target.kind in _IMMUTABLE_KINDS
+                if object_patch.target.kind in IMMUTABLE_KINDS
             ]
         elif not (patch_target.owner and any(edit.target == patch_target.target for edit in patches)):
             commands.append(step.command)
@@ -204,7 +213,7 @@ def fix_commands(suggestion: Suggestion, patch_target: PatchTarget) -> list[str]
     ]
 
 
-def _is_allowed_pod_update(operation: Operation) -> bool:
+def is_allowed_pod_update(operation: Operation) -> bool:
     """Return whether the API server allows the operation on an existing pod."""
     path = operation["path"]
     adds_toleration = operation["op"] == "add" and path in ("/spec/tolerations", "/spec/tolerations/-")

@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from kschedctl.advice.json_patch import Operation
 from kschedctl.advice.risk import RISK_BY_KIND, Risk
+from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.meta import TopLevel
 
 
@@ -30,6 +30,11 @@ class Reference(Struct, frozen=True):
     def __str__(self) -> str:
         prefix = f"{self.namespace}/" if self.namespace else ""
         return f"{self.kind} {prefix}{self.name}"
+
+    @property
+    def path(self) -> str:
+        """The object as a `Change` names it."""
+        return "/".join(filter(None, [self.namespace, self.kind, self.name]))
 
 
 class PodPatch(Struct, frozen=True):

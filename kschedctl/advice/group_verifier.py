@@ -8,8 +8,8 @@ from typing import Final
 import msgspec
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.json_patch import to_document
 from kschedctl.advice.verifier import FixVerifier, Verification
+from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from urllib.parse import quote
 
 from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.json_patch import Operation
+from kschedctl.objects.json_patch import Operation
 
 
 def kubectl(*arguments: str | Reference) -> str:

@@ -9,8 +9,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.autoscaling.settings import AutoscalingSettings
-from kschedctl.errors import KschedError
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.quantity import parse_quantity
@@ -23,7 +23,7 @@ from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.orders import OrderComparison, attempts
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.scale_up.pool_limits import RaisedLimit, raise_limits, with_limits
-from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, build_api_state
 
 _MAX_COPIES: Final = 3
 
@@ -38,13 +38,13 @@ def fix_for_all_orders(
     comparison: OrderComparison, session: Session, options: SchedulingOptions, spec: SimulationSpec
 ) -> str:
     """Return a change that passes in all the orders that were compared, or nothing if none was found."""
-    if (failure := comparison.failure.result) is None or not comparison.spare_runs:
+    if (failure := comparison.failure.result) is None or not (comparison.spare_runs and options.fixes):
         return ""
     # A change that is not enough shows that soonest in an order that failed without it.
     orders = list(dict.fromkeys([*comparison.failed_orders, *comparison.orders]))
     runs = 0
     for generator in (_waiting_storage_classes, _higher_pool_limits, _more_nodes):
-        try:
+        with candidate_errors():
             for candidate in generator(comparison, failure, session, options, spec):
                 for attempt in attempts(comparison.question, candidate.session, options, candidate.spec, orders):
                     runs += 1
@@ -54,8 +54,6 @@ def fix_for_all_orders(
                     return candidate.text
                 if runs >= comparison.spare_runs:
                     return ""
-        except KschedError:  # such a change cannot be applied here, but the comparison stands
-            continue
     return ""
 
 
@@ -115,10 +113,11 @@ def _more_nodes(
 ) -> Iterator[_Candidate]:
     """Copy a node that the failing pods use when they do fit, or one in each zone, as spread constraints need."""
     workloads, success = {tracked_pod.workload for tracked_pod in failure.unscheduled}, comparison.success
-    launched = {new_node.node.name for new_node in success.api_state.scale_up.nodes}
+    # Only a node that exists before any autoscaler acts can be copied.
+    copyable = {node.name for node in build_api_state(session.objects, spec, session=session).nodes}
     node_by_zone: dict[str | None, str] = {}
     for tracked_pod in sorted(success.tasks, key=lambda tracked_pod: tracked_pod.workload not in workloads):
-        if (node := success.api_state.find(Node, tracked_pod.node or "")) and node.name not in launched:
+        if (node := success.api_state.find(Node, tracked_pod.node or "")) and node.name in copyable:
             node_by_zone.setdefault(node.metadata.first_label(ZONE_KEYS), node.name)
     if not (workloads and (nodes := list(node_by_zone.values()))):
         return

@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.fix_step import ControllerEffect, Edit, FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.json_patch import Operation, apply_operation, merge_add, removed_index
+from kschedctl.objects.json_patch import Operation, apply_operation, merge_add, removed_index
 
 DocumentGetter = Callable[[Reference | None], Any]
 """Returns a mutable JSON copy of an object. None stands for the pod."""

@@ -11,9 +11,9 @@ from kschedctl.advice import kubectl
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.fix_commands import deployment_source
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
-from kschedctl.advice.json_patch import Operation, add_op, apply_patch, remove_op, to_document
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.int_or_percent import scaled_value
+from kschedctl.objects.json_patch import Operation, add_op, apply_patch, remove_op, to_document
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.simulation.api_state import ApiState
@@ -39,7 +39,7 @@ class PdbFix(msgspec.Struct, frozen=True):
         target: The first patched object.
         nodes: The nodes of the replacement pods. Empty if the added replicas need something else too, such as a node.
         managed_by: The owner or tool that manages the patched objects, if any.
-        scales: The Deployment that it scales, with the new replica count.
+        scaled: The Deployment that gets more replicas, if any.
     """
 
     pdb: str
@@ -47,7 +47,7 @@ class PdbFix(msgspec.Struct, frozen=True):
     target: Reference
     nodes: Sequence[str]
     managed_by: str
-    scales: tuple[WorkloadKey, int] | None = None
+    scaled: WorkloadKey | None = None
 
 
 class _CandidateFix(msgspec.Struct, frozen=True):
@@ -261,5 +261,5 @@ def _to_pdb_fix(fix: _CandidateFix, pdb_state: PdbState, nodes: list[str]) -> Pd
     command = " && ".join(commands) if all(commands) else ""
     fix_step = FixStep(fix.kind, fix.text, tuple(patches), command=command, note=fix.note)
     managed_by = " and ".join(filter(None, dict.fromkeys(managers)))
-    scales = fix.scale_target and (workload_key(fix.scale_target[0]), fix.scale_target[1])
-    return PdbFix(pdb_state.name, fix_step, patches[0].target, nodes, managed_by, scales)
+    scaled = fix.scale_target and workload_key(fix.scale_target[0])
+    return PdbFix(pdb_state.name, fix_step, patches[0].target, nodes, managed_by, scaled)

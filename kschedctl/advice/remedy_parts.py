@@ -3,31 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator, Sequence
-from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.json_patch import Operation, apply_patch, to_document
+from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.lost_groups import failed_zones
 from kschedctl.advice.risk import Risk
-from kschedctl.autoscaling.settings import AutoscalingSettings
-from kschedctl.errors import UsageError
 from kschedctl.objects.node import Node
 from kschedctl.objects.well_known import ZONE
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
-from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, DrainNodes, FailDomain, Patch, Scale
-from kschedctl.whatif.changes.targets import find_nodes, find_object
+from kschedctl.whatif.changes.changes import Change, Cordon, DrainNodes, FailDomain
+from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.scenarios.baseline import blocking_reasons
 from kschedctl.whatif.scenarios.headroom import missing_capacity
 from kschedctl.whatif.scenarios.values import PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
@@ -39,30 +33,29 @@ class RemedyStep(Struct, frozen=True):
 
     Attributes:
         kind: The kind of fix; see `RISK_BY_KIND`.
-        text: The change as an instruction. Empty if it adds `nodes`.
-        place: The workload in which to make it, if `text` does not say so.
-        changes: What to apply after the user's own changes.
-        nodes: The nodes to add before them, each with the node that it copies.
-        autoscaling: Autoscaler settings in place of the cluster's.
-        subject: What it changes. A later step with the same subject replaces it.
+        text: The change as an instruction. Empty if it only adds nodes.
+        places: The workloads in which to make it, if `text` does not say so.
+        changes: All that it does. The trial, the commands and a saved fix come from these.
+        subject: What it changes, if that is one object.
         workloads: Those that it changes, which must get their pods for it to be worth its trade-off.
+        scaled: The workload that gets more replicas, if any.
+        manual: The changes that need a person, such as a repair or a value that only the user knows.
     """
 
     kind: str
     text: str = ""
     changes: tuple[Change, ...] = ()
-    nodes: tuple[tuple[AddNode, Node], ...] = ()
-    autoscaling: AutoscalingSettings | None = None
     subject: str = ""
     risk: Risk | None = None
     consequence: str = ""
-    commands: tuple[str, ...] = ()
     workloads: frozenset[WorkloadKey] = frozenset()
-    place: str = ""
+    places: tuple[str, ...] = ()
+    scaled: WorkloadKey | None = None
+    manual: tuple[Change, ...] = ()
 
-    def scales(self, workload: WorkloadKey) -> bool:
-        """Return whether it sets the replica count of a workload."""
-        return any(isinstance(change, Scale) and change.workload == str(workload) for change in self.changes)
+    def replaces(self, earlier: RemedyStep) -> bool:
+        """Return whether it raises a limit again, so that the earlier step has no effect left."""
+        return self.kind in ("quota", "pool-limit") and (self.kind, self.subject) == (earlier.kind, earlier.subject)
 
 
 WorkloadFixes = Callable[[SimulationResult, TrackedPod], Sequence[RemedyStep]]
@@ -105,6 +98,7 @@ class Failures(Struct, frozen=True, dict=True):
     session: Session
     options: SchedulingOptions
     spec: SimulationSpec
+    definitions: Definitions
     parts: Sequence[FailedPart]
     results: Sequence[SimulationResult]
     workload_fixes: WorkloadFixes
@@ -138,6 +132,25 @@ class Failures(Struct, frozen=True, dict=True):
         }
 
     @cached_property
+    def workloads_by_cause(self) -> list[list[WorkloadKey]]:
+        """The `workloads` in groups that the scheduler rejects for the same reasons, the largest group first."""
+        groups: dict[tuple[str, ...], list[WorkloadKey]] = {}
+        for key, (_, pod) in self.workloads.items():
+            groups.setdefault(tuple(blocking_reasons(pod)), []).append(key)
+        return sorted(groups.values(), key=len, reverse=True)
+
+    @cached_property
+    def blocked(self) -> frozenset[WorkloadKey]:
+        """The workloads that lack pods, or whose rollout or eviction does not finish."""
+        keys = {pod.workload for pod in self.pods}
+        for _, result in self.failing:
+            keys.update(rollout.workload for rollout in result.stuck_rollouts)
+            keys.update(
+                pod.workload for pod in (result.pdb_blocked_pods if isinstance(result, DrainSimulation) else ())
+            )
+        return frozenset(keys)
+
+    @cached_property
     def closed_nodes(self) -> set[str]:
         """The nodes that the question drains or cordons permanently. An upgrade replaces its nodes."""
         result = self.results[0]
@@ -166,7 +179,7 @@ class Failures(Struct, frozen=True, dict=True):
         if not self.any_left or step.kind == "quota":  # a rollout asks a quota for more at each step
             return True
         if step.kind in ("pdb", "scale-up"):
-            needs_quota = any(pod.blocked_by_quota and step.scales(pod.workload) for pod in self.pods)
+            needs_quota = any(pod.blocked_by_quota and step.scaled == pod.workload for pod in self.pods)
             return needs_quota or self._blocking_pdbs < earlier._blocking_pdbs
         if step.workloads:
             lacking = {pod.workload for pod in self.pods}
@@ -187,41 +200,3 @@ class Failures(Struct, frozen=True, dict=True):
 
 
 Generator = Callable[[Failures], Iterator[tuple[RemedyStep, ...]]]
-
-
-def apply_steps(session: Session, spec: SimulationSpec, steps: Sequence[RemedyStep]) -> tuple[Session, SimulationSpec]:
-    """Return the inputs of a question with a remedy. Nodes come first, so that a zone failure takes them too."""
-    for settings in [step.autoscaling for step in steps if step.autoscaling is not None][-1:]:
-        session = session.with_autoscaling(settings)
-    changes = [
-        *(addition for step in steps for addition, _ in step.nodes),
-        *spec.changes,
-        *(change for step in steps for change in step.changes),
-    ]
-    return session, replace(spec, changes=changes)
-
-
-@dataclass(frozen=True, slots=True)
-class JsonPatch(Change):
-    """Apply a JSON Patch to an object, with the effects of `Patch`."""
-
-    target: Reference
-    operations: Sequence[Operation]
-
-    def apply(self, world: ApiState) -> None:
-        """See `Change.apply`."""
-        kind, namespace, name = self.target.kind, self.target.namespace or "default", self.target.name
-        document = to_document(find_object(world, f"{kind}/{name}", namespace))
-        try:
-            patch = _merge_patch_between(document, apply_patch(document, self.operations))
-        except LookupError as error:  # an earlier step has changed that field
-            raise UsageError(f"cannot patch {kind} {name}: a field is missing") from error
-        metadata = {**patch.get("metadata", {}), "name": name}
-        Patch({**patch, "kind": kind, "metadata": metadata}, namespace=namespace).apply(world)
-
-
-def _merge_patch_between(old: Any, new: Any) -> Any:
-    if not (isinstance(old, dict) and isinstance(new, dict)):
-        return new
-    changed = {key: _merge_patch_between(old.get(key), value) for key, value in new.items() if old.get(key) != value}
-    return dict.fromkeys(old.keys() - new.keys()) | changed

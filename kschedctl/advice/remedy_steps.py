@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace as replace_change
 from difflib import get_close_matches
 from itertools import groupby
 from math import ceil
@@ -11,16 +12,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.fix_step import ObjectPatch, Reference
-from kschedctl.advice.json_patch import add_op
 from kschedctl.advice.lost_groups import retired_pools
 from kschedctl.advice.pdb_fixes import pdb_fixes
-from kschedctl.advice.remedy_parts import Failures, JsonPatch, RemedyStep
+from kschedctl.advice.remedy_parts import Failures, RemedyStep
 from kschedctl.advice.risk import HOST_PORT_MOVES, RISK_BY_KIND, Risk
+from kschedctl.advice.workload_changes import for_same_setting
+from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
@@ -30,7 +32,9 @@ from kschedctl.objects.units import format_quantity
 from kschedctl.objects.well_known import CORDON_TAINT, ZONE
 from kschedctl.simulation.controllers.deployment import resolve_fenceposts
 from kschedctl.simulation.nodes import lasting_taints
-from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Scale
+from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes, SetPoolLimit
+from kschedctl.whatif.changes.changes import AddNode, Change, Cordon
+from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.disruption.drain import DrainSimulation
@@ -38,9 +42,9 @@ from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.own_node_types import own_node_types, selectable_zones
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
-from kschedctl.whatif.scale_up.pool_limits import raise_limits, with_limits
+from kschedctl.whatif.scale_up.pool_limits import RaisedLimit, raise_limits
 from kschedctl.whatif.scenarios.headroom import missing_capacity
-from kschedctl.workloads import replica_count
+from kschedctl.workloads import WorkloadKey, replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set_update import update_limits
 from kschedctl.workloads.pod_template import template_path
@@ -59,10 +63,7 @@ def pdb_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
     steps: dict[str, list[RemedyStep]] = {}
     for _, result in failures.failing:
         for fix in pdb_fixes(result, result.drain_options) if isinstance(result, DrainSimulation) else ():
-            changes: list[Change] = [
-                JsonPatch(edit.target, edit.operations) for edit in fix.change.edits if isinstance(edit, ObjectPatch)
-            ]
-            changes += [Scale(str(fix.scales[0]), fix.scales[1])] if fix.scales else []
+            edits = (edit for edit in fix.change.edits if isinstance(edit, ObjectPatch))
             notes = (
                 fix.change.note or RISK_BY_KIND[fix.change.kind][1],
                 fix.managed_by and f"change it in {fix.managed_by}",
@@ -70,10 +71,10 @@ def pdb_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
             step = RemedyStep(
                 fix.change.kind,
                 fix.change.text,
-                tuple(changes),
+                tuple(JsonPatch(edit.target.path, edit.operations) for edit in edits),
                 subject=f"PodDisruptionBudget {fix.pdb}",
                 consequence="; ".join(filter(None, notes)),
-                commands=tuple(filter(None, [fix.change.command])),
+                scaled=fix.scaled,
             )
             steps.setdefault(fix.pdb, []).append(step)
     if steps:
@@ -101,7 +102,8 @@ def quota_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
 
 def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, str]) -> RemedyStep:
     """Describe all limits that differ from the user's quota, since earlier steps may have raised some."""
-    inputs = (*failures.spec.manifests, *failures.session.cluster.objects.all(ResourceQuota).values(), quota)
+    release, cluster = failures.definitions.release, failures.definitions.cluster
+    inputs = (*release.objects, *cluster.all(ResourceQuota), quota)
     old = next(obj for obj in inputs if isinstance(obj, ResourceQuota) and obj.full_name == quota.full_name).spec.hard
     hard = {name: value for name, value in {**quota.spec.hard, **needed}.items() if value != old.get(name)}
     target = Reference("ResourceQuota", quota.namespace, quota.name)
@@ -113,9 +115,8 @@ def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, s
     return RemedyStep(
         "quota",
         f"Raise ResourceQuota {quota.full_name} to at least {limits_text}",
-        (JsonPatch(target, operations),),
+        (JsonPatch(target.path, operations),),
         subject=f"ResourceQuota {quota.full_name}",
-        commands=(kubectl.patch(target, operations),),
     )
 
 
@@ -134,41 +135,59 @@ def autoscaler_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
     settings = replace(session.autoscaling, enabled=True)
     outcome = ScaleUpOutcome.from_simulation(result) if session.autoscaling.enabled else rerun(settings)
     if raised := raise_limits(settings, outcome, rerun):
-        limits = raised[0]
-        raised_settings = with_limits(settings, limits)
-        yield tuple(
-            RemedyStep(
-                "pool-limit",
-                f"Raise {limit.description}",
-                autoscaling=raised_settings,
-                subject=f"{limit.pool} {limit.limit.resource}",
-            )
-            for limit in limits
-        )
+        steps = tuple(map(_pool_limit_step, raised[0]))
+        if not session.autoscaling.enabled:
+            note = f"{RISK_BY_KIND['pool-limit'][1]}; use --autoscale to count the new nodes"
+            steps = tuple(replace(step, changes=(*step.changes, CountNewNodes()), consequence=note) for step in steps)
+        yield steps
     if outcome.scale_up.nodes and not session.autoscaling.enabled:
         autoscalers = " and ".join(sorted({new_node.autoscaler for new_node in outcome.scale_up.nodes}))
-        step = RemedyStep("autoscale", f"Let {autoscalers} add nodes", autoscaling=settings, subject="autoscale")
+        step = RemedyStep("autoscale", f"Let {autoscalers} add nodes", (CountNewNodes(),), subject="autoscale")
         if outcome.scale_up.unmodeled:
             note = "check the caveats first; use --autoscale to count the nodes"
             step = replace(step, risk=Risk.TRADE_OFF, consequence=note)
         yield (step,)
 
 
+def _pool_limit_step(limit: RaisedLimit) -> RemedyStep:
+    change: Change = (
+        JsonPatch(f"NodePool/{limit.pool}", (add_op(limit.new_value, "spec", "limits", limit.limit.resource),))
+        if limit.autoscaler is AutoscalerName.KARPENTER
+        else SetPoolLimit(limit.pool, int(limit.new_value))
+    )
+    return RemedyStep("pool-limit", f"Raise {limit.description}", (change,), f"{limit.pool} {limit.limit.resource}")
+
+
 def workload_repairs(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
-    """Apply a workload's best fix, if it corrects the workload instead of making up for missing capacity."""
+    """Apply the best fix for each cause, if it corrects the workloads instead of making up for missing capacity."""
     workarounds = _CAPACITY_KINDS | ({"rollout"} if len(failures.workloads) > 1 else set())
-    for result, pod in failures.workloads.values() if len(failures.workloads) <= _MAX_WORKLOADS else ():
-        for step in failures.workload_fixes(result, pod)[:1]:
-            if step.kind not in workarounds:
-                yield (replace(step, workloads=frozenset([pod.workload])),)
+    are_few = len(failures.workloads) <= _MAX_WORKLOADS
+    for keys in failures.workloads_by_cause[:_MAX_WORKLOADS]:
+        for key in keys if are_few else dict.fromkeys([keys[0], keys[-1]]):
+            for step in failures.workload_fixes(*failures.workloads[key])[:1]:
+                if step.kind not in workarounds:
+                    yield from _for_cause(step, key, keys, failures, alone=are_few)
 
 
 def workload_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
     """Apply any fix for one of the first workloads. Those that evict or preempt pods come last."""
-    for result, pod in list(failures.workloads.values())[-_MAX_WORKLOADS:]:
+    for key, (result, pod) in list(failures.workloads.items())[-_MAX_WORKLOADS:]:
         steps = [step for step in failures.workload_fixes(result, pod) if step.kind != "new-node"]
         steps.sort(key=lambda step: step.kind in _DISPLACING_KINDS)
-        yield from ((replace(step, workloads=frozenset([pod.workload])),) for step in steps)
+        keys = next(keys for keys in failures.workloads_by_cause if key in keys)
+        for step in steps:
+            yield from _for_cause(step, key, [] if step.kind in _CAPACITY_KINDS else keys, failures, alone=True)
+
+
+def _for_cause(
+    step: RemedyStep, key: WorkloadKey, keys: Sequence[WorkloadKey], failures: Failures, *, alone: bool
+) -> Iterator[tuple[RemedyStep, ...]]:
+    """Yield a workload's fix for all `keys` that have the same setting, and then perhaps for it alone."""
+    step = replace(step, workloads=frozenset([key]))
+    if shared_step := for_same_setting(step, key, keys, failures):
+        yield (shared_step,)
+    if alone:
+        yield (step,)
 
 
 def uncordon_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
@@ -197,7 +216,6 @@ def uncordon_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
                 else f"Uncordon {len(used)} empty nodes ({format_names(used, 2)})",
                 tuple(Cordon(name, cordoned=False) for name in used),
                 consequence="first make sure that their maintenance is over",
-                commands=(kubectl.kubectl("uncordon", *used),),
             ),
         )
 
@@ -210,13 +228,13 @@ def pool_selector_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
         key: label
         for key, (_, pod) in failures.workloads.items()
         for label, value in (pod.pod.spec.node_selector or {}).items()
-        if value == old_pool and key.kind != "Pod"
+        if value == old_pool and key.kind != "Pod" and failures.definitions.has(Reference(*key))
     }
     pools = {pool for node in failures.session.cluster.nodes.objects if (pool := node_pool(node))} - {old_pool}
     for pool in get_close_matches(old_pool, sorted(pools), 2, _MIN_SIMILARITY) if selections else ():
         changes = tuple(
             JsonPatch(
-                Reference(key.kind, key.namespace, key.name),
+                Reference(*key).path,
                 (add_op(pool, *template_path(key.kind), "spec", "nodeSelector", label),),
             )
             for key, label in selections.items()
@@ -254,7 +272,7 @@ def surge_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
                 f"Set maxSurge: 0 and maxUnavailable: 1 in {format_names(list(map(str, keys)))}",
                 tuple(
                     JsonPatch(
-                        Reference(key.kind, key.namespace, key.name),
+                        Reference(*key).path,
                         (add_op(strategy, "spec", "updateStrategy" if key.kind == "DaemonSet" else "strategy"),),
                     )
                     for key in keys
@@ -269,6 +287,14 @@ def _surges(workload: Deployment | DaemonSet) -> bool:
     if isinstance(workload, DaemonSet):
         return bool(update_limits(workload, 1).surge)
     return bool(resolve_fenceposts(workload, replica_count(workload) or 0)[0])
+
+
+def nodes_may_help(failures: Failures) -> bool:
+    """Return False if many workloads fail, and no new node helps the one that stands for their main cause."""
+    if len(failures.workloads) <= _MAX_WORKLOADS:
+        return True
+    steps = failures.workload_fixes(*failures.workloads[failures.workloads_by_cause[0][0]])
+    return any(step.kind == "new-node" for step in steps)
 
 
 def node_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
@@ -296,6 +322,8 @@ def _fewest_nodes(failures: Failures, node_types: Sequence[NodeType]) -> Iterato
         must_schedule=lambda pod: failing[0][0].counts(pod) and pod.workload not in failures.misconfigured,
         questions=[part.question for part, _ in failing],
         first_results=[result for _, result in failing],
+        # Nodes that just suffice in one order of events would fail in the next one.
+        keeps_margin=all(part.unordered for part, _ in failing),
     )
     plan = find_cheapest_mix(failures.session, failures.options, requirements)
     failures.spend((plan.trials - 1) * len(failing))
@@ -343,14 +371,13 @@ def _node_types(failures: Failures, nodes: Sequence[Node]) -> list[NodeType]:
 
 
 def _add_nodes_step(failures: Failures, additions: Iterable[tuple[NodeType, str, int]]) -> RemedyStep:
-    nodes: Mapping[str, Node] = {node.name: node for node in failures.session.cluster.nodes.objects}
     stuck = {rollout.workload for _, result in failures.failing for rollout in result.stuck_rollouts}
     moves_port = any(pod.workload in stuck and host_ports(pod.pod.spec) for pod in failures.pods)
     return RemedyStep(
         "new-node",
         risk=Risk.TRADE_OFF if moves_port else None,
         consequence=HOST_PORT_MOVES if moves_port else "",
-        nodes=tuple(
-            (node_type.add_nodes_change(zone, count), nodes[node_type.like]) for node_type, zone, count in additions
+        changes=tuple(
+            replace_change(node_type.add_nodes_change(zone, count), first=True) for node_type, zone, count in additions
         ),
     )

@@ -12,11 +12,11 @@ from kschedctl.advice.evictions import eviction_risk
 from kschedctl.advice.fix_context import FixContext, as_unbound_pod, index_workloads
 from kschedctl.advice.fix_generators.pod_settings import class_typo_fixes, preference_fixes
 from kschedctl.advice.fix_step import FixStep, FixSteps, highest_risk
-from kschedctl.advice.json_patch import to_document
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.verifier import FixVerifier, Verification
 from kschedctl.advice.workload_verifier import WorkloadProgress, WorkloadVerifier
+from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision, Outcome

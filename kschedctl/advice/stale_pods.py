@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kschedctl.advice import kubectl
-from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.remedy_parts import Failures, RemedyStep
 from kschedctl.advice.risk import Risk
 from kschedctl.objects.phrases import format_names, plural
@@ -35,8 +33,7 @@ def stale_pod_steps(failures: Failures) -> Iterator[tuple[RemedyStep, ...]]:
                 "move",
                 f"Delete the {plural(len(stale), 'pending pod')} of {workloads} after the change, "
                 "because admission applies it only to new pods",
-                tuple(Delete(f"{namespace}/pod/{name}", after_manifests=True) for namespace, name in stale),
+                tuple(Delete(f"{namespace}/Pod/{name}") for namespace, name in stale),
                 risk=Risk.SAFE,
-                commands=tuple(kubectl.delete_pending(Reference("Pod", *key)) for key in stale),
             ),
         )

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from copy import deepcopy
 from typing import Any
 
-from kschedctl.advice.json_patch import (
+from kschedctl.objects.json_patch import (
     Operation,
     add_with_parents,
     apply_operation,

@@ -20,9 +20,9 @@ from kschedctl.advice.fix_step import (
     PodEviction,
     Reference,
 )
-from kschedctl.advice.json_patch import to_document
 from kschedctl.advice.patch_composition import compose_patches
 from kschedctl.errors import UnsupportedError
+from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import TopLevel

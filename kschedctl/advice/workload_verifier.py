@@ -15,13 +15,13 @@ from kschedctl.advice import kubectl
 from kschedctl.advice.evictions import bound_pods
 from kschedctl.advice.fix_context import as_unbound_pod
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodEviction, Reference, pod_patches
-from kschedctl.advice.json_patch import add_op, apply_patch, to_document
 from kschedctl.advice.risk import HOST_PORT_MOVES, Risk
 from kschedctl.advice.rollout_surge import pod_revision
 from kschedctl.advice.template_patches import template_document, translate_patches
 from kschedctl.advice.verifier import FixVerifier, Verification
-from kschedctl.errors import KschedError
+from kschedctl.errors import EndlessError, UnsupportedError
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job
+from kschedctl.objects.json_patch import add_op, apply_patch, to_document
 from kschedctl.objects.manifest_spec import with_dry_run_of, with_pod_spec
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import host_ports
@@ -35,6 +35,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import Ownership, Workload, replica_count, workload_key
 from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
+from kschedctl.workloads.limits import TooManyPodsError
 from kschedctl.workloads.replica_sets import with_changed_template
 
 _MIN_RUNS: Final = 8
@@ -252,7 +253,11 @@ class WorkloadVerifier:
                 for pod in filter(self._owns_pod, forked_simulator.api_state.pods_on(self._progress.draining_nodes)):
                     forked_simulator.api_state.evict_pod(pod)
                 forked_simulator.settle()
-            except KschedError:  # past a limit of the simulation, so verified for one pod only
+            except (
+                EndlessError,
+                TooManyPodsError,
+                UnsupportedError,
+            ):  # past a limit of the simulation, so verified for one pod only
                 return verification
             rollouts = [
                 r.result()

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.findings.subjects import SettledCluster
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import plural
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import newly_unschedulable_nodes
@@ -14,6 +15,7 @@ from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.changes import Change, Delete, Prioritize
+from kschedctl.whatif.changes.object_changes import JsonPatch, cluster_changes
 from kschedctl.whatif.changes.targets import object_exists
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.simulate import SimulationResult, start_simulator
@@ -25,6 +27,7 @@ def with_changes_applied(
     change_texts: Sequence[str] | None = None,
     *,
     may_target_manifests: bool = False,
+    manifests: Sequence[TopLevel] = (),
 ) -> Cluster:
     """Return a copy of a cluster with changes applied.
 
@@ -36,12 +39,14 @@ def with_changes_applied(
         changes: Changes to apply, in order.
         change_texts: How the report describes each change. If None, descriptions are generated.
         may_target_manifests: Whether a priority change may refer to manifests that are loaded later.
+        manifests: Their objects. A JSON Patch for one of them is made when it is loaded.
 
     Raises:
         UsageError: The target of a change was not found.
     """
     if not changes:
         return cluster
+    cluster = cluster.with_autoscaler_changes(changes)
     options = SimulationOptions(changes=changes, change_texts=change_texts)
     prepared_simulation = PreparedSimulation(cluster, options, ManifestSet())
     requested_changes, applied_change_texts = changes, tuple(prepared_simulation.change_texts)
@@ -55,7 +60,7 @@ def with_changes_applied(
             for change in requested_changes
             if change not in priority_changes or object_exists(original_state, change.reference)
         ]
-    simulation_spec = prepared_simulation.plan(changes=changes)
+    simulation_spec = prepared_simulation.plan(changes=cluster_changes(manifests, changes))
     simulator = start_simulator(cluster.session, prepared_simulation.scheduling, simulation_spec, pending=False)
     simulator.settle()
     settled_objects = simulator.objects()
@@ -70,6 +75,7 @@ def with_changes_applied(
         objects=settled_objects,
         changes=applied_change_texts,
         priorities=priority_changes,
+        patches=(*cluster.patches, *(change for change in changes if manifests and isinstance(change, JsonPatch))),
         deletions=(*cluster.deletions, *(change for change in changes if isinstance(change, Delete))),
         change_caveats=caveats,
         autoscaling=simulator.api_state.autoscaling,

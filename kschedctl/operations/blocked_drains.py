@@ -60,9 +60,8 @@ def with_drain_advice(
                 report = drain_report(
                     drain_result, head_of(cluster), after_removal=find_pending_until_node_removal(drain_result)
                 )
-                drain_reports.append(
-                    replace(report, suggestions=pdb_fix_reports(pdb_fixes(drain_result, DrainOptions())))
-                )
+                fixes = pdb_fixes(drain_result, DrainOptions()) if cluster.options.fixes else []
+                drain_reports.append(replace(report, suggestions=pdb_fix_reports(fixes)))
     next_steps = drain_steps(drain_reports)
     if check_result.upgrade is not None and check_result.smallest_surge is not None:
         next_steps.append(surge_step(check_result.smallest_surge, check_result.upgrade.steps[-1].pool.strategy.name))

@@ -40,6 +40,7 @@ from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS, CapacityCou
 from kschedctl.whatif.capacity.fill_cluster import CapacityResult as Filled
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.changes.object_changes import cluster_changes
 from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.whatif.changes.targets import find_object
 from kschedctl.whatif.manifests import ManifestSet
@@ -91,6 +92,7 @@ def capacity(
     target_sets, changes = question.target, question.changes
     if target_sets is not None and target_sets < 1:
         raise UsageError(f"the target must be at least 1, got {target_sets}")
+    cluster = cluster.with_autoscaler_changes(question.changes)
     prepared_simulation = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
     manifest_set, report_header = prepared_simulation.release, prepared_simulation.head
     ignored_hook_ids = ignored_hooks(manifest_set.objects, cluster.objects, finished=True)
@@ -106,7 +108,7 @@ def capacity(
         past_room=target_sets is not None,
         headroom=question.headroom,
         place_pending=question.place_pending,
-        changes=changes,
+        changes=cluster_changes(manifest_set.objects, changes),
         other_objects=[
             api_object for api_object in long_running_manifests.objects if id(api_object) not in counted_ids
         ],

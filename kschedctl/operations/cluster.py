@@ -52,11 +52,11 @@ if TYPE_CHECKING:
     from kschedctl.live.dry_run import DryRunClient
     from kschedctl.simulation.records import Records
     from kschedctl.sources.custom_workloads import PodTemplates
-    from kschedctl.whatif.changes.changes import Delete, Prioritize
+    from kschedctl.whatif.changes.changes import Change, Delete, Prioritize
     from kschedctl.whatif.transaction.transaction import Transaction
 else:
     # help() evaluates field annotations, and importing the real classes would slow down every command.
-    Delete = DryRunClient = PodTemplates = Prioritize = object
+    Change = Delete = DryRunClient = PodTemplates = Prioritize = object
 
 EVERY_FAILURE = SchedulingOptions(every_failure=True)
 """Run every filter on every node instead of stopping at the first failure, as explanations require."""
@@ -90,6 +90,7 @@ class Cluster(Struct, frozen=True, dict=True):
         allowed_caveats: The ids of the findings that do not affect verdicts; see `with_allowed_caveats`.
         dry_run_client: Sends manifests to the API server; see `with_server_dry_run`.
         deletions: The deletions among `changes`. The API server still has those objects.
+        patches: The JSON Patches among `changes`, which also apply to manifests loaded later.
     """
 
     objects: Sequence[TopLevel]
@@ -116,6 +117,7 @@ class Cluster(Struct, frozen=True, dict=True):
     allowed_caveats: frozenset[str] = frozenset()
     dry_run_client: DryRunClient | None = None
     deletions: tuple[Delete, ...] = ()
+    patches: tuple[Change, ...] = ()
 
     @classmethod
     def load(
@@ -329,6 +331,16 @@ class Cluster(Struct, frozen=True, dict=True):
         cluster_copy = replace(self, autoscaling=session.autoscaling)
         cluster_copy.__dict__["session"] = session
         return cluster_copy
+
+    def with_autoscaler_changes(self, changes: Sequence[Change]) -> Cluster:
+        """Return a copy with the autoscaler settings that some of a request's changes make.
+
+        Raises:
+            UsageError: A node group was not found.
+        """
+        from kschedctl.whatif.changes.autoscaler_changes import with_autoscaler_changes  # slow to import
+
+        return self.with_session(with_autoscaler_changes(self.session, changes)) if changes else self
 
     def with_allowed_caveats(self, *ids: str) -> Cluster:
         """Return a copy whose reports accept these findings too, as with `--allow-caveat`.

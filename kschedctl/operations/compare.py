@@ -122,6 +122,7 @@ class _ComparisonSide:
         stdin: bytes,
         observer: Observer,
     ) -> None:
+        cluster = cluster.with_autoscaler_changes(changes)
         prepared_simulation = PreparedSimulation.read(
             cluster, replace(question, changes=changes), BytesIO(stdin), observer
         )

@@ -96,6 +96,7 @@ def consolidate(
         )
         cluster = cluster.with_autoscaling(False)
         ignored_flag_caveat.append(NodeAutoscaling(cluster.session, ignored=ignore_reason))
+    cluster = cluster.with_autoscaler_changes(question.changes)
     prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
     spec = prepared_simulation.plan()
     catalog = (

@@ -19,7 +19,7 @@ from kschedctl.findings.subjects import DrainedNodes, UpgradedPools
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.inspectors import add_suggestions, inspector
+from kschedctl.operations.inspectors import add_suggestions, announce_failure, inspector
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.orders import repeat_question
 from kschedctl.operations.pod_group_fixes import with_group_fixes
@@ -77,6 +77,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         UsageError: A node was not found.
         InputError: The manifests are invalid.
     """
+    cluster = cluster.with_autoscaler_changes(question.changes)
     prepared_simulation = PreparedSimulation.read(cluster, question, observer=observer)
     report_header, options, spec = (
         prepared_simulation.head,
@@ -123,6 +124,8 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         )
 
     drain_result, smallest_surge = run_drain(cluster.session, find_surge=True)
+    if not drain_result.succeeds:
+        announce_failure(cluster, observer)
     # This comes first, because a trial of a new node discards the scheduler's cached results.
     after_removal = find_pending_until_node_removal(drain_result)
     if smallest_surge is None:  # a surge that works fixes the whole upgrade, and other fixes only one step
@@ -156,7 +159,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
             is_changed=bool(cluster.changes or spec.changes or spec.manifests or spec.pruned),
         )
         report = replace(report, scale_down=scale_down_reports(scale_down_results))
-    if drain_result.pdb_blocked_pods:
+    if drain_result.pdb_blocked_pods and options.fixes:
         from kschedctl.advice.pdb_fixes import pdb_fixes
         from kschedctl.reports.suggest.pdb_fixes import pdb_fix_reports
 
@@ -173,5 +176,6 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         from kschedctl.operations.remedies import remedies_for
 
         main = Question(lambda *arguments: run_drain(*arguments, explains=False)[0])
-        report = replace(report, remedies=remedies_for(prepared_simulation, options, drain_result, main))
+        fixes = remedies_for(prepared_simulation, options, drain_result, main)
+        report = replace(report, remedies=[each.remedy for each in fixes], fixes=[each.fix for each in fixes])
     return report

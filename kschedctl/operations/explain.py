@@ -174,6 +174,8 @@ def explain_request(
     ):
         return explain_bound(evaluation_request.cluster, [evaluation_request.pod])[0]
     kueue = evaluation_request.kueue_decision()
+    if not evaluation_request.cluster.options.fixes:
+        search_limits = None
     if kueue is not None and not kueue.admitted:
         search_limits = None  # no change to the nodes helps, and removing Kueue's gate would bypass the quota
     if (scale_up := evaluation_request.simulate_scale_up()) is None:

@@ -11,7 +11,6 @@ The result is a `kschedctl.reports.gate.model.Gate`, the model that `-o json` pr
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from functools import cache, cached_property
 from io import BytesIO
 from os.path import abspath
@@ -24,8 +23,9 @@ from kschedctl.findings.registry import check_caveat_id
 from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.gate_baseline import Baseline
+from kschedctl.operations.gate_baseline import Baseline, optional_check
 from kschedctl.operations.gate_sources import repository_sources
+from kschedctl.operations.inspectors import announce_failure
 from kschedctl.operations.manifests import read_manifests
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.scenario_orders import repeat_scenario
@@ -39,6 +39,7 @@ from kschedctl.parallel import IN_PROCESS, Workers
 from kschedctl.reports.gate.build import change_impact, gate_report, scenario_error_result, scenario_result
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.simulate.causes import volume_conflicts
+from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.summaries import scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode, RolloutMode
@@ -116,6 +117,7 @@ def gate(
         raise UsageError("--base requires -f or -k", hint="If a scenario names its manifests, set base there too.")
     scenarios = load_scenarios(files, stdin) if files else [_default_scenario(shared, ignore_pending=ignore_pending)]
     stdin_stream = _BufferedStream(None if STDIN in files else stdin)
+    fixes: list[FixReport] = []
     scenario_results, unused_manifest_caveats = [], _unused_paths(manifests, scenarios)
     for done_count, scenario in enumerate(scenarios):
         observer.progress("scenarios", done_count, len(scenarios))
@@ -128,22 +130,22 @@ def gate(
                 namespace=namespace,
                 ignore_pending=ignore_pending or scenario.ignore_pending,
             )
-            scenario_results.append(
-                _run_scenario(
-                    effective_scenario,
-                    SimulationQuestion.of(shared, namespace=namespace).over(question_of(effective_scenario)),
-                    get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(*allowed_by(scenario)),
-                    stdin_stream,
-                    observer,
-                    workers,
-                    unused_manifest_caveats,
-                )
+            result, scenario_fixes = _run_scenario(
+                effective_scenario,
+                SimulationQuestion.of(shared, namespace=namespace).over(question_of(effective_scenario)),
+                get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(*allowed_by(scenario)),
+                stdin_stream,
+                observer,
+                workers,
+                unused_manifest_caveats,
             )
+            scenario_results.append(result)
+            fixes += [replace(fix, scenario=result.name) for fix in scenario_fixes]
         except KschedError as error:
             scenario_results.append(scenario_error_result(scenario, error))
     # The report shows the scheduler of the first scenario.
     scheduler = next((cluster.scheduler for cluster in clusters_by_paths.values()), None) or scheduler_of()
-    return gate_report(scenario_results, scheduler_summary(scheduler, options, None))
+    return replace(gate_report(scenario_results, scheduler_summary(scheduler, options, None)), fixes=fixes)
 
 
 def _with_modes(
@@ -219,7 +221,8 @@ def _run_scenario(
     observer: Observer,
     workers: Workers,
     unused_paths: Sequence[str],
-) -> ScenarioResult:
+) -> tuple[ScenarioResult, list[FixReport]]:
+    cluster = cluster.with_autoscaler_changes(question.changes)
     manifest_set = read_manifests(
         cluster,
         # A change may delete the last manifest. An empty file stays an error, as a failed render leaves one.
@@ -241,6 +244,8 @@ def _run_scenario(
     )
     result = simulation_run.result
     check_results, impact = baseline.check(result)
+    if not all(check_result.passed for check_result in check_results):
+        announce_failure(cluster, observer)
     cluster_summary = cluster.checked(
         simulation_run.report.cluster,
         CheckedScenario(cluster.input, result, expectations, check_results, unused_paths, base_error),
@@ -267,16 +272,19 @@ def _run_scenario(
         ),
         has_base=base is not None,
         excused_caveats=excused_caveats,
-        impact=impact and change_impact(impact, _margins(impact, expectations, check_results), manifest_set),
+        impact=impact and change_impact(impact, _margins(impact, expectations, check_results, observer), manifest_set),
     )
     sources = repository_sources(gate_result, scenario, manifest_set, stdin_stream.reopen)
     gate_result = replace(gate_result, repository_sources=list(sources))
+    fixes: list[FixReport] = []
     if not all(check_result.passed for check_result in check_results):
         from kschedctl.operations.scenario_remedies import scenario_remedies
 
-        remedies = scenario_remedies(baseline, result, check_results)
+        found = scenario_remedies(baseline, result, check_results)
+        remedies, fixes = [each.remedy for each in found], [each.fix for each in found]
         if set(gate_result.blockers).difference(volume_conflicts(simulation_run.report)):
             remedies = [replace(remedy, complete=False) for remedy in remedies[:1]]
+            fixes = [replace(fix, proof="partial") for fix in fixes[:1]]
         gate_result = replace(gate_result, remedies=remedies)
     was_previewed = cluster_summary.scale_up is not None or not result.pending
     if (
@@ -286,12 +294,12 @@ def _run_scenario(
         and result.session.has_autoscaler
     ):
         autoscaled = replace(baseline, cluster=cluster.with_autoscaling())
-        with suppress(KschedError):  # the result for the current nodes still stands
+        with optional_check(observer, "the preview with autoscaling"):
             check_results, _ = autoscaled.check(simulate_without_report(autoscaled.cluster, question, manifest_set))
-            return replace(
+            gate_result = replace(
                 gate_result, passes_with_autoscaling=all(check_result.passed for check_result in check_results)
             )
-    return gate_result
+    return gate_result, fixes
 
 
 def _read_base(scenario: Scenario, cluster: Cluster, stdin_stream: _BufferedStream) -> tuple[ManifestSet | None, str]:
@@ -309,10 +317,12 @@ def _read_base(scenario: Scenario, cluster: Cluster, stdin_stream: _BufferedStre
         return None, str(error.problems[0] if isinstance(error, InputErrors) else error)
 
 
-def _margins(impact: Impact, expectations: Expectations, results: Sequence[ExpectationResult]) -> list[LostMargin]:
+def _margins(
+    impact: Impact, expectations: Expectations, results: Sequence[ExpectationResult], observer: Observer
+) -> list[LostMargin]:
     """Return the lost margins. They mean nothing while the change leaves pods without a node."""
     is_retried_in_vain = impact.after.spec.retries_refused and impact.after.not_created
     if impact.after.succeeds or (all(result.passed for result in results) and not is_retried_in_vain):
-        with suppress(KschedError):  # they are optional, so they must not cost the verdict
+        with optional_check(observer, "the search for lost margins"):
             return list(lost_margins(impact, expectations))
     return []

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import cached_property
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.errors import KschedError
+from kschedctl.errors import KschedError, UsageError
 from kschedctl.findings.subjects import CheckedScenario, SettledCluster
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
@@ -23,6 +23,7 @@ from kschedctl.operations.simulate import (
 from kschedctl.parallel import Workers
 from kschedctl.reports.model import Caveat
 from kschedctl.whatif.base_revision import unchanged_keys
+from kschedctl.whatif.changes.object_changes import cluster_changes
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.baseline import compare
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult
@@ -36,6 +37,15 @@ from kschedctl.workloads import WorkloadKey
 
 _DISRUPTION_RULES: Final = ("survives", "drainable", "upgradable")
 """The rules that mean the same for a cluster without manifests."""
+
+
+@contextmanager
+def optional_check(observer: Observer, name: str) -> Iterator[None]:
+    """Warn if a check that the verdict does not need cannot run."""
+    try:
+        yield
+    except KschedError as error:
+        observer.warning(f"skipped {name}: {error.message}")
 
 
 class Baseline(Struct, frozen=True, dict=True):
@@ -104,9 +114,11 @@ class Baseline(Struct, frozen=True, dict=True):
     def _context(self) -> CheckContext | None:
         if self.base is None and self.release.raw_input is None and not self.question.changes:
             return None
-        question = replace(self.question, pruned=(), changes=() if self.base is None else self.question.changes)
+        # A patch of the release's manifests is part of the change.
+        changes = () if self.base is None else cluster_changes(self.release.objects, self.question.changes)
+        question = replace(self.question, pruned=(), changes=changes)
         manifests = self.base or ManifestSet()
-        with suppress(KschedError):  # a change may name an object that only the release has
+        with optional_check(self.observer, "the comparison with the state before the change"):
             result = simulate_without_report(self.cluster, question, manifests)
             inputs = replace(self, question=question).inputs(manifests)
             return CheckContext(
@@ -121,7 +133,8 @@ class Baseline(Struct, frozen=True, dict=True):
     def _results(self, rule: str) -> list[ExpectationResult]:
         if rule not in self._results_by_rule and self._context is not None:
             results = self._results_by_rule[rule] = []
-            with suppress(KschedError):  # an expectation may name such an object too
+            # An object that only the release has is not found, and has no failure to compare with.
+            with optional_check(self.observer, f"the comparison of {rule} before the change"), suppress(UsageError):
                 results.extend(expectation_types()[rule].run(self._context))
         return self._results_by_rule.get(rule, [])
 

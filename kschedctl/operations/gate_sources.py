@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import cache
 from typing import BinaryIO
 
-from kschedctl.errors import KschedError, Place
+from kschedctl.errors import InputError, Place
 from kschedctl.reports.gate.model import GateFinding, Margin, RepositorySource, ScenarioResult
 from kschedctl.reports.model import Caveat, SourcePlace
 from kschedctl.sources.content import STDIN, Input, RenderedManifests
@@ -36,7 +36,7 @@ def repository_sources(
     @cache
     def lines_of(file: str) -> list[bytes]:
         if file in paths or os.path.isfile(file):  # a pipe cannot be read again
-            with suppress(KschedError):
+            with suppress(InputError):  # the rendered line is reported instead
                 return bytes(
                     Input.from_path(paths.get(file, file), open_stdin() if file == "stdin" else None).read()
                 ).splitlines()

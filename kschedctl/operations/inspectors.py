@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.objects.node import Node
+from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.cause.evidence import without_workarounds
 from kschedctl.reports.cause.of_pods import cause_of_pods
@@ -80,6 +81,12 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
         )
 
     return inspect_and_suggest
+
+
+def announce_failure(cluster: Cluster, observer: Observer) -> None:
+    """Report a failed simulation as progress, because the search for its causes and fixes takes longer."""
+    verdict = "" if cluster.gaps else "The answer is no. "  # pods that cannot be evaluated may leave no answer
+    observer.progress(f"{verdict}Searching for {'fixes' if cluster.options.fixes else 'causes'}", 0, None)
 
 
 def add_suggestions(
@@ -182,7 +189,8 @@ def fixes_for_pod(
     """Return the fixes for the workload of a pod that is unschedulable at the end of a simulation."""
     session = simulation_result.session
     if (
-        tracked_pod.record is None
+        not cluster.options.fixes
+        or tracked_pod.record is None
         or tracked_pod.record.pod.source is None
         or waits_for_group(session, tracked_pod.record)
     ):
@@ -191,9 +199,9 @@ def fixes_for_pod(
         return []  # a search would only find ways around that cause
     from kschedctl.advice.fix_commands import patch_target_for_pod
     from kschedctl.advice.fix_context import index_workloads
+    from kschedctl.advice.manifests import manifest_files
     from kschedctl.advice.search import suggest_fixes
     from kschedctl.advice.workload_verifier import WorkloadProgress
-    from kschedctl.operations.pod_selection import manifest_files
     from kschedctl.reports.suggest.build import suggestion_reports
     from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 

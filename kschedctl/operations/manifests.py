@@ -41,7 +41,8 @@ def read_manifests(
         namespace: The namespace for objects that have none, as with `kubectl -n`.
         stdin: The stream to read for the path `-`.
         observer: Receives warnings about skipped input.
-        changes: The changes that go with them. A dry run creates the objects that these delete.
+        changes: The changes that go with them. JSON Patches for their objects are applied here, and a dry run
+            creates the objects that the changes delete.
 
     Raises:
         InputError: The manifests are invalid.
@@ -52,6 +53,10 @@ def read_manifests(
     manifest_set = load_manifests(
         paths, namespace=namespace, pod_templates=pod_templates, stdin=stdin, observer=observer
     )
+    if paths and (cluster.patches or changes):
+        from kschedctl.whatif.changes.object_changes import with_patches  # slow to import
+
+        manifest_set = with_patches(manifest_set, (*cluster.patches, *changes), pod_templates)
     raise_all(api_version_errors(manifest_set))
     raise_all(list(_invalid_workload_errors(manifest_set)))
     manifest_set = with_referenced_templates(manifest_set, cluster.objects)

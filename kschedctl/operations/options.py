@@ -12,6 +12,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import cluster_changes
 from kschedctl.whatif.simulate import SimulationSpec
 
 
@@ -76,12 +77,19 @@ class SimulationOptions(ChangeSet, frozen=True, kw_only=True):
         )
 
     def plan(self, objects: Sequence[TopLevel], **extra_fields: Any) -> SimulationSpec:
-        """Return what to simulate, given the manifests' objects. An option sets the field of the same name."""
+        """Return what to simulate, given the objects that `read_manifests` has read and patched.
+
+        An option sets the field of the same name.
+        """
         field_names = set(SimulationSpec.__struct_fields__).intersection(SimulationOptions.__struct_fields__) - {
-            "manifests"
+            "manifests",
+            "changes",
         }
         return SimulationSpec(
-            objects, **{field_name: getattr(self, field_name) for field_name in field_names}, **extra_fields
+            objects,
+            changes=cluster_changes(objects, self.changes),
+            **{field_name: getattr(self, field_name) for field_name in field_names},
+            **extra_fields,
         )
 
     def scheduling(self, base: SchedulingOptions) -> SchedulingOptions:

@@ -73,6 +73,7 @@ def plan(
             headroom resource, or the trials ran out before any mix worked.
         InputError: The catalogue or the manifests are invalid.
     """
+    cluster = cluster.with_autoscaler_changes(question.changes)
     instance_types_file = (
         load_instance_types(question.catalogue, stdin)
         if question.catalogue

@@ -22,7 +22,7 @@ def with_group_fixes(
     pod_groups: Sequence[GroupOfPods], tracked_pods: Sequence[TrackedPod], session: Session, cluster: Cluster
 ) -> list[GroupOfPods]:
     """Add fixes to the first few unscheduled groups, based on the final cluster state."""
-    updated_groups, searches_left = [], _MAX_GROUPS
+    updated_groups, searches_left = [], _MAX_GROUPS if cluster.options.fixes else 0
     for pod_group in pod_groups:
         tracked_pod = None if pod_group.satisfied or not pod_group.exists else _pending_member(pod_group, tracked_pods)
         if tracked_pod is not None and searches_left:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, BinaryIO
@@ -10,11 +9,9 @@ from typing import TYPE_CHECKING, BinaryIO
 from msgspec import Struct
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.manifests import ManifestFiles
+from kschedctl.advice.manifests import ManifestFiles, manifest_files
 from kschedctl.errors import Place, UsageError
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
-from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
@@ -37,12 +34,10 @@ from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
 from kschedctl.simulation.controllers.kueue import KueueController
 from kschedctl.simulation.pod_groups import waits_for_group
-from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.evaluation.candidates import build_candidates, candidates_from_manifests, one_per_daemon_set
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.evaluation.references import find_candidate
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, workload_key
 
 if TYPE_CHECKING:
@@ -215,29 +210,6 @@ def requests_from_manifests(
         )
         for candidate in pod_candidates.candidates
     ]
-
-
-def manifest_files(manifest_set: ManifestSet) -> ManifestFiles:
-    """Map a release's objects to their files."""
-    file_names = [
-        source_location.file or ""
-        for source_location in (
-            *manifest_set.source_locations,
-            *(skipped_object.place for skipped_object in manifest_set.skipped_objects),
-        )
-    ]
-    object_kinds = [KIND_BY_TYPE[type(api_object)] for api_object in manifest_set.objects]
-    file_by_reference = {
-        Reference(kind.kind, api_object.namespace if kind.namespaced else "", api_object.name): file_name
-        for kind, api_object, file_name in zip(object_kinds, manifest_set.objects, file_names, strict=False)
-    }
-    # kustomize output is not a file that `kubectl patch --local` could read.
-    shared_files = (
-        file_name
-        for file_name, object_count in Counter(file_names).items()
-        if object_count > 1 or file_name.startswith(KUSTOMIZE_PREFIX)
-    )
-    return ManifestFiles(file_by_reference, frozenset(shared_files))
 
 
 def _possible_gang_members(pod: Pod, pods: Sequence[Pod]) -> tuple[Pod, ...]:

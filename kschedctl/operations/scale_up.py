@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.best_effort import best_effort
+from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.autoscaling.results import NoScaleUpReason, ScaleUp
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.errors import KschedError
@@ -80,9 +80,8 @@ def with_autoscaler_advice(
         )
     except KschedError as error:  # the answer for the current nodes still stands
         return replace(report, cluster=_with_no_preview_caveat(cluster, report.cluster, error.message))
-    autoscaler_fixes = AutoscalerFixes(
-        None if counts_new_nodes else outcome, *_raised_limits(autoscaling_settings, outcome, rerun)
-    )
+    raised_limits = _raised_limits(autoscaling_settings, outcome, rerun) if cluster.options.fixes else []
+    autoscaler_fixes = AutoscalerFixes(None if counts_new_nodes else outcome, *raised_limits)
     workload_by_pod = {tracked_pod.name: tracked_pod.workload for tracked_pod in simulation_result.tasks}
 
     refusals: dict[object, tuple[NoScaleUpReason, ...]] = {
@@ -114,7 +113,7 @@ def _raised_limits(
     autoscaling_settings: AutoscalingSettings, outcome: ScaleUpOutcome, rerun: Rerun
 ) -> list[tuple[list[RaisedLimit], ScaleUpOutcome]]:
     """Return one set of higher limits with its result, or nothing."""
-    with suppress(KschedError):  # without limits, a rollout may exceed what can be simulated
+    with candidate_errors():  # without limits, a rollout may exceed what can be simulated
         if raised_limits := raise_limits(autoscaling_settings, outcome, rerun):
             return [raised_limits]
     return []

@@ -8,9 +8,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.remedy import Review
+from kschedctl.advice.remedy import Review, TrialInputs
 from kschedctl.advice.remedy_parts import FailedPart
 from kschedctl.objects.node import Node
+from kschedctl.operations.fix_reports import ReportedFix
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.remedies import remedies_for
@@ -34,19 +35,21 @@ _MAX_TRIALS: Final = 3
 
 def scenario_remedies(
     baseline: Baseline, first: SimulationResult, outcomes: Sequence[ExpectationResult]
-) -> list[RemedyReport]:
+) -> list[ReportedFix]:
     """Return what makes every expectation hold. `first` and `outcomes` are the scenario's results."""
     cluster, expectations, main = baseline.cluster, baseline.expectations, Question()
 
-    def review(result: SimulationResult, session: Session) -> Review:
+    def review(result: SimulationResult, trial: TrialInputs) -> Review:
         results = outcomes
         question = replace(baseline.question, changes=result.spec.changes)
-        changed = replace(baseline, cluster=cluster.with_session(session), question=question)
+        changed = replace(
+            baseline, cluster=cluster.with_session(trial.session), question=question, release=trial.release
+        )
         if result is not first and baseline.base is not None:
             results, _ = changed.check(result)
         elif result is not first:  # nothing is excused, so the first failures are enough
-            inputs = changed.inputs(baseline.release)
-            results = check_expectations(expectations, result, baseline.release, inputs, max_findings=_MAX_TRIALS)
+            inputs = changed.inputs(trial.release)
+            results = check_expectations(expectations, result, trial.release, inputs, max_findings=_MAX_TRIALS)
         failed = [outcome for outcome in results if not outcome.passed]
         parts = list(_release_parts(main, failed, result))
         # Failures and drains are worked on once the release itself completes, and the headroom last.
@@ -63,7 +66,9 @@ def scenario_remedies(
         review,
         review_cycles=len(cluster.session.loaded_pods) * sum(map(bool, trial_kinds)),
     )
-    return list(map(_with_preemption_note, remedies)) if expectations.no_preemption else remedies
+    if expectations.no_preemption:
+        return [replace(each, remedy=_with_preemption_note(each.remedy)) for each in remedies]
+    return remedies
 
 
 def _with_preemption_note(remedy: RemedyReport) -> RemedyReport:

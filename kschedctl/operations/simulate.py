@@ -23,7 +23,7 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.inspectors import add_suggestions, inspector
+from kschedctl.operations.inspectors import add_suggestions, announce_failure, inspector
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.orders import repeat_question
 from kschedctl.operations.pod_group_fixes import with_group_fixes
@@ -79,6 +79,7 @@ def simulate(
         UsageError: The target of a change was not found.
         InputError: The manifests or cluster objects are invalid.
     """
+    cluster = cluster.with_autoscaler_changes(question.changes)
     prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
     run = simulate_with_report(cluster, question, prepared_simulation.release, observer, stdin)
     if run.result.succeeds:
@@ -86,9 +87,10 @@ def simulate(
     from kschedctl.operations.remedies import remedies_for
 
     options = scheduling_options(cluster, question)
-    remedies = remedies_for(prepared_simulation, options, run.result, Question())
+    fixes = remedies_for(prepared_simulation, options, run.result, Question())
+    remedies = [each.remedy for each in fixes]
     next_steps = [change.text for remedy in remedies for change in remedy.changes if change.kind == "rollout"]
-    return replace(run.report, remedies=remedies, next_steps=next_steps)
+    return replace(run.report, remedies=remedies, fixes=[each.fix for each in fixes], next_steps=next_steps)
 
 
 class SimulationRun(Struct, frozen=True):
@@ -136,6 +138,8 @@ def simulate_with_report(
     ):
         spec = replace(spec, changes=(*spec.changes, ResumeRollouts(keys)))
         simulation_result = run(spec)
+    if repeats and not simulation_result.succeeds:
+        announce_failure(cluster, observer)
     add_suggestions(simulation_result, cluster, manifest_set=manifest_set)
     settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=will_drain))
     report = simulation_report(

@@ -45,7 +45,7 @@ class StuckRemedies:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._is_affordable = len(cluster.session.pending()) <= _MAX_PODS_TO_SIMULATE
+        self._is_affordable = cluster.options.fixes and len(cluster.session.pending()) <= _MAX_PODS_TO_SIMULATE
         self._unchanged: _Run | None = None
         self._by_refused: dict[tuple[WorkloadKey, ...], list[RemedyReport]] = {}
 
@@ -80,10 +80,11 @@ class StuckRemedies:
 def _search(run: _Run, workloads: Collection[WorkloadKey]) -> list[RemedyReport]:
     prepared, result = run
     part = FailedPart(Question(), lambda pod: pod.workload in workloads)
-    return remedies_for(
+    fixes = remedies_for(
         prepared,
         prepared.scheduling,
         result,
         part.question,
         lambda each, _: Review([part] if part.problem(each) else []),
     )
+    return [each.remedy for each in fixes]

@@ -44,7 +44,7 @@ from kschedctl.reports.sweep.model import ExtenderCost, SweepMap, SweepReport, S
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.whatif.changes.change_context import ChangeContext
-from kschedctl.whatif.changes.change_text import parse_change
+from kschedctl.whatif.changes.change_entries import parse_entry
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.scenarios.nodes_needed_and_cost import with_files_loaded
 from kschedctl.whatif.scenarios.scenario import ALL, Expectations, Scenario, ScenarioAutoscaling
@@ -341,7 +341,7 @@ class _TrialBuilder:
 
     def _parse_changes(self, changes: Sequence[RawChange], context: ChangeContext) -> list[Change]:
         def parse_one_change(change_kind: str, change_argument: str) -> list[Change]:
-            return parse_change(change_kind, change_argument, context)
+            return parse_entry(change_kind, change_argument, context)
 
         parsed_changes: list[Change] = []
         for change_kind, change_argument in changes:
@@ -350,7 +350,7 @@ class _TrialBuilder:
                     (change_kind, change_argument, context), partial(parse_one_change, change_kind, change_argument)
                 )
             else:
-                parsed_changes.append(context.patch(change_argument))
+                parsed_changes += parse_entry(change_kind, change_argument, context)
         return parsed_changes
 
     def _memoize(self, cache_key: object, compute_value: Callable[[], T]) -> T:

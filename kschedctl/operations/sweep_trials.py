@@ -34,6 +34,7 @@ from kschedctl.scheduler.extenders.client import ExtenderClient
 from kschedctl.scheduler.extenders.transport import ExtenderCall, ExtenderVerb, HttpReply, Transport
 from kschedctl.scheduler.framework.configuration import Extender
 from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.whatif.changes.object_changes import with_patches
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.nodes_needed_and_cost import ScenarioInputs
@@ -110,7 +111,8 @@ def _error_trial(axis_labels: Sequence[str], message: str) -> SweepTrial:
 
 def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> SweepTrial:
     requests_before = _requests_sent(cluster)
-    seeded_cluster = cluster
+    manifest_set = with_patches(manifest_set, trial.question.changes, cluster.pod_templates)
+    seeded_cluster = cluster = cluster.with_autoscaler_changes(trial.question.changes)
     if trial.seed is not None:
         # A sweep over seeds shows each course by itself.
         options = replace(

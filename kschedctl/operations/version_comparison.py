@@ -82,9 +82,14 @@ def simulate_in_versions(
 ) -> SimulationVersions:
     """Run `simulate` in two versions. `stdin` is the content for the path `-`."""
     version_reports = []
-    for cluster in clusters:
+    for cluster in (each.with_autoscaler_changes(question.changes) for each in clusters):
         manifest_set = read_manifests(
-            cluster, question.manifests, namespace=question.namespace, stdin=BytesIO(stdin), observer=observer
+            cluster,
+            question.manifests,
+            namespace=question.namespace,
+            stdin=BytesIO(stdin),
+            observer=observer,
+            changes=question.changes,
         )
         version_reports.append(simulate_with_report(cluster, question, manifest_set, observer, BytesIO(stdin)).report)
     api_differences = api_changes(manifest_set.objects, [cluster.scheduler.gates for cluster in clusters])

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from kschedctl.errors import KschedError
+from kschedctl.errors import InputError, InputErrors
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
 from kschedctl.objects.karpenter import Ec2NodeClass, NodeClaim, NodePool
 from kschedctl.objects.kinds import Kind
@@ -106,7 +106,7 @@ def embedded_configuration(config_text: str) -> dict[str, Any]:
     """Parse a scheduler configuration, without the parts that can hold credentials. Return {} if it is not one."""
     try:
         documents = read_documents(Input.from_bytes("rawConfig", config_text.encode(errors="replace")))
-    except KschedError:
+    except (InputError, InputErrors):
         return {}
     raw_configuration = documents[0].data if len(documents) == 1 else None
     if not isinstance(raw_configuration, Mapping) or not isinstance(raw_configuration.get("profiles") or [], list):

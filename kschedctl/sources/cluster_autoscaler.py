@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.errors import KschedError
+from kschedctl.errors import InputError, InputErrors
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.cluster_autoscaler import (
     PRIORITY_CONFIG_MAP,
@@ -120,7 +120,7 @@ def parse_priorities(priorities_yaml: str) -> tuple[GroupPriority, ...]:
 def _parse_yaml(yaml_text: str) -> Any:
     try:
         documents = read_documents(Input.from_bytes("data", yaml_text.encode(errors="replace")))
-    except KschedError:
+    except (InputError, InputErrors):
         return None
     return documents[0].data if documents else None
 

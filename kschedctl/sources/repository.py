@@ -11,7 +11,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
-from kschedctl.errors import KschedError, Place
+from kschedctl.errors import InputError, InputErrors, Place
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.sources.document import Document, load_documents
 
@@ -116,7 +116,7 @@ class Repository:
     def _documents(self, path: str) -> list[Document]:
         if path not in self._documents_by_path:
             self._documents_by_path[path] = []
-            with suppress(KschedError):  # templates are not YAML
+            with suppress(InputError, InputErrors):  # templates are not YAML
                 self._documents_by_path[path] = [
                     doc for doc in load_documents(path, None) if isinstance(doc.data, dict)
                 ]

@@ -138,9 +138,18 @@ def can_repeat(session: Session, options: SchedulingOptions, spec: SimulationSpe
 
 
 def compare_orders(
-    question: Question, session: Session, options: SchedulingOptions, spec: SimulationSpec, first: SimulationResult
+    question: Question,
+    session: Session,
+    options: SchedulingOptions,
+    spec: SimulationSpec,
+    first: SimulationResult,
+    *,
+    counts_failures: bool = True,
 ) -> OrderComparison | None:
-    """Repeat a question whose result in the order of the input is `first`. Return None if all orders agree."""
+    """Repeat a question whose result in the order of the input is `first`. Return None if all orders agree.
+
+    Without `counts_failures`, stop as soon as two orders disagree.
+    """
     first_attempt = Attempt(spec.order, first, question.problem(first))
     if not (can_repeat(session, options, spec) and is_worth_repeating(first, passes=not first_attempt.problem)):
         return None
@@ -161,6 +170,8 @@ def compare_orders(
         else:
             success = success or attempt.result
         if success is None and options.orders is None and len(failed_orders) == _FAILURES_TO_GIVE_UP:
+            break
+        if success and failure and not counts_failures:
             break
     if success is None or failure is None:
         return None

@@ -31,7 +31,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.content import paused_gc
-from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.recreation import check_claims_unused, delete_before_apply
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
@@ -274,8 +274,12 @@ def build_api_state(
         pruned=spec.pruned,
         runs_in_phases=runs_in_phases and spec.replay is None,
     )
-    for change in later_changes:
-        change.apply(api_state)
+    for change in sorted(later_changes, key=lambda change: not (isinstance(change, AddNode) and change.first)):
+        try:
+            change.apply(api_state)
+        except UsageError as error:
+            error.place = error.place or change.place
+            raise
     check_claims_unused(api_state)
     if session is not None and (spec.retries_refused or not spec.ignore_pending):
         _retry_refused_workloads(api_state, session)

@@ -27,6 +27,10 @@ MAX_ADDED_NODES: Final = 50_000
 """The maximum number of added nodes."""
 
 
+class TooManyPodsError(UsageError):
+    """A simulation would generate more than `MAX_GENERATED_PODS` pods."""
+
+
 def split_pod_count(desired_count: int, max_pods: int | None, owner: TopLevel) -> tuple[int, int]:
     """Split a replica count into pods to generate and pods that are only counted.
 
@@ -41,14 +45,16 @@ def split_pod_count(desired_count: int, max_pods: int | None, owner: TopLevel) -
     generated_count = desired_count if max_pods is None else min(desired_count, max(max_pods, MIN_GENERATED_PODS))
     if generated_count > MAX_GENERATED_PODS:
         kind = KIND_BY_TYPE[type(owner)].kind
-        raise UsageError(f"{kind} {owner.full_name} requests {desired_count:,} pods; {_LIMIT_MESSAGE}", hint=_HINT)
+        raise TooManyPodsError(
+            f"{kind} {owner.full_name} requests {desired_count:,} pods; {_LIMIT_MESSAGE}", hint=_HINT
+        )
     return max(generated_count, 0), max(desired_count - generated_count, 0)
 
 
 def check_generated_pod_count(pod_count: int) -> None:
     """Raise UsageError if all workloads together generate more than `MAX_GENERATED_PODS` pods."""
     if pod_count > MAX_GENERATED_PODS:
-        raise UsageError(
+        raise TooManyPodsError(
             f"the workloads request more than {MAX_GENERATED_PODS:,} pods in total; {_LIMIT_MESSAGE}", hint=_HINT
         )
 

@@ -21,12 +21,12 @@ from kschedctl.advice.fix_step import (
     Reference,
     pod_patches,
 )
-from kschedctl.advice.json_patch import add_op, add_with_parents, apply_patch, remove_op, to_document
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.search import suggest_fixes
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.verifier import FixVerifier
 from kschedctl.objects.constraints import Toleration
+from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, remove_op, to_document
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import parse_quantity

@@ -8,8 +8,8 @@ import pytest
 
 from kschedctl.advice.costs import COSTS, cheapest_first, fix_cost
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.json_patch import add_op, apply_patch, remove_op
 from kschedctl.advice.patch_composition import compose_patches
+from kschedctl.objects.json_patch import add_op, apply_patch, remove_op
 
 _NODE = Reference("Node", "", "n1")
 

@@ -48,9 +48,8 @@ def test_what_is_printed(run, golden, name, arguments, code):
 
 
 @pytest.mark.slow
-def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path, monkeypatch):
+def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path):
     """Verify the example of 18 workloads and one node type, which needs 16 nodes including the existing one."""
-    monkeypatch.setattr("kschedctl.advice.remedy._MAX_CYCLES", 0)  # only the verdicts count, and fixes are slow
     report = json.loads(run("plan", *RELEASE, *ONE, "-o", "json").out)
     jsonschema.validate(report, shipped_schema(NodePlan))
     zones = {bought["zone"]: bought["count"] for bought in report["nodes"]}
@@ -65,7 +64,7 @@ def test_planned_nodes_suffice_and_one_fewer_does_not(run, tmp_path, monkeypatch
             node = {"metadata": {"name": name, "labels": labels}, "status": {"allocatable": allocatable}}
             path.write_text(json.dumps({"apiVersion": "v1", "kind": "Node"} | node))
             added += ["--add-node", f"{path}={count}"]
-        return run("simulate", *RELEASE, *added, "--orders", "1").code
+        return run("simulate", *RELEASE, *added, "--orders", "1", "--no-fixes").code
 
     assert simulated(zones) == 0
     for there in range(15):  # one node fewer is not enough, in any split across zones

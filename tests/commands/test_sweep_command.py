@@ -65,8 +65,7 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
     golden(STORED / f"{name}.txt", result.out)
 
 
-def test_json_output_matches_schema_and_results_of_simulate(run, monkeypatch):
-    monkeypatch.setattr("kschedctl.advice.remedy._MAX_CYCLES", 0)  # only the verdicts count, and fixes are slow
+def test_json_output_matches_schema_and_results_of_simulate(run):
     report = json.loads(run("sweep", FILE, "-j", "1", "-o", "json", "--orders", "1").out)
     jsonschema.validate(report, shipped_schema(SweepReport))
     cluster = ("-c", "fixtures/release-shop/cluster.yaml", "-c", "fixtures/gate-release/csi-nodes.yaml")
@@ -74,7 +73,17 @@ def test_json_output_matches_schema_and_results_of_simulate(run, monkeypatch):
         lost, more = trial["values"]
         changes = ["--add-node", f"like=w1={more}"] if more != "0" else []
         changes += ["--remove-node", lost] if lost != "none" else []
-        result = run("simulate", "fixtures/release-shop/manifests", *cluster, *changes, "-o", "json", "--orders", "1")
+        result = run(
+            "simulate",
+            "fixtures/release-shop/manifests",
+            *cluster,
+            *changes,
+            "-o",
+            "json",
+            "--orders",
+            "1",
+            "--no-fixes",
+        )
         simulated = json.loads(result.out)
         for name in ("wanted", "placed", "seconds"):
             assert trial[name] == simulated[name], (trial["values"], name)

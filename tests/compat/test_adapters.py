@@ -8,9 +8,9 @@ import pytest
 
 import kschedctl
 from kschedctl.advice.fix_context import FixContext
-from kschedctl.advice.json_patch import apply_patch
 from kschedctl.errors import InputError, UsageError
 from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.json_patch import apply_patch
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim

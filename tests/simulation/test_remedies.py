@@ -6,10 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.json_patch import remove_op
-from kschedctl.advice.remedy_parts import JsonPatch
+from kschedctl import JsonPatch
 from kschedctl.errors import UsageError
+from kschedctl.objects.json_patch import remove_op
 from kschedctl.simulation.api_state import ApiState
 from tests.builders import made, node
 from tests.consistency import cli
@@ -189,7 +188,7 @@ def test_preempted_pods_and_replicas_with_new_claims_get_nodes(ask, change):
 
 
 def test_a_patch_that_an_earlier_step_has_outdated_is_only_rejected():
-    change = JsonPatch(Reference("Node", "", "a"), [remove_op("spec", "unschedulable")])
+    change = JsonPatch("node/a", [remove_op("spec", "unschedulable")])
     with pytest.raises(UsageError):
         change.apply(ApiState([made(node("a"))]))
 

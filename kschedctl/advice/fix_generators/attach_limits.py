@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, Reference
-from kschedctl.advice.json_patch import add_op
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.storage import CsiNode
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.plugins.node_volume_limits import NodeVolumeLimits

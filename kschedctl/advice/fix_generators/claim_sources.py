@@ -7,9 +7,9 @@ from msgspec import Struct
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.pvc_helpers import volume_index
 from kschedctl.advice.fix_step import ControllerEffect, Edit, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.json_patch import Operation, pointer
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
+from kschedctl.objects.json_patch import Operation, pointer
 from kschedctl.objects.pod import PodResourceClaim
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.volumes.claims import ClaimUse

@@ -8,8 +8,8 @@ from typing import Final
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.claim_sources import ClaimSource, resource_claim_source
 from kschedctl.advice.fix_step import FixStep
-from kschedctl.advice.json_patch import add_op, remove_op
 from kschedctl.objects.dra import ResourceClaim
+from kschedctl.objects.json_patch import add_op, remove_op
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.dra.requests import MAX_DEVICES
 

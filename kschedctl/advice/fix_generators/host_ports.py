@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, PodPatch
-from kschedctl.advice.json_patch import Operation, remove_op
+from kschedctl.objects.json_patch import Operation, remove_op
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.host_ports import HostPort
 

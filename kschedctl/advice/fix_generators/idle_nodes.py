@@ -15,8 +15,8 @@ from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.node_affinity import is_managed_label
 from kschedctl.advice.fix_generators.taints import is_reserving_taint, untolerated_taints
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
-from kschedctl.advice.json_patch import add_labels, remove_op
 from kschedctl.advice.risk import Risk
+from kschedctl.objects.json_patch import add_labels, remove_op
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, plural

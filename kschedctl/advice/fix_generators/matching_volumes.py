@@ -9,8 +9,8 @@ from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.claim_sources import ClaimSource
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, ObjectPatch, Reference
-from kschedctl.advice.json_patch import add_labels, add_op, add_with_parents, remove_op, to_document
 from kschedctl.advice.risk import Risk, risk_of_reduction
+from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, to_document
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import (

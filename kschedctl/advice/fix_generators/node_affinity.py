@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.json_patch import add_labels, add_op, remove_op, replace_op
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.typos import closest_name
+from kschedctl.objects.json_patch import add_labels, add_op, remove_op, replace_op
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool

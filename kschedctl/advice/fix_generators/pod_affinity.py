@@ -9,8 +9,8 @@ from typing import Final
 from kschedctl.advice.costs import COSTS, cheapest_first
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
-from kschedctl.advice.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.objects.constraints import PodAffinityTerm
+from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME, REGION, ZONE
 from kschedctl.scheduler.cache.arrays import Ints

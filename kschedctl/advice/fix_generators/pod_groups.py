@@ -13,8 +13,8 @@ from kschedctl.advice.fix_generators.evictions import single_evictions_per_node
 from kschedctl.advice.fix_generators.new_nodes import add_nodes_like
 from kschedctl.advice.fix_generators.resources import lower_request_step
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
-from kschedctl.advice.json_patch import remove_op, replace_op
 from kschedctl.advice.risk import risk_of_reduction
+from kschedctl.objects.json_patch import remove_op, replace_op
 from kschedctl.objects.pod_groups import PodGroup, Workload
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.state import ClusterState

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectCreation, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.typos import closest_name
 from kschedctl.objects.core import PriorityClass, RuntimeClass
+from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, PodPatch, Reference
-from kschedctl.advice.json_patch import add_op, apply_patch, remove_op, to_document
+from kschedctl.objects.json_patch import add_op, apply_patch, remove_op, to_document
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.storage import (
     PersistentVolumeClaim,

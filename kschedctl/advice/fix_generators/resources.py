@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.json_patch import Operation, add_op, add_with_parents, apply_patch
 from kschedctl.advice.risk import Risk, risk_of_reduction
 from kschedctl.objects.containers import ResourceRequirements
+from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, apply_patch
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import is_pod_level_resource, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, parse_quantity

@@ -12,10 +12,10 @@ from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.node_affinity import is_managed_label, selects_pool, selects_value
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.json_patch import Operation, add_with_parents, remove_op
 from kschedctl.advice.lost_groups import retired_pools
 from kschedctl.advice.risk import Risk
 from kschedctl.objects.constraints import Toleration
+from kschedctl.objects.json_patch import Operation, add_with_parents, remove_op
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.tolerations import is_tolerated

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.node_affinity import is_managed_label, label_node_step
 from kschedctl.advice.fix_step import FixStep, PodPatch
-from kschedctl.advice.json_patch import Operation, add_op, add_with_parents, remove_op
 from kschedctl.objects.constraints import TopologySpreadConstraint
+from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, remove_op
 from kschedctl.objects.meta import LabelSelector
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY

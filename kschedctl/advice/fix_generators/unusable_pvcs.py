@@ -19,10 +19,10 @@ from kschedctl.advice.fix_generators.pvc_helpers import (
     volume_index,
 )
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, ObjectReplacement, PodPatch
-from kschedctl.advice.json_patch import add_op
 from kschedctl.advice.risk import Risk
 from kschedctl.advice.typos import closest_name
 from kschedctl.errors import InputError
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name

@@ -37,6 +37,7 @@ from kschedctl.reports.simulate.model import (
     workload_failures,
 )
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
 from kschedctl.reports.upgrade.model import UpgradeReport
@@ -151,6 +152,7 @@ class Drain(Report, frozen=True, kw_only=True):
     timeline: Annotated[list[TimelineEvent] | None, doc("Events in order. Null without --timeline.")] = None
     suggestions: Annotated[list[SuggestionReport], doc("Fixes for blocking PDBs, at most one for each.")] = []
     remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
     upgrade: Annotated[
         UpgradeReport | None,
         doc("Null without --replace. With it, pods lists a pod once for each step that drains its node."),

@@ -23,6 +23,7 @@ from kschedctl.reports.model import (
     worst_answer,
 )
 from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
 from kschedctl.whatif.scenarios.rule_ids import RuleName
 
@@ -207,6 +208,7 @@ class Gate(Report, frozen=True, kw_only=True):
     scheduler: SchedulerSummary
     passed: Annotated[bool, doc("Whether every scenario passed.")]
     scenarios: Annotated[list[ScenarioResult], doc("The scenarios, in order.")]
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
 
     @property
     def failed(self) -> list[ScenarioResult]:

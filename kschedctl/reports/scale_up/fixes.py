@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
-from kschedctl.advice.json_patch import add_op
 from kschedctl.advice.risk import Risk
 from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.suggest.build import object_fix_report
 from kschedctl.reports.suggest.model import SuggestionReport

@@ -29,6 +29,7 @@ from kschedctl.reports.model import (
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.allocation import AllocationSample
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
 
@@ -368,6 +369,7 @@ class Simulation(Report, frozen=True, kw_only=True):
     next_steps: Annotated[list[str], doc("The notes that say how to complete a stuck rollout.")] = []
     background_notes: Annotated[list[str], doc("The notes that need no action.")] = []
     remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
 
     @property
     def left(self) -> int:

@@ -8,7 +8,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from kschedctl.advice.costs import fix_cost
-from kschedctl.advice.fix_commands import PatchTarget, fix_commands
+from kschedctl.advice.fix_commands import PatchTarget, fix_commands, is_manual
 from kschedctl.advice.fix_step import (
     ControllerEffect,
     Edit,
@@ -22,10 +22,10 @@ from kschedctl.advice.fix_step import (
     highest_risk,
     pod_patches,
 )
-from kschedctl.advice.json_patch import describe_operation, to_document
 from kschedctl.advice.risk import RISK_BY_KIND
 from kschedctl.advice.search import Suggestion
 from kschedctl.advice.verifier import PodDisplacement, Verification
+from kschedctl.objects.json_patch import describe_operation, to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names, plural
@@ -142,6 +142,7 @@ def _change_reports(suggestion: Suggestion, patch_target: PatchTarget) -> list[C
             kind=change.kind,
             text=change.text,
             note=change.note,
+            manual=is_manual(change),
             edits=[report for edit in change.edits for report in _edit_reports(edit, patch_target, patches_by_target)],
         )
         for change in suggestion.changes

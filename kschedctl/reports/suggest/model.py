@@ -33,6 +33,7 @@ class ChangeReport(ReportObject, frozen=True, kw_only=True):
     text: Annotated[str, doc("The change as an instruction.")]
     note: Annotated[str, doc("A remark specific to this change, if any.")]
     edits: Annotated[list[EditReport], doc("The edits to API objects.")]
+    manual: Annotated[bool, doc("Whether it needs a person, such as a repair or a value that only you know.")] = False
 
 
 class MoveReport(ReportObject, frozen=True, kw_only=True):

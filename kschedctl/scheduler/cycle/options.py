@@ -51,6 +51,7 @@ class SchedulingOptions(Struct, frozen=True):
         reuse: Reuse results across equivalent pods when per-node verdicts and scores are not needed.
         timings: Collects plugin durations. None disables timing.
         orders: In how many orders of events a tight result is simulated. None chooses by the cost of a simulation.
+        fixes: Search for fixes if the answer is no.
     """
 
     tie_break: TieBreak = TieBreak.UPSTREAM
@@ -62,3 +63,4 @@ class SchedulingOptions(Struct, frozen=True):
     reuse: bool = True
     timings: Timings | None = None
     orders: int | None = None
+    fixes: bool = True

@@ -119,7 +119,7 @@ def parse_priority(argument_text: str, change_context: ChangeContext) -> list[Ch
 
 def parse_delete(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `KIND/NAME`."""
-    return [Delete(change_context.qualify_reference(_validate_reference(argument_text)))]
+    return [Delete(parse_reference(argument_text, change_context))]
 
 
 def parse_taint(argument_text: str, change_context: ChangeContext) -> list[Change]:
@@ -169,6 +169,11 @@ def _split_nodes_and_argument(argument_text: str, argument_name: str) -> tuple[s
     if not nodes.strip():
         raise MalformedChangeError(f"expected nodes and a {argument_name}, separated by a space")
     return nodes.strip(), argument
+
+
+def parse_reference(argument_text: str, change_context: ChangeContext) -> str:
+    """Parse `[NAMESPACE/]KIND/NAME`."""
+    return change_context.qualify_reference(_validate_reference(argument_text))
 
 
 def _validate_reference(object_reference: str) -> str:

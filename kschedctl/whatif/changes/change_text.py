@@ -9,6 +9,7 @@ from typing import Final
 from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes import change_parsers as parsers
+from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes, SetPoolLimit
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
 from kschedctl.whatif.changes.changes import (
@@ -18,6 +19,7 @@ from kschedctl.whatif.changes.changes import (
     Cordon,
     Delete,
     DrainNodes,
+    EvictPod,
     FailDomain,
     LabelNodes,
     Patch,
@@ -26,6 +28,7 @@ from kschedctl.whatif.changes.changes import (
     Scale,
     TaintNodes,
 )
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
 
 
 def parse_change(
@@ -89,6 +92,16 @@ def describe_change(change: Change) -> str:
             return f"label {node_selection} {label_key}={label_value}"
         case Patch(patch):
             return f"patch {patch.get('kind')}/{(patch.get('metadata') or {}).get('name')}"
+        case JsonPatch(reference):
+            return f"json-patch {reference}"
+        case AddObject():
+            return f"add-object {change.reference}"
+        case EvictPod(reference):
+            return f"evict {reference}"
+        case SetPoolLimit(node_group, max_size):
+            return f"pool-limit {node_group}={max_size}"
+        case CountNewNodes():
+            return "autoscale"
     return str(change)
 
 

@@ -6,7 +6,7 @@ A `nodes` field takes a node name, a label selector or `*`. References have the 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_node
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
-from kschedctl.errors import UsageError
+from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import PodDisruptionBudget, PriorityClass, ResourceQuota
 from kschedctl.objects.manifest_spec import with_dry_run_of
@@ -56,6 +56,9 @@ from kschedctl.workloads.workload import Workload, WorkloadKey, workload_key
 
 class Change(ABC):
     """A change to a simulated cluster."""
+
+    place: Place | None = None
+    """Where a file defines it, for error messages."""
 
     @abstractmethod
     def apply(self, world: ApiState) -> None:
@@ -99,13 +102,31 @@ class DrainNodes(Change):
             for pod in world.pods_on([node.name for node in nodes])
             if not is_daemon_set_pod(pod) and not is_static_pod(pod)
         ]
-        disruption_budgets = DisruptionBudgets(world)
-        for pod in pods:
-            for pdb in (blocking_pdbs := disruption_budgets.request_eviction(pod)):
-                is_permanent_block = len(blocking_pdbs) > 1 or not is_healthy(pod)
-                world.bypassed_pdbs[pdb.name] = is_permanent_block or world.bypassed_pdbs.get(pdb.name, False)
-        for pod in pods:
-            world.evict_pod(pod, ShutdownMode.IMMEDIATE if pod.is_terminating else shutdown_mode(world, pod))
+        _evict(world, pods)
+
+
+@dataclass(frozen=True, slots=True)
+class EvictPod(Change):
+    """Evict a pod. A PodDisruptionBudget that would refuse is recorded for the report, as for `DrainNodes`."""
+
+    reference: str
+
+    def apply(self, world: ApiState) -> None:
+        """See `Change.apply`."""
+        pod = find_object(world, self.reference)
+        if not isinstance(pod, Pod) or is_static_pod(pod):
+            raise UsageError(f"cannot evict {self.reference}: only pods other than static pods can be evicted")
+        _evict(world, [pod])
+
+
+def _evict(world: ApiState, pods: Sequence[Pod]) -> None:
+    disruption_budgets = DisruptionBudgets(world)
+    for pod in pods:
+        for pdb in (blocking_pdbs := disruption_budgets.request_eviction(pod)):
+            is_permanent_block = len(blocking_pdbs) > 1 or not is_healthy(pod)
+            world.bypassed_pdbs[pdb.name] = is_permanent_block or world.bypassed_pdbs.get(pdb.name, False)
+    for pod in pods:
+        world.evict_pod(pod, ShutdownMode.IMMEDIATE if pod.is_terminating else shutdown_mode(world, pod))
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,6 +168,7 @@ class AddNode(Change):
         name: The prefix for the new names. Defaults to the copied node's name.
         labels: Labels to add or override. A zone label brings the other labels of that zone with it.
         csi_node: The CSI drivers and attach limits of each new node.
+        first: Add them before all other changes, so that a failure or a taint can include them.
     """
 
     count: int = 1
@@ -155,6 +177,7 @@ class AddNode(Change):
     name: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
     csi_node: CsiNode | None = None
+    first: bool = field(default=False, kw_only=True, repr=False)
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""

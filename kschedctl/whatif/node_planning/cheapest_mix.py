@@ -254,7 +254,7 @@ class _MixSearch:
             return
         if self._requirements.questions:
             self._add_nodes_until_solved(self._best_mix, max_attempts=None)
-            while self._best_mix.sum() > 1 and self._remove_nodes():
+            while not self._requirements.keeps_margin and self._best_mix.sum() > 1 and self._remove_nodes():
                 pass
             return
         if self._autoscales:

@@ -36,6 +36,7 @@ class PlanRequirements(Struct, frozen=True):
         questions: Simulations, such as drains, that must all succeed in place of that of `spec`. The nodes are
             added before the changes of `spec`, and the search uses as few of the types as it can.
         first_results: The results of the `questions` without new nodes.
+        keeps_margin: Stop at the first mix with which the `questions` succeed, even if a smaller one would do.
     """
 
     spec: SimulationSpec
@@ -48,6 +49,7 @@ class PlanRequirements(Struct, frozen=True):
     must_schedule: Callable[[TrackedPod], bool] | None = None
     questions: Sequence[Question] = ()
     first_results: Sequence[SimulationResult] = ()
+    keeps_margin: bool = False
 
 
 class NodePlanResult(Struct, frozen=True):

@@ -97,7 +97,7 @@ def _round_up_quantity(amount: Quantity) -> str:
 
 def with_limits(settings: AutoscalingSettings, limits: Iterable[RaisedLimit]) -> AutoscalingSettings:
     """Return the settings with these limits in place of the pools' own."""
-    max_sizes: dict[str, int] = {}
+    max_sizes = dict(settings.max_sizes)
     pool_limits: dict[str, dict[str, str]] = {}
     for raised_limit in limits:
         if raised_limit.autoscaler is AutoscalerName.KARPENTER:

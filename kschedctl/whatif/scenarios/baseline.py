@@ -68,7 +68,7 @@ def unscheduled_amounts(tracked_pods: Iterable[TrackedPod]) -> dict[str, float]:
     for workload, pods in by_workload(tracked_pods).items():
         amounts[str(workload)] = pod_count(pods)
         for pod in {(pod.cause, pod.was_pending): pod for pod in pods}.values():
-            for name, amount in (dict.fromkeys(_reasons(pod), 1) | _requests(pod)).items():
+            for name, amount in (dict.fromkeys(blocking_reasons(pod), 1) | _requests(pod)).items():
                 amounts[f"{workload}: {name}"] = max(amount, amounts.get(f"{workload}: {name}", 0))
     return amounts
 
@@ -85,7 +85,7 @@ def displaced_amounts(tracked_pods: Iterable[TrackedPod], workloads: Container[W
 
 def cause_of(tracked_pod: TrackedPod) -> str:
     """Return why a pod has no node, without the counts that differ between pods with the same problem."""
-    return ", ".join(_reasons(tracked_pod))
+    return ", ".join(blocking_reasons(tracked_pod))
 
 
 def cause_key(tracked_pod: TrackedPod) -> str:
@@ -95,10 +95,11 @@ def cause_key(tracked_pod: TrackedPod) -> str:
         for reason in getattr(tracked_pod.inspected, "reasons", ())
         if reason.too_large or reason.cause.code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
     }
-    return ", ".join([*_reasons(tracked_pod), *sorted(details)])
+    return ", ".join([*blocking_reasons(tracked_pod), *sorted(details)])
 
 
-def _reasons(tracked_pod: TrackedPod) -> list[str]:
+def blocking_reasons(tracked_pod: TrackedPod) -> list[str]:
+    """Return why a pod lacks a node, without the counts of nodes."""
     if (reason := tracked_pod.reason) is None:
         return []
     if reason.code != BlockCode.UNSCHEDULABLE:

@@ -15,7 +15,7 @@ from kschedctl.sources.document import Document, load_documents, raise_all
 from kschedctl.sources.position import DocumentPosition
 from kschedctl.sources.schema_validation import packaged_schema, schema_errors
 from kschedctl.whatif.changes.change_context import ChangeContext
-from kschedctl.whatif.changes.change_text import describe_change_argument, parse_change
+from kschedctl.whatif.changes.change_entries import describe_entry, parse_entry
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import (
@@ -70,7 +70,7 @@ class Scenario(Struct, frozen=True):
         cluster: The cluster paths, or empty for the caller's cluster.
         manifests: The manifest paths.
         namespace: The namespace for manifest objects that have none.
-        changes: The kind and argument of each change. An inline patch is a mapping.
+        changes: The kind and argument of each change. An argument is a text, or as the schema allows.
         context: The settings for parsing the changes.
         preemption: Whether pods may preempt others.
         single_pass: Try each pod only once.
@@ -116,20 +116,11 @@ class Scenario(Struct, frozen=True):
             UsageError: A change is malformed.
             InputError: A file that it names is invalid.
         """
-        changes: list[Change] = []
-        for change_kind, change_argument in self.changes:
-            if isinstance(change_argument, str):
-                changes += parse_change(change_kind, change_argument, self.context)
-            else:
-                changes.append(self.context.patch(change_argument))
-        return changes
+        return [change for kind, argument in self.changes for change in parse_entry(kind, argument, self.context)]
 
     def change_texts(self) -> list[str]:
         """Describe the changes for a report."""
-        return [
-            describe_change_argument(change_kind, _change_argument_text(change_argument), self.context)
-            for change_kind, change_argument in self.changes
-        ]
+        return [describe_entry(kind, argument, self.context) for kind, argument in self.changes]
 
 
 def load_scenarios(paths: Sequence[str], stdin: BinaryIO | None = None) -> list[Scenario]:
@@ -226,11 +217,3 @@ def _parse_expectations(raw_expectations: Mapping[str, Any], context: ChangeCont
         if expectation.key in raw_expectations:
             expectations = expectation.add_to(expectations, raw_expectations[expectation.key], context)
     return replace(expectations, is_fail_mode_assumed=context.is_fail_mode_assumed and "survives" in raw_expectations)
-
-
-def _change_argument_text(change_argument: str | Mapping[str, Any]) -> str:
-    if isinstance(change_argument, str):
-        return change_argument
-    metadata = change_argument.get("metadata")
-    name = metadata.get("name") if isinstance(metadata, Mapping) else None
-    return f"{change_argument.get('kind')}/{name}"

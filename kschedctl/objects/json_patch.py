@@ -1,4 +1,4 @@
-"""JSON Patch (RFC 6902), as far as suggestions need it: `add`, `replace` and `remove`."""
+"""JSON Patch (RFC 6902), as far as fixes need it: `add`, `replace` and `remove`."""
 
 from __future__ import annotations
 
@@ -83,9 +83,7 @@ def _nest_under_path(value: Any, path_tokens: Sequence[str | int]) -> Any:
 def merge_add(document: Any, operation: Operation) -> Iterator[Operation]:
     """Rewrite an `add` of an object or list that now exists so that it merges instead."""
     value, path = operation.get("value"), operation["path"]
-    existing_value = (
-        _value_at(document, path) if operation["op"] == "add" and isinstance(value, (dict, list)) else None
-    )
+    existing_value = value_at(document, path) if operation["op"] == "add" and isinstance(value, (dict, list)) else None
     if isinstance(value, list) and isinstance(existing_value, list):
         yield from ({"op": "add", "path": f"{path}/-", "value": list_element} for list_element in value)
     elif isinstance(value, dict) and isinstance(existing_value, dict):
@@ -95,7 +93,7 @@ def merge_add(document: Any, operation: Operation) -> Iterator[Operation]:
         yield operation
 
 
-def _value_at(document: Any, path: str) -> Any:
+def value_at(document: Any, path: str) -> Any:
     """Return the value at a path, or None."""
     for path_token in split_pointer(path):
         try:
@@ -132,6 +130,28 @@ def apply_operation(document: Any, operation: Operation) -> None:
         parent[int(last_token)] = deepcopy(operation["value"])
     else:
         parent.insert(len(parent) if last_token == "-" else int(last_token), deepcopy(operation["value"]))
+
+
+def check_path(document: Any, operation: Operation, *, is_complete: bool) -> None:
+    """Raise LookupError if RFC 6902 rejects an operation's path.
+
+    Unless the document `is_complete`, it may lack a key that the real object has, so `replace` can add one.
+    """
+    *parent_tokens, last_token = split_pointer(operation["path"])
+    for path_token in parent_tokens:
+        document = _child(document, path_token)
+    is_new_key = operation["op"] == "add" or (operation["op"] == "replace" and not is_complete)
+    is_appended = operation["op"] == "add" and isinstance(document, list) and last_token in ("-", str(len(document)))
+    if not (is_appended or (is_new_key and isinstance(document, dict))):
+        _child(document, last_token)
+
+
+def _child(parent: Any, path_token: str) -> Any:
+    if isinstance(parent, dict):
+        return parent[path_token]
+    if isinstance(parent, list) and path_token.isdecimal() and len(path_token) < 10:
+        return parent[int(path_token)]
+    raise LookupError(path_token)
 
 
 def to_document(obj: KubeObject) -> Any:

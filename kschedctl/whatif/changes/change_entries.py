@@ -1,0 +1,94 @@
+"""Convert changes to and from the entries of a `changes` list in a scenario, a sweep or a file of its own."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from kschedctl.errors import UsageError
+from kschedctl.objects.well_known import ZONE
+from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.whatif.changes import change_parsers as parsers
+from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes, SetPoolLimit
+from kschedctl.whatif.changes.change_context import ChangeContext
+from kschedctl.whatif.changes.change_text import describe_change, describe_change_argument, parse_change
+from kschedctl.whatif.changes.changes import (
+    AddNode,
+    Change,
+    Cordon,
+    Delete,
+    EvictPod,
+    LabelNodes,
+    Scale,
+    TaintNodes,
+)
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
+from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
+
+
+def parse_entry(kind: str, argument: Any, context: ChangeContext) -> list[Change]:
+    """Parse an entry that the scenario schema accepts.
+
+    Raises:
+        UsageError: The argument is malformed.
+        InputError: A file that it names is invalid.
+    """
+    try:
+        match kind, argument:
+            case "evict", str():
+                return [EvictPod(parsers.parse_reference(argument, context))]
+            case _, str():
+                return parse_change(kind, argument, context)
+            case "json-patch", _:
+                if any(each["op"] != "remove" and "value" not in each for each in argument["patch"]):
+                    raise parsers.MalformedChangeError("add and replace need a value")
+                reference = parsers.parse_reference(argument["object"], context)
+                return [JsonPatch(reference, argument["patch"], context.rollout)]
+            case "delete", _:
+                reference = parsers.parse_reference(argument["object"], context)
+                return [Delete(reference, after_manifests=argument.get("afterManifests", False))]
+    except parsers.MalformedChangeError as error:
+        raise UsageError(f"{kind}: {error}") from error
+    match kind:
+        case "add-node":
+            like, count, name = argument["like"], argument.get("count", 1), argument.get("name", "")
+            labels = {ZONE: argument["zone"]} if "zone" in argument else {}
+            return [AddNode(count, like, name=name, labels=labels, first=argument.get("first", False))]
+        case "add-object":
+            return [AddObject(argument, context.namespace or DEFAULT_NAMESPACE)]
+        case "pool-limit":
+            return [SetPoolLimit(argument["nodeGroup"], argument["maxSize"])]
+        case "autoscale":
+            return [CountNewNodes()]
+    return [context.patch(argument)]
+
+
+def describe_entry(kind: str, argument: Any, context: ChangeContext) -> str:
+    """Describe an entry for a report."""
+    if isinstance(argument, str):
+        return describe_change_argument(kind, argument, context)
+    if kind == "patch":  # it is described even if it is malformed
+        return f"patch {argument.get('kind')}/{mapping_at(argument, 'metadata').get('name')}"
+    return describe_change(parse_entry(kind, argument, context)[0])
+
+
+def change_entry(change: Change) -> Mapping[str, Any]:
+    """Return the entry that `parse_entry` turns back into a change of a fix."""
+    match change:
+        case JsonPatch(reference, operations):
+            return {"json-patch": {"object": reference, "patch": [dict(operation) for operation in operations]}}
+        case AddObject(manifest):
+            return {"add-object": manifest}
+        case AddNode(count, like, None, name, labels, None) if labels.keys() <= {ZONE}:
+            options = {"zone": labels.get(ZONE), "name": name, "first": change.first}
+            return {"add-node": {"like": like, "count": count} | {key: each for key, each in options.items() if each}}
+        case Delete(reference, after_manifests=True):
+            return {"delete": {"object": reference, "afterManifests": True}}
+        case SetPoolLimit(node_group, max_size):
+            return {"pool-limit": {"nodeGroup": node_group, "maxSize": max_size}}
+        case CountNewNodes():
+            return {"autoscale": True}
+        case Cordon() | Delete() | EvictPod() | LabelNodes() | Scale() | TaintNodes():
+            kind, _, argument = describe_change(change).partition(" ")
+            return {kind: argument}
+    raise ValueError(f"{type(change).__name__} cannot be written as an entry")

@@ -1,0 +1,83 @@
+"""Read and write a file of changes, such as a saved fix."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.errors import InputError, KschedError, UsageError
+from kschedctl.sources.document import load_document, raise_all
+from kschedctl.sources.schema_messages import SchemaMessages, violations
+from kschedctl.sources.schema_validation import schema_errors
+from kschedctl.whatif.changes.change_context import ChangeContext
+from kschedctl.whatif.changes.change_entries import describe_entry, parse_entry
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.scenarios.scenario import scenario_schema
+
+_HEADER: Final = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes"}
+_HEADER_HINT: Final = (
+    "Write a list of changes, or put it under changes with apiVersion: kschedctl.dev/v1alpha1 and kind: Changes."
+)
+
+
+class ChangesFile(Struct, frozen=True):
+    """The changes of a file, and how a report describes its entries."""
+
+    changes: list[Change]
+    texts: list[str]
+
+
+def load_changes(path: str, context: ChangeContext) -> ChangesFile:
+    """Read a `Changes` document, or only its list. Paths in it are relative to the file.
+
+    Raises:
+        InputError: The file has one problem.
+        InputErrors: It has several.
+    """
+    document, schema = load_document(path), _schema()
+    if isinstance(document.data, list):
+        entries, prefix = document.data, list[str]()
+        schema = schema["properties"]["changes"] | {"$defs": schema["$defs"]}
+        problems = (each for error in violations(schema, entries) for each in SchemaMessages(schema).problems(error))
+        raise_all([InputError(message, place=document.place(*field)) for field, message in problems])
+    else:
+        raise_all(list(schema_errors(document, _HEADER["kind"], schema, _HEADER_HINT)))
+        entries, prefix = document.data["changes"], ["changes"]
+    context, loaded = replace(context, directory=Path(path).parent), ChangesFile([], [])
+    errors: list[KschedError] = []
+    for index, entry in enumerate(entries):
+        ((kind, argument),) = entry.items()
+        place = document.place(*prefix, index, kind)
+        try:
+            changes = parse_entry(kind, argument, context)
+        except UsageError as error:
+            errors.append(InputError(error.message, place=place, hint=error.hint))
+            continue
+        for change in changes:
+            object.__setattr__(change, "place", place)  # it is no field, so that equal changes stay equal
+        loaded.changes.extend(changes)
+        loaded.texts.append(describe_entry(kind, argument, context))
+    raise_all(errors)
+    return loaded
+
+
+def _schema() -> dict[str, Any]:
+    scenario = scenario_schema()
+    properties = {key: {"const": value} for key, value in _HEADER.items()}
+    properties |= {key: scenario["properties"][key] for key in ("description", "changes")}
+    return {
+        "type": "object",
+        "properties": properties,
+        "required": [*_HEADER, "changes"],
+        "additionalProperties": False,
+        "$defs": scenario["$defs"],
+    }
+
+
+def changes_document(description: str, entries: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
+    """Return the content of a file that `load_changes` reads."""
+    return {**_HEADER, "description": description, "changes": list(entries)}
