@@ -137,7 +137,7 @@ def compare(
     write_report = writer_for(WRITERS, report.output)
     change_args = changes.ordered_values(option_order(context))
     manifest_paths = candidates.paths(manifests)
-    run_labels = ("now", second_run.label(has_changes=bool(change_args)))
+    run_labels = ("now", second_run.label(has_changes=bool(change_args or changes.change_files)))
     with progress_observer(report) as observer:
         first_cluster = load_cluster(
             cluster,

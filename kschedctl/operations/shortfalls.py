@@ -13,7 +13,9 @@ from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_bound, explain_request
 from kschedctl.operations.pod_selection import PodEvaluationRequest, overview_of, requests_for_pending_pods
@@ -177,7 +179,21 @@ class StuckWorkloads:
         if (owner := store.ownership.workload(workload)) is not None:
             limit_ranges = [each for each in store.all(LimitRange) if each.namespace == workload.namespace]
             remark = defaults_remark(increases, pod_template(owner).spec, limit_ranges)
+            for resource, requested, largest in self._excess_requests(pod_template(owner).spec):
+                _, allocatable = format_distinct_amounts(resource, (requested, largest))
+                remark = f"Its {resource} request is also too large for every node ({allocatable} allocatable)"
+                return replace(report, quota_increases=increases, remark=remark, too_large=resource, remedies=remedies)
         return replace(report, quota_increases=increases, remark=remark, remedies=remedies)
+
+    def _excess_requests(self, spec: PodSpec) -> Iterator[tuple[str, int, int]]:
+        """Yield each request that no node could hold, with the largest allocatable amount. No quota helps it."""
+        session = self.cluster.session
+        for resource, quantity in () if session.has_autoscaler else pod_requests(spec).items():
+            if (column := session.cluster.resources.column(resource)) is not None:
+                largest = int(session.cluster.nodes.allocatable[:, column].max(initial=0))
+                requested = quantity.milli_value() if resource == "cpu" else quantity.value()
+                if 0 < largest < requested:
+                    yield resource, requested, largest
 
     def _explanation(self, shortfalls: Sequence[Shortfall]) -> Explanation:
         cluster, shortfall = self.cluster, shortfalls[0]

@@ -139,3 +139,11 @@ def test_missing_default_class_is_the_cause(class_field, lacks_default):
     default = m.storage_class()
     default["metadata"]["annotations"] = {"storageclass.kubernetes.io/is-default-class": "true"}
     assert run(f"simulate {STRICT}", [default, s.pod("other")], release).passed == lacks_default
+
+
+@pytest.mark.parametrize(("cpu", "too_large"), [(600_000, "cpu"), (600, "")])
+def test_quota_is_not_raised_for_a_pod_that_fits_no_node(cpu, too_large):
+    refusal = f"exceeded quota: team, requested: requests.cpu={cpu}m, used: requests.cpu=0, limited: requests.cpu=400m"
+    cluster = [*s.deployment("web", 1, m.pod_spec(cpu), failure=refusal), m.quota({"requests.cpu": "400m"})]
+    shortfall = run("explain -A -o json", cluster).report["shortfall"]
+    assert (shortfall["tooLarge"], bool(shortfall["remedies"])) == (too_large, not too_large)

@@ -72,6 +72,7 @@ def test_new_nodes_can_copy_a_node_that_the_question_removes(ask, question):
     assert {change["object"]["kind"] for change in fix["changes"]} == {"NewNode"}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("autoscaler", "kind"), [("karpenter", "json-patch"), ("cluster-autoscaler", "pool-limit")])
 def test_higher_pool_limit_comes_with_counting_the_new_nodes(ask, autoscaler, kind):
     release = [m.deployment("large", 30, m.pod_spec(3000))]
@@ -212,9 +213,14 @@ def test_existing_file_stays_unless_there_is_a_fix_to_save(ask, options, code):
     assert (raised.value.code, Path("fix.yaml").read_text()) == (code, "[]")
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
 def test_complete_fixes_of_generated_questions_pass_when_read_back(in_tmp_path, seed):
     counts = Counter()
     assert list(saved_fixes.check(seed, counts)) == []
     assert counts.total() > 0
+
+
+def test_changes_file_is_something_to_compare(ask):
+    _, report = with_changes(ask, "compare r.json -c c.json", [{"cordon": "a1"}], c=NODES, r=WEB)
+    assert report["changes"] == ["cordon a1"]

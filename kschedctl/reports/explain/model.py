@@ -350,6 +350,7 @@ class ShortfallReport(ReportObject, frozen=True, kw_only=True):
         list[QuotaIncrease], doc("The limits that admit the missing pods of all workloads under the same quota.")
     ] = []
     remark: Annotated[str, doc("The part of the cause that the recorded message does not show. May be empty.")] = ""
+    too_large: Annotated[str, doc("If a quota refuses the pods: a resource of which no node has enough for one.")] = ""
     remedies: Annotated[
         list[RemedyReport], doc("If a quota refuses the pods: the fixes that `simulate` verifies, best first.")
     ] = []

@@ -238,7 +238,8 @@ def shortfall_document(report: Explanation, shortfall: ShortfallReport, context:
         verdict = f"{title} has failed"
     elif reason.stage == "create" and _is_surge(workload.kind, shortfall.ready, shortfall.desired):
         cause += ". No old pod stops until a new one is ready"
-        steps += [("", _WITHOUT_SURGE_STEP)] if shortfall.quota_increases and not shortfall.remedies else []
+        may_need_less = shortfall.quota_increases and not (shortfall.remedies or shortfall.too_large)
+        steps += [("", _WITHOUT_SURGE_STEP)] if may_need_less else []
         new_pods = f"{plural(shortfall.count, 'new pod')} {_label(shortfall)}"
         verdict = f"Rollout of {title} is stuck: {new_pods} ({plural(shortfall.ready, 'pod')} still ready)"
     else:
@@ -294,6 +295,10 @@ def shortfall_step(report: Explanation) -> str:
         return step
     if shortfall.remedies:
         return " ".join(text for _, text in remedy_rows(shortfall.remedies[:1]))
+    if shortfall.too_large:
+        return (
+            f"Lower the {shortfall.too_large} request. If it is right, the pod needs a larger node and a higher quota"
+        )
     if reason.kind == "Container":
         return _injected_container_step(reason.name or "", lacks_resources="must specify" in reason.message)
     if reason.kind == "LimitRange":
