@@ -259,7 +259,9 @@ def _rank_by_cost_alone(monkeypatch):
 
 
 def _by_cost(loaded, candidate, decision):
-    return suggest_fixes(loaded, candidate, decision, limits=SearchLimits(max_fixes=1, allow_disruptive=True))
+    costs = {**COSTS, "device-drop": 99}  # with the default costs, a preemption comes last whatever it costs
+    limits = SearchLimits(max_fixes=1, allow_disruptive=True)
+    return suggest_fixes(loaded, candidate, decision, limits=limits, costs=costs)
 
 
 def _unschedulable_cases(seeds):

@@ -18,6 +18,7 @@ INPUTS = {"typed": 100, "damaged": 100, "read": 700, "bytes": 700, "served": 25}
 @pytest.fixture(autouse=True)
 def _without_time_limits(monkeypatch, retry_clock):
     """Replace a campaign's time limit per input with a limit on function calls."""
+    retry_clock.latency = 0.001  # otherwise --timeout never ends a list whose every page has a continue token
     for module in ("program", "campaign"):
         monkeypatch.setattr(f"{__package__}.{module}.limited", lambda seconds: max_calls(10_000_000))
 

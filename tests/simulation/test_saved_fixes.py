@@ -214,11 +214,10 @@ def test_existing_file_stays_unless_there_is_a_fix_to_save(ask, options, code):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(12))
-def test_complete_fixes_of_generated_questions_pass_when_read_back(in_tmp_path, seed):
+def test_complete_fixes_of_generated_questions_pass_when_read_back(in_tmp_path):
     counts = Counter()
-    assert list(saved_fixes.check(seed, counts)) == []
-    assert counts.total() > 0
+    assert [problem for seed in range(12) for problem in saved_fixes.check(seed, counts)] == []
+    assert {command for command, proof in counts if proof == "passes"} == {"simulate", "drain", "gate"}
 
 
 def test_changes_file_is_something_to_compare(ask):
