@@ -64,6 +64,7 @@ def test_explain_accepts_pod_built_in_python():
     assert explain_pod(Cluster.load(TIE), pod).pod.full_name == "default/made"
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("sampling", Sampling)
 @pytest.mark.parametrize("rule", TieBreak)
 def test_results_do_not_depend_on_pod_order(rule, sampling):

@@ -151,7 +151,7 @@ def test_every_command_and_format_escapes_hostile_input(capsys, monkeypatch, inp
             ElementTree.fromstring(result.out)
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("columns", ["40", "60", "80", "97"])
 @pytest.mark.parametrize(
     "arguments",
@@ -178,6 +178,7 @@ def test_error_message_is_escaped_onto_one_line(capsys):
     assert capsys.readouterr().err == "error: one\\u{1b}\\u{a}::error::two\n"
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "text",
     [
@@ -219,6 +220,7 @@ def test_only_designated_modules_write_to_stderr():
             assert not re.search(r"\berr=True", text), path.name
 
 
+@pytest.mark.slow
 def test_command_line_arguments_are_escaped_in_errors(tmp_path):
     result = subprocess.run(
         [sys.executable, "-m", "kschedctl", "explain", "\x1b[2J.yaml", "-c", "\u202e.yaml"],

@@ -23,7 +23,7 @@ def sample(type_name):
     return {model.attribute_map[name]: sample(field_type) for name, field_type in model.openapi_types.items()}
 
 
-@pytest.mark.slow(keep=5)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "kind", ["CronJob", "DaemonSet", "Deployment", "StatefulSet", "PodDisruptionBudget", "PersistentVolumeClaim"]
 )

@@ -58,6 +58,7 @@ def test_every_fix_kind_has_a_cost_and_a_risk():
     assert set(COSTS) - {"device-drop"} == set(RISK_BY_KIND)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "taint",
     [
@@ -255,6 +256,7 @@ def test_autoscaled_deployment_is_scaled_through_its_hpa(fixes):
     assert texts(fixes("drain a", cluster)) == ["Raise minReplicas of HorizontalPodAutoscaler shop/web to 2"]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("nodes", "rule", "maximum", "expected"),
     [
@@ -467,6 +469,7 @@ def test_free_cpu_range_covers_only_eligible_nodes_unless_wide(shown):
     assert "requests 4000m, 1000m to 3000m free" in shown("explain -o wide", cluster, pod("p", cpu="4"))
 
 
+@pytest.mark.slow
 def test_drain_groups_workloads_with_the_same_reason_unless_wide(shown):
     cluster = [m.node("a"), m.node("b", cpu=50)]
     for index in range(8):

@@ -160,7 +160,7 @@ def test_action_passes_every_input_through_the_environment():
     assert all(f'"{name}"' in Path(ci.__file__).read_text() for name in steps[-1]["env"])
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform == "win32", reason="runs bash")
 def test_last_step_runs_a_strict_gate_and_comments(api):
     Path("manifests").mkdir()

@@ -33,6 +33,7 @@ def test_exits_0_when_all_results_match_kube_scheduler(run):
     assert max(map(len, result.out.splitlines())) <= 80
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "change",
     [

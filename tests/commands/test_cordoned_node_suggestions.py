@@ -10,6 +10,7 @@ from builders import node, pod
 TAINTS = ("node.kubernetes.io/unschedulable:NoSchedule", "a=b:NoSchedule", "c:NoExecute")
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("taints", list(permutations(TAINTS)), ids=" ".join)
 def test_fix_removes_all_blocking_taints_in_any_order(run, tmp_path, monkeypatch, taints):
     monkeypatch.chdir(tmp_path)

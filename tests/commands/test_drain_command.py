@@ -63,6 +63,7 @@ def test_force_reports_bare_pods_as_permanently_deleted(run, tmp_path, bare, tol
     assert (result.code, result.out.strip()) == (0, told)
 
 
+@pytest.mark.slow
 def test_json_output_matches_schema(run):
     report = json.loads(run("drain", "a08", *ZONES, "-o", "json").out)
 
@@ -84,6 +85,7 @@ def test_selector_flag_selects_nodes_by_label(run):
     assert run("drain", "--selector=topology.kubernetes.io/zone=b", *ZONES) == plain
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("option", ["--ignore-daemonsets", "--delete-emptydir-data", "--dry-run=server"])
 def test_kubectl_drain_flags_are_accepted_and_change_nothing(run, option):
     assert run("drain", "a08", *ZONES, option) == run("drain", "a08", *ZONES)

@@ -78,7 +78,7 @@ TIE = [
 ]
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("output", ["table", "markdown", "json"])
 def test_output_works_on_ascii_only_terminal(output):
     environment = {**os.environ, "PYTHONIOENCODING": "ascii"}

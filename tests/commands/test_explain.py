@@ -112,7 +112,7 @@ def test_the_exit_code_is_the_same_in_every_format(run, fixture, code, node, out
         assert result.out == f"{node}\n"
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fixture",
     ["explain-nowhere", "explain-somewhere", "explain-tie", "explain-gated", "explain-invalid", "dra"],

@@ -44,6 +44,7 @@ def test_output_matches_golden_file(run, golden, name, arguments, code):
         assert max(map(len, result.out.splitlines())) <= 80
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", ["explain", "simulate"])
 @pytest.mark.parametrize(
     ("gates", "codes"),

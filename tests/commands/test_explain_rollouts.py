@@ -62,6 +62,7 @@ def predecessors(run, target, *pods):
     return json.loads(result.out)["predecessors"]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("spec", CONFLICTS.values(), ids=CONFLICTS)
 def test_surge_pod_is_blocked_by_its_predecessor(run, spec):
     old = replica("old", 1, "n1", **spec)

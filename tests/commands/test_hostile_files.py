@@ -92,6 +92,7 @@ def test_name_map_and_snapshot_must_be_different_files(run, other):
     assert not Path("s.json").exists()
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
 def test_sigterm_or_sighup_leaves_no_partial_file(tmp_path, number):
     code = f"""
@@ -160,6 +161,7 @@ def test_non_utf8_scenario_and_manifest_file_names_are_accepted(run, output):
     assert result.code == 1, result.err
 
 
+@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize(
     ("field", "value"),
     [

@@ -105,6 +105,7 @@ def test_text_output_reports_full_pending_pod_count(run):
     assert "and 999,999,000 more" in " ".join(wide.split())
 
 
+@pytest.mark.slow
 def test_replicas_of_another_scheduler_are_counted_separately(run):
     other = TEMPLATE | {"spec": TEMPLATE["spec"] | {"schedulerName": "other"}}
     spec = WORKLOADS[0]["spec"] | {"template": other}
@@ -113,6 +114,7 @@ def test_replicas_of_another_scheduler_are_counted_separately(run):
     assert "0 of 1,000,000,000 pods scheduled, 1,000,000,000 left to another scheduler" in " ".join(output.split())
 
 
+@pytest.mark.slow
 def test_gate_counts_all_pending_replicas(run):
     Path("w.json").write_text(json.dumps(WORKLOADS[0]))
     scenario = {

@@ -77,8 +77,9 @@ def schema(package, *path):
     return json.loads(files(package).joinpath(*path).read_text())
 
 
+@pytest.mark.slow("json-explain", "json-preempt", "json-drain", "json-capacity", "json-con", "json-snap", "yaml-drain")
 @pytest.mark.parametrize("name", RUNS)
-@pytest.mark.parametrize("output", ["json", pytest.param("yaml", marks=pytest.mark.slow(keep=3))])
+@pytest.mark.parametrize("output", ["json", "yaml"])
 def test_every_report_matches_its_schema(run, name, output):
     kind, *arguments = RUNS[name]
     arguments += ["--orders", "1"] if arguments[0] in ("simulate", "drain", "compare", "plan", "sweep", "gate") else []

@@ -73,7 +73,7 @@ def without_name(report):
     return json.loads(text) | {"pod": None, "rooms": []}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("drawn", [(), ("--tie-break", "random"), ("--sampling", "upstream")], ids=" ".join)
 @pytest.mark.parametrize("version", ["1.36", "1.34"])

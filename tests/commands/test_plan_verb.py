@@ -129,6 +129,7 @@ def test_reports_no_new_nodes_needed_when_all_pods_fit(run):
     assert "No new nodes needed" in result.out
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("own", "asked", "offered"),
     [

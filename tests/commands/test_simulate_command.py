@@ -60,6 +60,7 @@ def test_json_output_matches_schema(run, more):
     assert all((pod["detail"] is not None) is ("--detail" in more) for pod in report["pods"])
 
 
+@pytest.mark.slow
 def test_detail_flag_does_not_change_placements(run):
     plain, detailed = (
         json.loads(run("simulate", *CLUSTER, *RELEASE, "-o", "json", "--orders", "1", *more).out)
@@ -283,6 +284,7 @@ def test_gate_reports_caveats_of_its_scenarios(run, tmp_path):
     assert run("gate", str(scenario), "--strict-caveats").code == 2
 
 
+@pytest.mark.slow
 def test_arrivals_csv_is_replayed_through_scheduling_queue(run, tmp_path):
     trace = tmp_path / "trace.csv"
     trace.write_text("at,name,duration,cpu,priority\n0,a,60,3,\n5,b,,3,\n9,big,,999,7\n")
@@ -322,6 +324,7 @@ def test_workload_in_removed_api_version_is_rejected(run, tmp_path, verb, versio
     assert "Write apiVersion: apps/v1." in result.err
 
 
+@pytest.mark.slow
 def test_pods_pending_for_the_same_reason_share_a_line(run, tmp_path):
     pods = [pod(f"p{i}", cpu="9", labels={"name": f"p{i}"}) for i in range(1003)]
     path = tmp_path / "cluster.json"

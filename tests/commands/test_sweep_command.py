@@ -246,11 +246,13 @@ def test_worker_crash_exits_2_with_message(sweep_of, monkeypatch):
     assert "exited unexpectedly" in result.err
 
 
+@pytest.mark.slow
 def test_html_output_has_heat_map_cells(run):
     page = run("sweep", FILE, "-j", "1", "-o", "html", "--orders", "1").out
     assert re.search(r'<td class="number heat-4 no">6</td>', page)
 
 
+@pytest.mark.slow
 def test_grid_with_many_columns_fits_80_columns(sweep_of):
     result = sweep_of([{"seeds": {"from": 0, "to": 119}}, {"versions": ["1.36", "1.37"]}], "--rows", "version")
     assert max(map(len, result.out.splitlines())) <= 80

@@ -5,6 +5,8 @@ import re
 from importlib import import_module
 from pathlib import Path
 
+import pytest
+
 from kschedctl.findings.finding import Weight
 from kschedctl.findings.registry import all_checks
 
@@ -32,6 +34,7 @@ def note_codes(path):
                 raise AssertionError(f"{path}:{call.lineno}: pass code= as a literal or a module constant")
 
 
+@pytest.mark.slow
 def test_every_note_of_a_snapshot_header_has_a_check():
     codes = {code for path in SOURCES for code in note_codes(path)}
     assert codes

@@ -107,7 +107,7 @@ DECLINED = s.event(WAITING, "NotTriggerScaleUp", "1 Insufficient ephemeral-stora
 TRIGGERED = s.event(WAITING, "TriggeredScaleUp", "", 1, "cluster-autoscaler", "Normal")
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate", "explain"])
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),

@@ -171,6 +171,7 @@ def test_stale_records_and_transient_states_stay_green(cli, name):
     assert (code, out[0]) == (0, "✓")
 
 
+@pytest.mark.slow
 def test_work_grows_with_the_number_of_stuck_pods_and_not_with_its_square(cli):
     deployment, replica_set = s.deployment("web", 600)
     pods = [s.pod(f"web-{i}", replica_set, waiting="ImagePullBackOff" if i % 2 else None) for i in range(600)]
@@ -203,6 +204,7 @@ def test_many_workloads_fit_one_screen(cli, golden):
     golden(Path(__file__).parent / "stuck-workloads.txt", out)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["wide", "markdown", "html"])
 def test_other_formats_name_every_workload_and_escape_recorded_text(cli, output):
     hostile = s.deployment("odd", failure="\x1b[2J<script>alert(1)</script>")

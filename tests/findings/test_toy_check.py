@@ -27,6 +27,7 @@ def weight(request, monkeypatch):
     return request.param
 
 
+@pytest.mark.slow(keep=4)
 def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run, command, weight):
     code, out = run(command, NODES, [m.pod("toy", m.pod_spec(1000))], "--strict-caveats", "-o", "json")
     report = json.loads(out)

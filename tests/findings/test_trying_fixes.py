@@ -31,6 +31,7 @@ def refused(obj, message):
     return [obj, s.event(obj, "FailedCreate", message)]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("objects", "resource", "count"),
     [
@@ -91,6 +92,7 @@ def waiting_stateful_set(reported_replicas=1, **pod_fields):
     return [db, s.pod("db-0", db, **({"on": ""} | pod_fields))]
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("changes", ["", "--delete pod/db-0"])
 @pytest.mark.parametrize(("cpu", "placed"), [(5000, 1), (10000, 2), (15000, 3)])
 def test_replicas_that_waited_for_a_fixed_one_are_tried(changes, cpu, placed):

@@ -83,6 +83,7 @@ def test_output_with_cloud_node_names_fits_80_columns(report, golden, command):
     golden(GOLDEN / f"cloud-{command}.txt", out)
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", COMMANDS)
 def test_already_pending_pods_have_their_own_label(report, command):
     out = report(command, objects=[STALE]).stdout
@@ -91,6 +92,7 @@ def test_already_pending_pods_have_their_own_label(report, command):
     assert ("--ignore-pending" in out) == (command in WITH_IGNORE_PENDING)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", WITH_IGNORE_PENDING)
 def test_ignore_pending_is_suggested_only_if_it_helps(report, command):
     ignored = report(command, "--ignore-pending", objects=[STALE])
@@ -110,7 +112,7 @@ def test_a_quota_and_its_fix_precede_every_table(report, command):
     assert summary.index("ResourceQuota default/team") < summary.lower().index("raise ")
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("output", ["table", "markdown", "html", "github", "junit", "sarif"])
 def test_a_failing_gate_shows_cause_and_fix(report, output):
     text = " ".join(report("gate", "-o", output, cpu="3").stdout.split())
@@ -139,6 +141,7 @@ def test_fix_suggests_karpenter_node_pool_instead_of_adding_a_node(report):
     assert "Add 1 node" not in out
 
 
+@pytest.mark.slow
 def test_gate_explains_why_zone_loss_is_not_survived(report):
     report("gate", cpu="2")
     Path("gate.json").write_text(json.dumps(scenario({"survives": {"zones": 1}}, manifests=["release.json"])))

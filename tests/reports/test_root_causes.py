@@ -200,6 +200,7 @@ FULL_NODE = [labeled_node("old", role="api"), owned("hog-1", m.pod_spec(3900, no
 API = m.pod("api", m.pod_spec(1000, nodeSelector={"role": "api"}))
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(
     ("labels", "is_busy", "code"),

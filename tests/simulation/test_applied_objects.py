@@ -99,6 +99,7 @@ def member(**metadata):
     return data
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("strategy", "revision", "code"),
     [

@@ -71,7 +71,7 @@ def test_new_nodes_are_previewed_but_count_only_with_autoscale(ask, cluster, com
     assert (code, summary(counted)) == (0, summary(preview))
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html"])
 def test_every_output_format_shows_the_scale_up_verdict(ask, cluster, output):
     ask(SIMULATE, cluster=cluster(), web=web(8))
@@ -160,7 +160,7 @@ def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
     assert (victim["fate"], summary(report)) == ("Moves", ("fits-with-new-nodes", 1))
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("autoscale", [False, True])
 @pytest.mark.parametrize(("spare", "maximum", "code"), [(3, 2, 0), (3, 1, 1), (1, 2, 1)])
 def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, cluster, autoscale, spare, maximum, code):
@@ -186,6 +186,7 @@ def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
     assert ask(line, s=sweep)[0] == 1
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("flags", "sets", "nodes", "is_exact"),
     [("", 12, 3, True), ("--target 5", 8, 2, False), ("--headroom cpu=1", 9, 3, True)],
@@ -204,6 +205,7 @@ def test_capacity_of_an_unlimited_pool_is_a_lower_bound(ask, monkeypatch):
     assert report["sets"] == report["limit"] == 24
 
 
+@pytest.mark.slow(keep=1)
 def test_reaching_the_simulated_node_cap_gives_an_unknown_verdict(ask, cluster, monkeypatch):
     monkeypatch.setattr(node_autoscalers, "MAX_NEW_NODES", 2)
     code, report = ask(f"{SIMULATE} --autoscale", cluster=cluster(spare=9), web=web(20))

@@ -125,6 +125,7 @@ def cluster_autoscaler(max_size):
     return m.deployment("cluster-autoscaler", 1, spec)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("max_size", "code"), [(1, 1), (3, 0)])
 def test_higher_maximum_ends_the_recorded_refusal(ask, max_size, code):
     text = (FIXTURES / "cluster-autoscaler.yaml").read_text().replace("maxSize: 4", "maxSize: 1")

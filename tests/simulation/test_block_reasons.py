@@ -29,6 +29,7 @@ LIMITS = [
 ]
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("manifests", "expected"),
     [

@@ -82,6 +82,7 @@ def in_pool(name, zone, pool, year, **fields):
     return result
 
 
+@pytest.mark.slow(keep=2)
 @COMMANDS
 @pytest.mark.parametrize(("green_year", "kind"), [(2025, "new-node"), (2023, "uncordon")])
 def test_a_cordoned_pool_is_avoided_only_if_a_newer_one_replaces_it(ask, command, green_year, kind):
@@ -102,6 +103,7 @@ def partly_started_jobs(mode, completions):
     return objects
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.usefixtures("in_tmp_path")
 @pytest.mark.parametrize("command", ["explain", "simulate"])
 @pytest.mark.parametrize(

@@ -66,6 +66,7 @@ GROUPS = {
 }
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("flag", ["-f", "--patch"])
 @pytest.mark.parametrize(("cutoff", "cpu", "exit_code"), [(-20, 100, 0), (-12, 100, 1), (-20, 9000, 1)])
 def test_changed_autoscaler_flags_apply_once_its_pod_runs(ask, flag, cutoff, cpu, exit_code):

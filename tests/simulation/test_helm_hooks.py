@@ -66,6 +66,7 @@ def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, fo
     assert report["load"][0]["after"]["requested"] == 3000
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "expected"), [("1", 0), ("2", 1)])
 @pytest.mark.parametrize("events", ["post-install", "pre-install,post-install"])
 def test_post_install_hook_must_fit_alongside_the_release(ask, events, cpu, expected):
@@ -95,6 +96,7 @@ def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
     assert ask("gate gate.json -f chart.json -c cluster.json", gate=gate)[0] == 1
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("rollout", ["rolling", "recreate"])
 @pytest.mark.parametrize(("events", "expected"), [("pre-upgrade", 1), ("pre-install", 0)])
 def test_pre_upgrade_hook_must_fit_alongside_the_old_pods(ask, rollout, events, expected):

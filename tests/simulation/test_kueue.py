@@ -218,6 +218,7 @@ def stuck_cluster(*objects, flavor=TAINTED, queue=None, **fields):
     return [*NODES, flavor, queue or q.cluster_queue(), q.local_queue(), q.priority_class(), job, recorded, *objects]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("objects", "fix"),
     [

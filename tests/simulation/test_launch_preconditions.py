@@ -121,6 +121,7 @@ def test_reapplying_a_not_ready_node_pool_is_a_caveat(ask):
     assert "not Ready" in warnings(report)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("limit", "has_caveat"), [(2, False), (3, True), (5, False)])
 def test_possible_overshoot_of_the_node_pool_node_limit_is_a_caveat(ask, limit, has_caveat):
     _, report = ask(SIMULATE, c=cluster(pool(limits={"nodes": limit})), r=[web(9)])
@@ -223,6 +224,7 @@ def test_node_pool_manifest_in_v1beta1_is_a_caveat(ask):
     assert {"version-not-read", "kinds-not-evaluated"} & set(caveats(report)) == {"version-not-read"}
 
 
+@pytest.mark.slow
 def test_scale_up_preview_does_not_repeat_the_surge_search(ask, monkeypatch):
     searches = []
     monkeypatch.setattr(UpgradeTrials, "smallest_surge", lambda *arguments: searches.append(arguments))

@@ -158,6 +158,7 @@ def test_custom_resources_expand_to_expected_pod_counts_and_requests(ask, name):
     }
 
 
+@pytest.mark.slow(keep=12)
 @pytest.mark.parametrize("name", WITH_CLAIMS)
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "gate gate.json -f"])
 def test_generated_pvcs_need_a_storage_class(ask, name, command):

@@ -54,6 +54,7 @@ def test_release_that_fits_in_no_order_is_a_plain_no(ask):
     assert (report["verdict"], codes(report)) == ("no", set())
 
 
+@pytest.mark.slow
 def test_orders_sets_the_count_and_results_are_deterministic(ask):
     assert ask(f"simulate -c c.json -f m.json --orders 1 {STRICT}", c=UNEVEN, m=[LARGE, SMALL])[0] == 0
     reports = [ask("simulate -c c.json -f m.json --orders 25")[1] for _ in range(2)]
@@ -86,6 +87,7 @@ def test_displaced_pods_race_in_every_command(ask, command, expectations):
     assert codes(ask(f"{command} -c c.json", c=[*ROOMY, *displaced])[1]) == set()
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["plan --catalogue k.json -f m.json", "sweep w.json --jobs 1 --orders 10"])
 def test_plan_and_sweep_repeat_their_result(ask, command):
     sweep = scenario({"schedulable": "all"}, manifests=["m.json"])
@@ -95,6 +97,7 @@ def test_plan_and_sweep_repeat_their_result(ask, command):
     assert codes(ask(f"{command} -c c.json", c=ROOMY)[1]) == set()
 
 
+@pytest.mark.slow
 def test_gate_compares_its_own_expectations(ask):
     """All pods are scheduled in every order, but in some only by preemption."""
     urgent = m.deployment("large", 1, m.pod_spec(3500, priorityClassName="urgent"))

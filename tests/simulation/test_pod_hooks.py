@@ -138,6 +138,7 @@ def test_hook_decides_the_verdict(answer, register, controller, code, command):
     assert answer(command)[0] == code
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(("controller", "stage"), [(Holds, "hold"), (Refuses, "create")])
 @pytest.mark.parametrize(
     "command",
@@ -214,6 +215,7 @@ def test_capacity_with_a_hook_respects_quota(answer, register):
     assert (after["sets"], after["blockedBy"]["name"]) == (3, "q")
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("controller", "in_bulk"), [(Allows, False), (HoldsOthers, True)])
 def test_shortcuts_fall_back_only_if_a_hook_applies(answer, register, monkeypatch, controller, in_bulk):
     monkeypatch.setattr("kschedctl.workloads.limits.MIN_GENERATED_PODS", 0)
@@ -267,6 +269,7 @@ def test_held_pod_is_released_when_another_is_deleted(answer, register):
 GANG = Path(__file__).parents[2] / "fixtures" / "gang"
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(("controller", "passes"), [(Holds, False), (Refuses, False), (Releases, True)])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity"])
 def test_hook_acts_on_the_members_of_a_pod_group(register, controller, passes, command):

@@ -225,6 +225,7 @@ def test_eviction_that_fails_a_job_is_a_caveat(ask, case):
     assert ("job-fails" in caveats(report["scenarios"][0]["simulation"])) == fails
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("expectations", "evicted"),
     [

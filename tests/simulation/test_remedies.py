@@ -80,12 +80,14 @@ def test_many_workloads_get_one_count_of_nodes_that_passes(ask, command, expecta
     assert (code, remedies(report)) == (0, [])
 
 
+@pytest.mark.slow
 def test_no_node_is_added_to_a_zone_that_is_evacuated(ask):
     cluster = [node("a", "zone-1"), node("b", "zone-1"), node("c", "zone-2"), *FULL[3:]]
     _, report = ask(f"drain {ZONE}=zone-1 -c c.json", c=cluster)
     assert {new["metadata"]["labels"][ZONE] for new in added_nodes(remedies(report)[0])} == {"zone-2"}
 
 
+@pytest.mark.slow
 def test_neither_gpu_nor_control_plane_nodes_are_added_for_ordinary_pods(ask):
     others = [
         node("gpu", cpu="100m", more={"nvidia.com/gpu": "1"}, memory="1Ti"),
@@ -95,6 +97,7 @@ def test_neither_gpu_nor_control_plane_nodes_are_added_for_ordinary_pods(ask):
     assert {addition["like"] for addition in remedies(report)[0]["changes"][0]["nodes"]} == {"a"}
 
 
+@pytest.mark.slow
 def test_a_pdb_and_missing_capacity_are_fixed_together(ask):
     _, report = ask("drain a -c c.json", c=[*FULL, *apps({"web": "100m"}, "a"), PDB])
     assert [(remedy["complete"], kinds(remedy)) for remedy in remedies(report)] == [(True, ["new-node", "scale-up"])]
@@ -141,6 +144,7 @@ def test_no_surge_is_not_suggested_for_a_rollout_that_it_leaves_stuck(ask, pod):
     assert "rollout" not in [kind for remedy in remedies(report) for kind in kinds(remedy)]
 
 
+@pytest.mark.slow
 def test_no_node_is_added_to_a_failed_zone(ask):
     pinned = running("a", "db", template={"nodeSelector": {ZONE: "zone-a"}, "containers": [container(cpu="1m")]})
     _, report = ask(f"simulate --fail-domain {ZONE}=zone-a -c c.json", c=[*FULL, *pinned])
@@ -150,6 +154,7 @@ def test_no_node_is_added_to_a_failed_zone(ask):
     assert "zone-a" not in {new["metadata"]["labels"][ZONE] for new in added_nodes(remedy)}
 
 
+@pytest.mark.slow
 def test_idle_cordoned_nodes_come_before_new_ones(ask):
     _, report = ask("drain a -c c.json", c=[*FULL, *pool("d", cordoned=True)])
     assert [kinds(remedy) for remedy in remedies(report)] == [["uncordon"], ["new-node"]]
@@ -162,6 +167,7 @@ def test_pods_leave_a_pool_that_is_emptied(ask):
     assert [(remedy["complete"], kinds(remedy)) for remedy in remedies(report)] == [(True, ["selector-relax"])]
 
 
+@pytest.mark.slow
 def test_explain_gives_one_step_for_the_workloads_with_one_cause(ask):
     pending = [running([""] * 2, name, template={"containers": [container(cpu="1500m")]}) for name in "xyz"]
     ask("explain -c c.json", c=[*FULL, *(item for items in pending for item in items)])
@@ -193,6 +199,7 @@ def test_a_patch_that_an_earlier_step_has_outdated_is_only_rejected():
         change.apply(ApiState([made(node("a"))]))
 
 
+@pytest.mark.slow
 def test_a_pod_without_a_controller_keeps_a_drain_fix_incomplete(ask):
     bare = {**FULL[-1], "metadata": {"name": "bare"}, "spec": {"nodeName": "a", "containers": [container(cpu="1m")]}}
     _, report = ask("drain a -c c.json", c=[*FULL, bare])
@@ -206,6 +213,7 @@ def test_plan_uses_the_types_of_the_nodes_without_a_catalogue(ask):
     assert sum(added["count"] for added in report["nodes"]) == 2
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("flags", "lost"), [("", ["zone", "node"]), ("--survive nodes=1", [])])
 def test_shrink_names_the_failures_that_are_no_longer_survived(ask, flags, lost):
     _, report = ask(f"plan --shrink -c c.json {flags}", c=[*pool("abcd"), *apps({"web": "1500m"}, "abcd")])

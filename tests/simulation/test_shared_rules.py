@@ -20,6 +20,7 @@ def pdb(status=None, **spec):
     return data | ({"status": status} if status else {})
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("budget", "blocks"),
     [
@@ -75,6 +76,7 @@ def test_drain_of_an_unreachable_node_waits_unless_skipped(ask, seconds, warned)
     assert ("drain-stuck-terminating" in caveats(ask(command, c=RUNNING)[1])) == warned
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", ["drain a", "simulate --remove-node a", "gate g.json", "plan --shrink"])
 @pytest.mark.parametrize(("pods", "code"), [("2", 0), ("1", 1)])
 def test_only_an_exceeded_quota_rejects_replacements(ask, command, pods, code):
@@ -82,6 +84,7 @@ def test_only_an_exceeded_quota_rejects_replacements(ask, command, pods, code):
     assert ask(f"{command} -c c.json", c=[*RUNNING, quota], g=scenario({"survives": {"nodes": 1}}))[0] == code
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["simulate -f m.json", "gate g.json -f m.json", "plan m.json --catalogue k.json"])
 def test_ignore_pending_excuses_only_pods_that_were_already_pending(ask, command):
     files = {
@@ -137,6 +140,7 @@ def default_class(mode):
     return data
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", ["explain", "simulate -f", "capacity --target 1"])
 @pytest.mark.parametrize("mode", ["Immediate", "WaitForFirstConsumer"])
 @pytest.mark.parametrize("volume", [USES_CLAIM, {"name": "d", "ephemeral": {"volumeClaimTemplate": {"spec": CLAIM}}}])

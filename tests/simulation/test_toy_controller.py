@@ -58,7 +58,7 @@ def answer(ask):
     )
 
 
-@pytest.mark.slow(keep=3)
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("controller", "command"),
     [

@@ -47,6 +47,7 @@ def steps(report):
     ]
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize(
     ("platform", "flags", "expected"),
     [
@@ -77,6 +78,7 @@ def test_each_node_pool_uses_its_own_upgrade_strategy(ask):
     assert pools == [("db", "eks", 1), ("spot", "generic", 1), ("web", "eks", 2)]
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("zone", "abc")
 @pytest.mark.parametrize(("platform", "code", "surge"), [("aks", 1, 3), ("eks", 0, 3), ("gke", 0, 1)])
 def test_zonal_volume_needs_a_surge_node_in_its_zone(ask, zone, platform, code, surge):
@@ -195,6 +197,7 @@ def test_invalid_upgrade_flags_are_rejected(ask, flags, message):
         ask(f"drain a1 {flags} -c c.json", c=pool("gke"))
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("target", ["pool=web", "*"])
 @pytest.mark.parametrize(
     "command",

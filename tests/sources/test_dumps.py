@@ -79,6 +79,7 @@ def codes(loaded):
     return [note.code for header in loaded.headers for note in header.notes]
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("compression", [None, "", "gz", "bz2", "xz"])
 @pytest.mark.parametrize(
     ("files", "is_partial"),

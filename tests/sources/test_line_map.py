@@ -96,6 +96,7 @@ def paths_of(data: object, path: tuple[str | int, ...] = ()) -> list[tuple[str |
     return [path, *(p for key, value in entries for p in paths_of(value, (*path, key)))]
 
 
+@pytest.mark.slow
 @given(DATA)
 def test_indented_json_has_a_line_for_every_field(data):
     """In indented JSON, every field starts its own line, in order."""

@@ -98,7 +98,7 @@ def snapshot(folder, *arguments):
     return python(folder, "-m", "kschedctl", "snapshot", *arguments)
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["snapshot", "list", "directory"])
 def test_both_kinds_survive_a_round_trip(folder, form):
     snapshot(folder, "convert", "cluster.json", "--to", form, "-o", form)
@@ -114,6 +114,7 @@ def test_templates_and_conditions_are_reduced(folder):
     assert "secret" not in text
 
 
+@pytest.mark.slow
 def test_names_are_redacted_consistently(folder):
     text = snapshot(folder, "convert", "cluster.json", "--redact", "names")
     assert "private" not in text

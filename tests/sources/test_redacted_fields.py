@@ -131,6 +131,7 @@ NAMES_THAT_STAY = {
 """New manifests refer to classes by name."""
 
 
+@pytest.mark.slow(keep=40)
 @pytest.mark.parametrize("type_", struct_types(), ids=lambda type_: type_.__name__)
 def test_every_field_has_an_explicit_redaction_policy(type_):
     """Opaque fields must be deliberate. Add any new field here or to one of the tables."""

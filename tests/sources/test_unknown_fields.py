@@ -125,6 +125,7 @@ def scenarios():
             yield from (json.loads(line)["scenario"] for line in lines)
 
 
+@pytest.mark.slow
 def test_conformance_objects_have_no_unknown_fields():
     objects = [obj for s in scenarios() for obj in (*s.get("objects", ()), *s["pods"])]
     assert len(objects) > 10_000

@@ -160,6 +160,7 @@ QuotingDumper.add_representer(
 )
 
 
+@pytest.mark.slow
 @given(st.dictionaries(KEYS, JSON_DATA, min_size=1, max_size=5))
 def test_yaml_dumped_by_pyyaml_round_trips(data):
     assert read_one(yaml.dump(data, Dumper=QuotingDumper, allow_unicode=True)) == data

@@ -418,6 +418,7 @@ def test_stateful_set_capacity_is_limited_by_available_pvs():
     assert counts(result) == {"n1": [3]}
 
 
+@pytest.mark.slow
 def test_capacity_counts_150_replicas_that_each_need_a_pvc():
     storage_class = {
         "apiVersion": "storage.k8s.io/v1",

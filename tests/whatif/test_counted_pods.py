@@ -142,6 +142,7 @@ def test_compare_report_is_the_same_with_counted_or_created_pods(monkeypatch, tm
     assert reports[0] == reports[1]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     "parts",
     [

@@ -72,6 +72,7 @@ def redact():
     return Path("redacted.json").replace("cluster.json").read_text()
 
 
+@pytest.mark.slow
 def test_group_grows_up_to_its_maximum(deploy):
     assert deploy(MAIN, 10).pools == {asg("main"): 2}
     result = deploy(MAIN, 41)
@@ -104,7 +105,7 @@ def with_provider_id(provider_id):
     return node("n1", "a") | {"spec": {"providerID": provider_id}}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "other", "existing"),
     [
@@ -256,6 +257,7 @@ def test_expendable_pod_does_not_trigger_scale_up(deploy, value, fits):
     assert deploy([*MAIN, low], 5, priorityClassName="low").fits is fits
 
 
+@pytest.mark.slow
 def test_nodes_are_spread_over_the_zones_that_have_not_failed(deploy):
     assert deploy(ZONAL, 24).zones == {"a": 1, "b": 1, "c": 1}
     assert deploy(ZONAL, 24, f"--fail-domain {ZONE}=a").zones == {"b": 2, "c": 2}
@@ -286,6 +288,7 @@ def test_empty_group_is_known_only_by_its_first_zone(deploy, zone, fits):
     assert (result.fits, result.count) == (fits, int(fits))
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("owner", ["ExtendedDaemonSetReplicaSet", "ReplicaSet"])
 @pytest.mark.parametrize("value", ["true", "false"])
 def test_pod_annotated_as_a_daemon_set_pod_is_part_of_the_template(deploy, owner, value):
@@ -305,6 +308,7 @@ def test_nodes_with_a_startup_taint_count_as_unready_once_they_are_old(deploy, t
     assert deploy(snapshot, 5, groups=groups_file(flags=["--startup-taint=example.com/starting"])).count == count
 
 
+@pytest.mark.slow
 def test_scale_up_satisfies_zone_and_hostname_spread_constraints(deploy):
     assert deploy(ZONAL, 24, **spread(ZONE)).zones == {"a": 1, "b": 1, "c": 1}
     assert deploy(ZONAL, 24, **spread(HOST)).fits
@@ -381,7 +385,7 @@ def test_drain_succeeds_with_autoscale_by_adding_a_node(ask):
     assert ask("drain n1 -c cluster.json --autoscale")[0] == 0
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "entry", [{"name": "main"}, {"name": asg("main")}, {"name": "mine", "nodeSelector": {EKS_POOL: "main"}}]
 )

@@ -130,6 +130,7 @@ CASES = [
 ]
 
 
+@pytest.mark.slow(keep=43)
 @pytest.mark.parametrize(("cluster", "expected"), CASES)
 def test_blockers_are_the_same_in_a_redacted_snapshot(ask, cluster, expected):
     assert codes(ask("drain n1 -c cluster.json", cluster=cluster)[1]) == expected
@@ -153,6 +154,7 @@ def test_karpenter_budget_schedule_is_evaluated_at_the_snapshot_time(ask, time, 
     assert codes(ask("drain n1 -c cluster.json", cluster=snapshot)[1]) == expected
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "html", "yaml"])
 def test_blockers_are_in_every_format_and_do_not_fail_the_drain(ask, output):
     ask("drain n1 -c cluster.json", cluster=[*GROUP, SCRATCH])
@@ -194,6 +196,7 @@ def test_cluster_without_an_autoscaler_reports_no_scale_down_blockers(ask):
     assert ask("drain n1 -c cluster.json", cluster=[*GROUP[:2], SCRATCH])[1]["scaleDown"] == []
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("cluster", "removed"),
     [

@@ -81,6 +81,7 @@ def test_pods_beyond_a_node_pool_limit_use_the_next_node_pool(simulate):
     assert new_nodes(report, "pool", "capacityType") == ["general on-demand", "overflow spot"]
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("limits", [{"cpu": "16000m"}, {"nodes": "4"}])
 def test_node_pool_limits_hold_across_provisioning_passes(simulate, limits):
     report = simulate([pool(limits=limits)], web(20))

@@ -78,6 +78,7 @@ def findings(tmp_path, monkeypatch):
     return of
 
 
+@pytest.mark.slow(keep=17)
 @pytest.mark.parametrize(
     "release",
     [

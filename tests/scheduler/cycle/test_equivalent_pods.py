@@ -199,6 +199,7 @@ def test_templates_with_equal_requests_share_cached_best_nodes(monkeypatch: pyte
     assert len(used - {None}) == 12
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("seed", range(8))
 def test_daemon_set_pods_share_cached_results_across_their_nodes(seed):
     rng = random.Random(seed)

@@ -65,6 +65,7 @@ def holders(draw: st.DrawFn) -> list[ResourceClaim]:
     return [allocated(f"used{i}", (n, f"{n}-d{k}")) for i, (n, k) in enumerate(held)]
 
 
+@pytest.mark.slow
 @given(slices(), holders(), st.integers(1, 2))
 def test_allocation_cached_across_nodes_equals_per_node_allocation(
     offered: list[ResourceSlice], used: list[ResourceClaim], count: int

@@ -282,6 +282,7 @@ def test_node_is_removed_in_waves_if_a_pdb_limits_evictions():
     assert plan.waves == 3
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("survival", "unit"),
     [

@@ -31,6 +31,7 @@ def one_per(key, app):
     return {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("copied", [True, False])
 @pytest.mark.parametrize("zone", ["a", "b"])
 def test_new_node_has_the_storage_label_of_its_own_zone(copied, zone):
@@ -41,6 +42,7 @@ def test_new_node_has_the_storage_label_of_its_own_zone(copied, zone):
     assert (fleet.meets_requirements, fleet.cost) == ((True, 1) if zone == "b" else (False, 0))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("selector", [{"kubernetes.io/os": "linux"}, {"kubernetes.io/arch": "amd64"}])
 def test_daemon_sets_selecting_os_or_arch_use_capacity_on_new_nodes(selector):
     agent = workload("DaemonSet", "agent", pod={"nodeSelector": selector})
@@ -49,6 +51,7 @@ def test_daemon_sets_selecting_os_or_arch_use_capacity_on_new_nodes(selector):
     assert (fleet.cost, fleet.lower_bound) == (4, pytest.approx(4))
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("tolerant", [0, 1])
 def test_bound_ignores_capacity_that_the_pods_cannot_use(tolerant):
     release = [workload("Deployment", name, 4) for name in ("web", "api")]
@@ -64,6 +67,7 @@ def test_search_that_runs_out_of_trials_raises_instead_of_failing():
         plan_nodes([], [workload("Deployment", "web", 8)], [node_type("std", 4, 1)], max_trials=1)
 
 
+@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("key", [ZONE, "rack"])
 def test_anti_affinity_across_node_types_adds_expensive_types_too(key):
     shapes = [node_type(name, 8, price, labels={key: name}) for price, name in enumerate("abc", 1)]
@@ -72,6 +76,7 @@ def test_anti_affinity_across_node_types_adds_expensive_types_too(key):
     assert (fleet.meets_requirements, fleet.mix) == (True, (1, 1, 1))
 
 
+@pytest.mark.slow
 def test_dominated_node_types_add_no_search_trials():
     release = [workload("Deployment", "web", 3, pod=one_per(ZONE, "web"))]
     shapes = [node_type(f"t{i}", 4, 1 + i / 100, zones=("a", "b", "c")) for i in range(100)]

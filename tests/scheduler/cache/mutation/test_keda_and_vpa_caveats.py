@@ -11,6 +11,7 @@ def counting(report, code):
     return [caveat["mayChangeAnswer"] for caveat in report["cluster"]["caveats"] if caveat["code"] == code]
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("fallback", "spec", "expected"),
     [

@@ -11,7 +11,7 @@ SIMULATE = "simulate -c c.json -f m.json"
 KEDA_OWNED = {"ownerReferences": [{"kind": "ScaledObject", "name": "web", "controller": True}]}
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize("autoscaler", [hpa(20, 30), scaled_object(minReplicaCount=20)], ids=["HPA", "KEDA"])
 @pytest.mark.parametrize("location", ["c", "m"])
 def test_simulate_fails_if_hpa_or_keda_min_replicas_do_not_fit(ask, autoscaler, location):

@@ -48,6 +48,7 @@ def _is_version(side: ast.expr) -> bool:
     return False
 
 
+@pytest.mark.slow
 def test_no_code_outside_the_versions_package_compares_versions() -> None:
     checks = [(path, check) for path in SOURCES for check in version_checks(ast.parse(path.read_text()))]
     assert checks == []
